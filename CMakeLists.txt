@@ -59,8 +59,8 @@ if(PHOENIX_TESTS OR PHOENIX_BENCHMARKS OR PHOENIX_FUZZERS)
   add_subdirectory(tests)
 endif()
 if(PHOENIX_QUICK_PROGRAMS)
-  phoenix_compile_quickly(net/sim/runner examples examples/bench examples/diff examples/journal examples/raft
-    examples/resp_client examples/top tests/bench)
+  phoenix_compile_quickly(net/sim/runner examples examples/tools/bench examples/tools/diff examples/tools/journal examples/tools/raft
+    examples/tools/resp_client examples/tools/top tests/bench)
 endif()
 if(PHOENIX_INSTALL)
   include(phoenix_install)

@@ -79,8 +79,8 @@ headers = run_command('find', folders, '-name', '*.hpp', '-not', '-path', '*/det
 install_headers(headers.stdout().strip().split('\n'), subdir: 'phoenix', preserve_path: true)
 install_headers(config_hpp, subdir: 'phoenix')
 # Installs a script with which users of the library can find expressions with co_await that g++ miscompiles:
-# python3 coroutine_law.py FILE...
-install_data('tests/house/coroutine_law.py', 'tests/house/tree.py', install_dir: get_option('datadir') / 'phoenix')
+# python3 check_coroutines.py FILE...
+install_data('tests/lint/check_coroutines.py', 'tests/lint/tree.py', install_dir: get_option('datadir') / 'phoenix')
 pkgconfig = import('pkgconfig')
 pkgconfig.generate(phoenix_net, name: 'phoenix_net', description: 'Phoenix: coroutines over sockets and files')
 pkgconfig.generate(phoenix_tls, name: 'phoenix_tls', description: 'Phoenix: encrypted streams')

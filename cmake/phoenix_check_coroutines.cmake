@@ -4,9 +4,9 @@
 function(phoenix_check_coroutines target)
   find_package(Python3 REQUIRED COMPONENTS Interpreter)
   # An installed Phoenix has the script next to this file.
-  set(law "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/coroutine_law.py")
+  set(law "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/check_coroutines.py")
   if(NOT EXISTS "${law}")
-    set(law "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/../tests/house/coroutine_law.py")
+    set(law "${CMAKE_CURRENT_FUNCTION_LIST_DIR}/../tests/lint/check_coroutines.py")
   endif()
 
   get_target_property(folder ${target} SOURCE_DIR)

@@ -56,5 +56,5 @@ install(FILES
   "${PROJECT_SOURCE_DIR}/cmake/FindXxhash.cmake" "${PROJECT_SOURCE_DIR}/cmake/FindLz4.cmake"
   "${PROJECT_SOURCE_DIR}/cmake/FindSnappy.cmake" "${PROJECT_SOURCE_DIR}/cmake/FindZstd.cmake"
   "${PROJECT_SOURCE_DIR}/cmake/phoenix_check_coroutines.cmake"
-  "${PROJECT_SOURCE_DIR}/tests/house/coroutine_law.py" "${PROJECT_SOURCE_DIR}/tests/house/tree.py"
+  "${PROJECT_SOURCE_DIR}/tests/lint/check_coroutines.py" "${PROJECT_SOURCE_DIR}/tests/lint/tree.py"
   DESTINATION "${package_dir}")

@@ -1,4 +1,4 @@
-// The compression algorithms, for links (packing.hpp) and for states (state_compression.hpp).
+// The compression algorithms, for links (frame_compression.hpp) and for states (state_compression.hpp).
 #pragma once
 
 #include <cstdint>

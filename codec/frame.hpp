@@ -179,7 +179,7 @@ struct frame_header {
     std::uint32_t crc = 0;
     frame_kind kind = {};
     codec::lane lane = codec::lane::control;
-    /// `none`, except in a `packed` frame (packing.hpp).
+    /// `none`, except in a `packed` frame (frame_compression.hpp).
     codec::compression compression = codec::compression::none;
     std::uint8_t flags = 0;
     std::uint32_t length = 0;

@@ -12,7 +12,7 @@
 //
 // A frame that is complete and aligned to 8 bytes in `data` is delivered without a copy. Other frames are collected in
 // a buffer, which grows only with the bytes that arrive. A header alone does not allocate memory for its payload.
-// Frames of kind `packed` are delivered as they are: packing.hpp decompresses them.
+// Frames of kind `packed` are delivered as they are: frame_compression.hpp decompresses them.
 //
 // Invalid bytes cause std::system_error (errc::malformed_frame, bad_checksum, unsupported_compression, limit_exceeded),
 // whose message gives their position in the stream. After that, feed() and next() throw errc::stream_lost.

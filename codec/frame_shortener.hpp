@@ -6,12 +6,12 @@
 //   frame_expander in(peer, self, bounds);                            // at the receiver
 //   handle(in.expand(received));                                      // the same bytes that encode() returned
 //
-// Batches become `short_batch` (short_frames.hpp), reports `short_report` or `compact_report` (compact_report.hpp), and
+// Batches become `short_batch` (short_frames.hpp), reports `short_report` or `compact_report` (compact_ack.hpp), and
 // the envelopes of placement `short_envelope`. All other frames pass unchanged. A short form refers to earlier frames of
 // its lane, so the expander must get every frame of each lane, in order. WIRE.md specifies the formats. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/compact_report.hpp>
+#include <phoenix/codec/compact_ack.hpp>
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/placement_messages.hpp>

@@ -22,7 +22,7 @@
 #include <phoenix/crdt/core/short_vector.hpp>
 #include <phoenix/crdt/core/store_members.hpp>
 #include <phoenix/crdt/explain.hpp>
-#include <phoenix/crdt/forgetting.hpp>
+#include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
 #include <algorithm>
@@ -90,7 +90,7 @@ public:
         store_.compact(detail::stable_dots(stable, context_), changes);
     }
 
-    // --- The requirements of the concepts `removable` and `retiring` (forgetting.hpp).
+    // --- The requirements of the concepts `removable` and `retiring` (gc.hpp).
 
     Derived remove_all(const replica_id& here);
 

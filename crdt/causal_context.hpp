@@ -76,7 +76,7 @@ public:
         return a.includes(b) && b.includes(a);
     }
 
-    /// New dots get counters above start() (forgetting.hpp). This value is not compared, joined or serialized.
+    /// New dots get counters above start() (gc.hpp). This value is not compared, joined or serialized.
     [[nodiscard]] std::uint64_t start() const noexcept { return start_; }
 
     void start_above(std::uint64_t counter) noexcept { start_ = std::max(start_, counter); }

@@ -1,4 +1,4 @@
-// Adds a deadline to any removable type (forgetting.hpp). After the deadline, readers see an empty state.
+// Adds a deadline to any removable type (gc.hpp). After the deadline, readers see an empty state.
 //
 //   expiring<or_set<std::string>> basket;
 //   auto delta = basket.change(here, now, [&](auto& set) { return set.add(here, "tea"); });
@@ -11,7 +11,7 @@
 // wrote it before the expiry. The type reads no clock; times may have any unit.
 #pragma once
 
-#include <phoenix/crdt/forgetting.hpp>
+#include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/mv_register.hpp>
 
 #include <algorithm>
@@ -70,7 +70,7 @@ public:
         return delta;
     }
 
-    // --- The requirements of removable, retiring and foldable (forgetting.hpp).
+    // --- The requirements of removable, retiring and foldable (gc.hpp).
 
     /// Keeps the deadline, so that data that arrives late expires too.
     expiring remove_all(const replica_id& here) {

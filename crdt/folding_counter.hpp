@@ -6,7 +6,7 @@
 //   other.remove_all(there);                // removes these 3, but no concurrent increment
 //
 // Like a pn_counter, it has a share (two totals) for each writing replica. However, a node folds (merges) the shares of
-// its earlier runs into one, and forgets shares that were reset (forgetting.hpp). Prefer this type to pn_counter if a
+// its earlier runs into one, and forgets shares that were reset (gc.hpp). Prefer this type to pn_counter if a
 // counter outlives many restarts or may be removed. A share takes 64 bytes in memory, and about 12 when serialized.
 //
 // Negative amounts throw errc::negative_amount. A total above 2^64 - 1 throws errc::counter_overflow. value() saturates.
@@ -16,7 +16,7 @@
 #include <phoenix/crdt/core/counter_operations.hpp>
 #include <phoenix/crdt/core/share_table.hpp>
 #include <phoenix/crdt/core/state_editor.hpp>
-#include <phoenix/crdt/forgetting.hpp>
+#include <phoenix/crdt/gc.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -42,7 +42,7 @@ public:
 
     [[nodiscard]] std::int64_t value() const noexcept;
 
-    // --- The requirements of foldable and retiring (forgetting.hpp).
+    // --- The requirements of foldable and retiring (gc.hpp).
 
     folding_counter remove_all(const replica_id& here);
 

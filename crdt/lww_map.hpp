@@ -27,7 +27,7 @@
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/core/write_stamp.hpp>
 #include <phoenix/crdt/explain.hpp>
-#include <phoenix/crdt/forgetting.hpp>
+#include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/lww_register.hpp>
 
@@ -173,7 +173,7 @@ public:
 
     [[nodiscard]] bool has_garbage() const noexcept { return tombstones() > 0; }
 
-    /// The same as compact(): see forgetting.hpp.
+    /// The same as compact(): see gc.hpp.
     void forget(const lww_map& stable, const replica_id& /*here*/) { compact(stable); }
 
     void write_content(byte_writer& out) const {

@@ -4,7 +4,7 @@
 #pragma once
 
 #include <phoenix/replication/core/subscription.hpp>
-#include <phoenix/replication/store/typed_object.hpp>
+#include <phoenix/replication/shard/store/typed_object.hpp>
 
 #include <functional>
 #include <string>

@@ -15,12 +15,12 @@
 #include <phoenix/codec/client_messages.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/anti_entropy/repair_options.hpp>
+#include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/change.hpp>
-#include <phoenix/replication/level.hpp>
-#include <phoenix/replication/session/security_options.hpp>
-#include <phoenix/replication/session/session_options.hpp>
-#include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/transport/security_options.hpp>
+#include <phoenix/replication/transport/session_options.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <algorithm>
 #include <chrono>

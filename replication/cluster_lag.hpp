@@ -35,7 +35,7 @@ struct member_lag {
     std::uint64_t changes = 0;
     /// The time since the oldest of these changes was made or arrived here.
     net::nanoseconds age{0};
-    /// Objects that differed at the last comparison (anti_entropy/convergence.hpp). Only linked members are compared.
+    /// Objects that differed at the last comparison (shard/repair/convergence.hpp). Only linked members are compared.
     std::uint64_t differing_objects = 0;
 
     /// False for an unreachable member, since this node may not know which changes that member has.

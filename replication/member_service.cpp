@@ -9,9 +9,9 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/detail/list_keeper.hpp>
-#include <phoenix/replication/detail/protocol_host.hpp>
-#include <phoenix/replication/detail/quorum.hpp>
-#include <phoenix/replication/membership/list_rules.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
+#include <phoenix/replication/shard/consistency/quorum.hpp>
+#include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/raft/log/record_file.hpp>
 
 #include <algorithm>

@@ -16,7 +16,7 @@
 
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/membership/departure.hpp>
+#include <phoenix/replication/cluster/departure.hpp>
 
 #include <chrono>
 #include <cstdint>

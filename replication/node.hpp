@@ -33,21 +33,21 @@
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/anti_entropy/repair_options.hpp>
+#include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/change.hpp>
-#include <phoenix/replication/delta/delta_options.hpp>
-#include <phoenix/replication/durability/durability_options.hpp>
-#include <phoenix/replication/forgetting/forgetting_options.hpp>
-#include <phoenix/replication/membership/departure.hpp>
-#include <phoenix/replication/membership/failure_detector_options.hpp>
-#include <phoenix/replication/membership/life_cycle_options.hpp>
+#include <phoenix/replication/shard/delta/delta_options.hpp>
+#include <phoenix/replication/shard/persistence/durability_options.hpp>
+#include <phoenix/replication/shard/gc/gc_options.hpp>
+#include <phoenix/replication/cluster/departure.hpp>
+#include <phoenix/replication/cluster/failure_detector_options.hpp>
+#include <phoenix/replication/shard/progress/life_cycle_options.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/peer_event.hpp>
 #include <phoenix/replication/presence/presence_options.hpp>
-#include <phoenix/replication/session/security_options.hpp>
-#include <phoenix/replication/session/session_options.hpp>
-#include <phoenix/replication/store/object_store.hpp>
-#include <phoenix/replication/store/type_registry.hpp>
+#include <phoenix/replication/transport/security_options.hpp>
+#include <phoenix/replication/transport/session_options.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/shard/store/type_registry.hpp>
 #include <phoenix/replication/telemetry/recording_options.hpp>
 #include <phoenix/replication/telemetry/trace_options.hpp>
 
@@ -306,7 +306,7 @@ public:
     /// withheld (BEHAVIOUR.md, "Withheld changes"), no other node and no disk ever acknowledges the mark.
     [[nodiscard]] write_mark mark();
 
-    /// Returns the members that are known to have all writes up to `mark`. Include level.hpp. Copies lost in a restart
+    /// Returns the members that are known to have all writes up to `mark`. Include consistency_level.hpp. Copies lost in a restart
     /// do not count, and durable copies count only while their node is linked to this one.
     [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, const level& wanted) const;
 
@@ -320,7 +320,7 @@ public:
 
     /// Waits until this node has everything that enough members had when the wait began, or until `timeout` has passed.
     /// Once level::majority is met, local reads see every write that a majority had acknowledged before the wait. Nodes
-    /// that are loading do not count. Include level.hpp. Throws errc::invalid_options for a durable level.
+    /// that are loading do not count. Include consistency_level.hpp. Throws errc::invalid_options for a durable level.
     [[nodiscard]] net::task<acknowledgements> read_barrier(const level& wanted, net::nanoseconds timeout);
 
     /// Returns a token for everything that was written or could be read on this node so far. Include causal_token.hpp.
@@ -356,7 +356,7 @@ public:
 
     /// Fetches all ordinary objects of a linked peer and joins them, even if the nodes seem to be equal (BEHAVIOUR.md,
     /// "Full sync"). Local changes are kept, and both nodes go on serving. Failures are results: include
-    /// delta/full_sync.hpp. Cancelling the task ends only the wait, not the transfer. The node must outlive the task.
+    /// shard/delta/full_sync.hpp. Cancelling the task ends only the wait, not the transfer. The node must outlive the task.
     [[nodiscard]] net::task<full_sync_result> request_full_sync(std::uint64_t peer);
 
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the
@@ -365,7 +365,7 @@ public:
     /// node_options::members is set or the list is agreed (member_service.hpp).
     bool forget(std::uint64_t node, departure how = departure::for_now);
 
-    /// True if the heartbeats of a node are overdue (membership/failure_detector.hpp). False if it was never linked.
+    /// True if the heartbeats of a node are overdue (cluster/failure_detector.hpp). False if it was never linked.
     [[nodiscard]] bool is_suspected(std::uint64_t node) const noexcept;
 
     /// Uses other TLS credentials for new links. Within security_options::check_interval, links whose peers they revoke

@@ -6,18 +6,18 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/anti_entropy/convergence.hpp>
-#include <phoenix/replication/delta/delta_counters.hpp>
-#include <phoenix/replication/delta/transfer_status.hpp>
-#include <phoenix/replication/durability/durability_status.hpp>
-#include <phoenix/replication/forgetting/forgetting_status.hpp>
+#include <phoenix/replication/shard/repair/convergence.hpp>
+#include <phoenix/replication/shard/delta/delta_counters.hpp>
+#include <phoenix/replication/shard/delta/transfer_status.hpp>
+#include <phoenix/replication/shard/persistence/durability_status.hpp>
+#include <phoenix/replication/shard/gc/gc_status.hpp>
 #include <phoenix/replication/lag_status.hpp>
-#include <phoenix/replication/session/link_compression.hpp>
-#include <phoenix/replication/session/link_totals.hpp>
-#include <phoenix/replication/session/mesh_counters.hpp>
-#include <phoenix/replication/session/refusal_status.hpp>
-#include <phoenix/replication/session/security_options.hpp>
-#include <phoenix/replication/session/target_status.hpp>
+#include <phoenix/replication/transport/link_compression.hpp>
+#include <phoenix/replication/transport/link_totals.hpp>
+#include <phoenix/replication/transport/mesh_counters.hpp>
+#include <phoenix/replication/transport/refusal_status.hpp>
+#include <phoenix/replication/transport/security_options.hpp>
+#include <phoenix/replication/transport/target_status.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -59,7 +59,7 @@ struct peer_status {
     /// True if the link was cut by node::cut().
     bool is_cut = false;
     bool is_member = true;
-    /// The verdict of the failure detector (membership/failure_detector.hpp).
+    /// The verdict of the failure detector (cluster/failure_detector.hpp).
     double phi = 0;
     bool is_suspected = false;
     /// Number of batches that this node has and the peer may lack.
@@ -90,7 +90,7 @@ struct memory_status {
     buffer_status batches;
     /// The backlog of changes not yet written to disk. The share is 0 without node_options::directory.
     buffer_status journal;
-    /// Temporary copies of objects, made in order to drop their tombstones (forgetting/collector.hpp).
+    /// Temporary copies of objects, made in order to drop their tombstones (shard/gc/tombstone_collector.hpp).
     buffer_status forgetting;
     /// The rest of the limit, less the buffer of a recording, for the objects and the links; 0 without a limit.
     std::size_t objects_share = 0;
@@ -114,7 +114,7 @@ struct node_status {
     std::string driver;
     /// The listen addresses, with the ports that the kernel chose.
     std::vector<net::endpoint> listens;
-    /// Phase of the node's life cycle (membership/life_cycle.hpp).
+    /// Phase of the node's life cycle (shard/progress/life_cycle.hpp).
     codec::node_phase phase = codec::node_phase::loading;
     bool is_overtaken = false;
     /// In microseconds since 1970.

@@ -8,7 +8,7 @@
 //   const subscription watching = names.on_change([](const auto& all, const auto& added) { ... });
 //   names.remove();
 //   const auto add_bob = [](auto set) { set.add("bob"); };
-//   const acknowledgements written = co_await names.edit(add_bob, level::majority, 50ms);      // level.hpp
+//   const acknowledgements written = co_await names.edit(add_bob, level::majority, 50ms);      // consistency_level.hpp
 //   auto visits = self.open<crdt::expiring<crdt::folding_counter>>("visits");
 //   visits.edit([](auto counter) { counter.increment(); });
 //   visits.expire_after(std::chrono::minutes(1));
@@ -21,7 +21,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/change.hpp>
-#include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -91,7 +91,7 @@ public:
     }
 
     /// Like edit() and change(), but returns a task. The task waits until this write and all earlier ones of the node
-    /// meet a level, or until `timeout` has passed. Include level.hpp. The call itself, not the task, makes or refuses
+    /// meet a level, or until `timeout` has passed. Include consistency_level.hpp. The call itself, not the task, makes or refuses
     /// the write. The write stays even if the level is not met, or if the task is cancelled. Never call these within
     /// node::change_together().
     template <class Edit>
@@ -118,7 +118,7 @@ public:
     bool remove() {
         static_assert(
             crdt::removable<T>,
-            "remove() expects a removable type (crdt/forgetting.hpp): a folding_counter instead of a "
+            "remove() expects a removable type (crdt/gc.hpp): a folding_counter instead of a "
             "pn_counter, or an or_map instead of an lww_map, for example");
         const stored_object* const found = store().find_object(*type_, key_);
         if (found == nullptr || found->is_removed()) {

@@ -4,7 +4,7 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/state/core/field_service.hpp>
+#include <phoenix/replication/agents/core/field_service.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
 #include <system_error>

@@ -1,4 +1,4 @@
-// A node for agents whose fields each have a policy: start here, and read state/README.md.
+// A node for agents whose fields each have a policy: start here, and read agents/README.md.
 //
 //   struct worker_state {
 //       state::field<state::counter> request_count{state::policy::request_count};
@@ -18,11 +18,11 @@
 #include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/service_options.hpp>
-#include <phoenix/replication/state/agent.hpp>
-#include <phoenix/replication/state/cache/cache_options.hpp>
-#include <phoenix/replication/state/conflict.hpp>
-#include <phoenix/replication/state/schema.hpp>
-#include <phoenix/replication/state/types.hpp>
+#include <phoenix/replication/agents/agent.hpp>
+#include <phoenix/replication/agents/cache/cache_options.hpp>
+#include <phoenix/replication/agents/conflict.hpp>
+#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/agents/types.hpp>
 
 #include <cstddef>
 #include <memory>
@@ -86,10 +86,10 @@ public:
     [[nodiscard]] net::task<state::update_result> resolve(const state::field_conflict& found,
                                                           std::size_t write);
 
-    /// Returns the fields that a member declares differently. Include state/exchange/schema_exchange.hpp.
+    /// Returns the fields that a member declares differently. Include agents/exchange/schema_exchange.hpp.
     [[nodiscard]] std::vector<state::dispute> disputes() const;
 
-    /// Include state/cache/cache_status.hpp.
+    /// Include agents/cache/cache_status.hpp.
     [[nodiscard]] state::cache_status cache_status() const;
 
     /// The node that carries the fields, for its status, its metrics and further objects.

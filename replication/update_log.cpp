@@ -1,6 +1,6 @@
 #include <phoenix/replication/update_log.hpp>
 
-#include <phoenix/replication/store/type_registry.hpp>
+#include <phoenix/replication/shard/store/type_registry.hpp>
 
 #include <algorithm>
 #include <chrono>

@@ -15,7 +15,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/store/stored_object.hpp>
+#include <phoenix/replication/shard/store/stored_object.hpp>
 
 #include <array>
 #include <cstddef>

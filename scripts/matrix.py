@@ -22,7 +22,7 @@ from peers.processes import ROOT, Failed, build
 
 FOLDER = ROOT / "build" / "matrix"
 RELEASE = ROOT / "build" / "release"
-PEER = "examples/resp/phoenix-peer"
+PEER = "examples/peer/phoenix-peer"
 TOOLS = "cmake ninja meson pkg-config"
 LIBRARIES = "asio flatbuffers libboost-devel liburing openssl cli11 tomlplusplus xxhash zlib lz4-c snappy zstd ncurses rapidcheck"
 ARM_LIBRARIES = "liburing-dev libxxhash-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev"
@@ -35,7 +35,7 @@ class Scope:
 
 
 # The other end-to-end tests have time limits that need an optimized build.
-UNIT_TESTS = Scope("all", "^(net|codec|crdt|replication|resp)/|^house/(mistakes|char|package|service)"
+UNIT_TESTS = Scope("all", "^(net|codec|crdt|replication|resp)/|^lint/(mistakes|char|package|service)"
                           "|^peers/(config|arguments)")
 RUNTIME = Scope("phoenix_tests_net phoenix_tests_codec", "^(net|codec)/")
 CODEC = Scope("phoenix_tests_codec", "^codec/")
@@ -111,7 +111,7 @@ def with_meson(job, packages, standard):
 
 def in_a_service(job):
     headers = job.download(job.folder / "packages", "asio libboost-headers") / "include"
-    job.run("testing", sys.executable, "-B", "tests/house/service/try_service.py", RELEASE, f"-DSERVICE_ASIO={headers}",
+    job.run("testing", sys.executable, "-B", "tests/lint/service/try_service.py", RELEASE, f"-DSERVICE_ASIO={headers}",
             f"-DSERVICE_BOOST={headers}")
 
 

@@ -13,5 +13,5 @@ endforeach
 if get_option('examples')
   subdir('simulation')
 endif
-subdir('house')
+subdir('lint')
 subdir('peers')

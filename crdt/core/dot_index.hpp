@@ -7,7 +7,7 @@
 #include <phoenix/crdt/core/blocks.hpp>
 #include <phoenix/crdt/core/compact_dot.hpp>
 #include <phoenix/crdt/core/hash_index.hpp>
-#include <phoenix/crdt/core/place_index.hpp>
+#include <phoenix/crdt/core/position_index.hpp>
 #include <phoenix/crdt/core/short_vector.hpp>
 
 #include <array>

@@ -16,7 +16,7 @@
 #include <phoenix/crdt/core/dot_store.hpp>
 #include <phoenix/crdt/core/key_hash.hpp>
 #include <phoenix/crdt/core/one_or_many.hpp>
-#include <phoenix/crdt/core/place_index.hpp>
+#include <phoenix/crdt/core/position_index.hpp>
 #include <phoenix/crdt/core/prefetch.hpp>
 
 #include <algorithm>

@@ -278,7 +278,7 @@ sequence_tree::node_index sequence_tree::previous_of(node_index at, std::uint64_
     return none;
 }
 
-// Explicit instantiations for sequence_place.cpp.
+// Explicit instantiations for sequence_position.cpp.
 template sequence_tree::node_index
 sequence_tree::previous_of<sequence_tree::measure::depth>(node_index, std::uint64_t) const noexcept;
 template sequence_tree::node_index

@@ -246,7 +246,7 @@ private:
     template <measure Measure>
     [[nodiscard]] node_index previous_of(node_index at, std::uint64_t most) const noexcept;
 
-    // Defined in sequence_place.cpp: placing elements in the list.
+    // Defined in sequence_position.cpp: placing elements in the list.
     [[nodiscard]] bool extend(place parent, const sequence_span& added);
     node_index split(node_index at, std::uint64_t offset);
     void join_next(node_index at);

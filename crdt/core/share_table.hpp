@@ -1,4 +1,4 @@
-// The per-replica shares of a counter that supports resetting, forgetting and folding (forgetting.hpp).
+// The per-replica shares of a counter that supports resetting, forgetting and folding (gc.hpp).
 //
 // Each replica has a share, with one total for its increments and one for its decrements. Think of a total `n` as `n`
 // units, numbered from 1 to `n`. Two more numbers determine which units count towards the value:
@@ -17,7 +17,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/explain.hpp>
-#include <phoenix/crdt/forgetting.hpp>
+#include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/max_map.hpp>
 #include <phoenix/crdt/replica.hpp>
 
@@ -103,7 +103,7 @@ public:
         }
     }
 
-    // --- Forgetting (forgetting.hpp).
+    // --- Forgetting (gc.hpp).
 
     [[nodiscard]] bool has_garbage() const noexcept { return std::ranges::any_of(shares_, is_reset); }
 

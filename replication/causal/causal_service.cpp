@@ -9,7 +9,7 @@
 #include <phoenix/replication/causal/detail/stability_tracker.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/membership/membership.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 
 #include <algorithm>
 #include <array>

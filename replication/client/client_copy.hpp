@@ -9,7 +9,7 @@
 
 #include <phoenix/codec/client_messages.hpp>
 #include <phoenix/replication/core/callback_list.hpp>
-#include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -11,7 +11,7 @@
 #include <phoenix/replication/client/copy_stream.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/core/state_budget.hpp>
-#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 
 #include <cstddef>
 #include <cstdint>

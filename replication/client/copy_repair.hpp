@@ -10,8 +10,8 @@
 
 #include <phoenix/codec/client_messages.hpp>
 #include <phoenix/codec/repair_messages.hpp>
-#include <phoenix/replication/anti_entropy/difference_search.hpp>
-#include <phoenix/replication/anti_entropy/state_index.hpp>
+#include <phoenix/replication/shard/repair/difference_search.hpp>
+#include <phoenix/replication/shard/repair/state_index.hpp>
 #include <phoenix/replication/client/client_copy.hpp>
 
 #include <cstddef>

@@ -163,7 +163,7 @@ public:
     /// that keeps only a few frames in flight can rely on that margin. Called whenever a link comes up.
     [[nodiscard]] virtual std::uint64_t bulk_window() const noexcept { return 0; }
 
-    /// True if this protocol also gets links to visitors. A visitor (visitor.hpp) is a process that inspects a node's
+    /// True if this protocol also gets links to visitors. A visitor (admin_client.hpp) is a process that inspects a node's
     /// objects without joining the cluster. Clients (client.hpp) are visitors, too.
     [[nodiscard]] virtual bool serves_visitors() const noexcept { return false; }
 

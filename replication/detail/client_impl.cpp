@@ -9,8 +9,8 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
-#include <phoenix/replication/session/backoff.hpp>
-#include <phoenix/replication/session/socket_transport.hpp>
+#include <phoenix/replication/transport/backoff.hpp>
+#include <phoenix/replication/transport/socket_transport.hpp>
 
 #include <algorithm>
 #include <chrono>

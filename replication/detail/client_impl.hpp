@@ -7,10 +7,10 @@
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/client/client_copy.hpp>
 #include <phoenix/replication/client/copy_repair.hpp>
-#include <phoenix/replication/detail/quorum.hpp>
-#include <phoenix/replication/session/greeter.hpp>
-#include <phoenix/replication/session/link_credentials.hpp>
-#include <phoenix/replication/session/session.hpp>
+#include <phoenix/replication/shard/consistency/quorum.hpp>
+#include <phoenix/replication/transport/handshaker.hpp>
+#include <phoenix/replication/transport/link_credentials.hpp>
+#include <phoenix/replication/transport/session.hpp>
 
 #include <cstdint>
 #include <deque>

@@ -1,6 +1,6 @@
 #include <phoenix/replication/detail/lag.hpp>
 
-#include <phoenix/replication/membership/holders.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
 
 #include <algorithm>
 #include <optional>

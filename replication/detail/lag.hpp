@@ -2,11 +2,11 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/anti_entropy/convergence.hpp>
+#include <phoenix/replication/shard/repair/convergence.hpp>
 #include <phoenix/replication/cluster_lag.hpp>
-#include <phoenix/replication/delta/delta_machine.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/lag_status.hpp>
-#include <phoenix/replication/session/mesh.hpp>
+#include <phoenix/replication/transport/mesh.hpp>
 
 #include <cstddef>
 

@@ -3,8 +3,8 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/detail/protocol_host.hpp>
-#include <phoenix/replication/membership/list_rules.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
+#include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/raft/group/member_plan.hpp>
 
 #include <algorithm>

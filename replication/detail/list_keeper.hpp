@@ -9,7 +9,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/member_service.hpp>
-#include <phoenix/replication/membership/list_exchange.hpp>
+#include <phoenix/replication/cluster/list_exchange.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include <cstddef>

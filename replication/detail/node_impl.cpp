@@ -10,7 +10,7 @@
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
-#include <phoenix/replication/membership/membership_client.hpp>
+#include <phoenix/replication/cluster/membership_client.hpp>
 
 #include <algorithm>
 #include <chrono>

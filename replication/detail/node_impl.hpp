@@ -6,34 +6,34 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/anti_entropy/anti_entropy.hpp>
+#include <phoenix/replication/shard/repair/anti_entropy.hpp>
 #include <phoenix/replication/client/client_server.hpp>
 #include <phoenix/replication/cluster_lag.hpp>
-#include <phoenix/replication/delta/delta_machine.hpp>
-#include <phoenix/replication/detail/node_tracing.hpp>
-#include <phoenix/replication/detail/notifier.hpp>
-#include <phoenix/replication/detail/protocol_host.hpp>
-#include <phoenix/replication/detail/quorum.hpp>
-#include <phoenix/replication/detail/read_tracker.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/shard/write_tracing.hpp>
+#include <phoenix/replication/shard/notifier.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
+#include <phoenix/replication/shard/consistency/quorum.hpp>
+#include <phoenix/replication/shard/consistency/read_tracker.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
-#include <phoenix/replication/detail/timed_protocol.hpp>
-#include <phoenix/replication/detail/token_tracker.hpp>
-#include <phoenix/replication/detail/write_tracker.hpp>
-#include <phoenix/replication/durability/persistence.hpp>
-#include <phoenix/replication/forgetting/forgetter.hpp>
-#include <phoenix/replication/membership/barriers.hpp>
-#include <phoenix/replication/membership/clock_exchange.hpp>
-#include <phoenix/replication/membership/failure_detector.hpp>
-#include <phoenix/replication/membership/identity_watch.hpp>
-#include <phoenix/replication/membership/life_cycle.hpp>
-#include <phoenix/replication/membership/member_exchange.hpp>
-#include <phoenix/replication/membership/member_source.hpp>
+#include <phoenix/replication/transport/timed_protocol.hpp>
+#include <phoenix/replication/shard/consistency/token_tracker.hpp>
+#include <phoenix/replication/shard/consistency/write_tracker.hpp>
+#include <phoenix/replication/shard/persistence/persistence.hpp>
+#include <phoenix/replication/shard/gc/garbage_collector.hpp>
+#include <phoenix/replication/shard/progress/barriers.hpp>
+#include <phoenix/replication/cluster/clock_exchange.hpp>
+#include <phoenix/replication/cluster/failure_detector.hpp>
+#include <phoenix/replication/cluster/identity_watch.hpp>
+#include <phoenix/replication/shard/progress/life_cycle.hpp>
+#include <phoenix/replication/cluster/member_exchange.hpp>
+#include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
-#include <phoenix/replication/placement/domain_settings.hpp>
+#include <phoenix/replication/keyspace/domain_settings.hpp>
 #include <phoenix/replication/presence/presence_service.hpp>
-#include <phoenix/replication/session/mesh.hpp>
-#include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/transport/mesh.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/telemetry/frame_recorder.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 #include <phoenix/replication/update_log.hpp>
@@ -186,7 +186,7 @@ private:
     /// Counts a frame as progress of loading if it has continued a transfer or a large batch.
     void record_loading_progress(const session& from, codec::frame_kind kind);
     void log_stalled_peers();
-    /// If this node is stale, makes it reload its data (membership/watermarks.hpp).
+    /// If this node is stale, makes it reload its data (shard/progress/watermarks.hpp).
     void advance_reload();
     void begin_handover(std::uint64_t to);
     void reload();

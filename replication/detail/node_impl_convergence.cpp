@@ -1,7 +1,7 @@
 // The functions of node_impl for convergence: the lag and agreement of the members, full syncs, and recent writes.
 #include <phoenix/replication/detail/lag.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
-#include <phoenix/replication/membership/holders.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
 
 #include <algorithm>
 #include <memory>

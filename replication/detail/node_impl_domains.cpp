@@ -1,6 +1,6 @@
 // The settings that the node's own replication domain shares with those of placement.
 #include <phoenix/replication/detail/node_impl.hpp>
-#include <phoenix/replication/session/mac.hpp>
+#include <phoenix/replication/transport/mac.hpp>
 
 #include <span>
 

@@ -1,5 +1,5 @@
 // Reloads a stale node. A node is stale if it has missed removals that its peers have since forgotten. Such a node
-// hands over its changes, drops its state, and loads again (membership/watermarks.hpp).
+// hands over its changes, drops its state, and loads again (shard/progress/watermarks.hpp).
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/detail/quorum.hpp>
+#include <phoenix/replication/shard/consistency/quorum.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 

@@ -1,11 +1,11 @@
 // Parts of the status of a node.
 #pragma once
 
-#include <phoenix/replication/delta/delta_machine.hpp>
-#include <phoenix/replication/detail/protocol_host.hpp>
-#include <phoenix/replication/membership/failure_detector.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
+#include <phoenix/replication/cluster/failure_detector.hpp>
 #include <phoenix/replication/node_status.hpp>
-#include <phoenix/replication/session/mesh.hpp>
+#include <phoenix/replication/transport/mesh.hpp>
 
 #include <cstdint>
 #include <string>

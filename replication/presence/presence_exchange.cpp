@@ -2,8 +2,8 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/membership/failure_detector.hpp>
-#include <phoenix/replication/membership/member_list.hpp>
+#include <phoenix/replication/cluster/failure_detector.hpp>
+#include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/presence/presence_service.hpp>
 
 #include <algorithm>

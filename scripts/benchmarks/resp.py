@@ -48,8 +48,8 @@ RATE = ("", "requests/s")
 SERVER_TIME = (", CPU per request", "us")
 FOLLOWER_TIME = (", CPU of the follower per request", "us")
 SENT = (", sent per write", "bytes")
-PEER = "../../examples/resp/phoenix-peer" # relative to the folder tests/bench of a build
-LOADER = "../../examples/bench/phoenix-bench"
+PEER = "../../examples/peer/phoenix-peer" # relative to the folder tests/bench of a build
+LOADER = "../../examples/tools/bench/phoenix-bench"
 
 CPUS = sorted(os.sched_getaffinity(0))
 SERVER_CPU, OTHER_CPU = CPUS[0], CPUS[-1]

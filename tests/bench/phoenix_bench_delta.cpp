@@ -16,7 +16,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 

@@ -11,7 +11,7 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
-#include <phoenix/replication/state/cache/cache_service.hpp>
+#include <phoenix/replication/agents/cache/cache_service.hpp>
 #include <phoenix/replication/state_node.hpp>
 
 #include "crdt/measure.hpp"

@@ -1,4 +1,4 @@
-// Range-based set reconciliation, for comparison with the method of Phoenix (anti_entropy/key_sketch.hpp). Two sides
+// Range-based set reconciliation, for comparison with the method of Phoenix (shard/repair/key_sketch.hpp). Two sides
 // find the ids that only one of them has.
 //
 //   range_reconciliation ours(own_ids), theirs(other_ids);

@@ -1,4 +1,4 @@
-// A malicious peer can make a delta machine (delta_machine.hpp) join data that no valid batch contains: through a state
+// A malicious peer can make a delta machine (replicator.hpp) join data that no valid batch contains: through a state
 // transfer, or through a batch that the machine refuses after joining some entries. This class records such data.
 //
 // The other nodes may never get this data. If the peer claims to have batches that the machine lacks, the machine
@@ -13,7 +13,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/delta/part_assembly.hpp>
+#include <phoenix/replication/shard/delta/part_assembly.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -5,7 +5,7 @@
 // of unpacked and refused frames for each method.
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/error.hpp>
-#include <phoenix/codec/packing.hpp>
+#include <phoenix/codec/frame_compression.hpp>
 
 #include "../codec/random_frames.hpp"
 

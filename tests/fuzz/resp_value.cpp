@@ -6,7 +6,7 @@
 
 #include <array>
 
-#include <resp/redis_value.hpp>
+#include <peer/keyspace/redis_value.hpp>
 
 namespace {
 

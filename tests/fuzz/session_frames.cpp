@@ -1,4 +1,4 @@
-// Sends arbitrary frames to a handshake or to a delta machine. Delta machines (delta_machine.hpp) synchronize replicas.
+// Sends arbitrary frames to a handshake or to a delta machine. Delta machines (replicator.hpp) synchronize replicas.
 //
 // The first eight bytes of an input select the test, and a stream of frames follows. Before these frames, a handshake
 // may receive a correct hello, optionally followed by a correct proof. For some inputs, the test replaces all proofs by
@@ -17,8 +17,8 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/delta/delta_machine.hpp>
-#include <phoenix/replication/session/handshake.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/transport/handshake.hpp>
 
 #include "../codec/random_frames.hpp"
 #include "../codec/read_again.hpp"

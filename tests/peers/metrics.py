@@ -24,7 +24,7 @@ from judge import expect, say
 from peers.processes import HOST, ROOT, Cluster, Process, expect_timely, free_ports, within
 from raft_group import ask
 
-ALERTS = ROOT / "examples/resp/alerts.yml"
+ALERTS = ROOT / "examples/peer/alerts.yml"
 TABLE = ROOT / "replication/telemetry/METRICS.md"
 # These series exist only briefly. tests/replication/telemetry covers the series of transfers.
 FLEETING = ("phoenix_transfer_", "phoenix_forgetting_blocked")

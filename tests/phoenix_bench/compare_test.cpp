@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include <bench/compare.hpp>
+#include <tools/bench/compare.hpp>
 
 using namespace bench;
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include <bench/options.hpp>
+#include <tools/bench/options.hpp>
 
 using namespace bench;
 

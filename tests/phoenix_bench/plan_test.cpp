@@ -5,8 +5,8 @@
 #include <functional>
 #include <string>
 
-#include <bench/plan.hpp>
-#include <bench/schedule.hpp>
+#include <tools/bench/plan.hpp>
+#include <tools/bench/schedule.hpp>
 
 using namespace std::chrono_literals;
 using namespace bench;

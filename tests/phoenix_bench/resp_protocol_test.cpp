@@ -10,8 +10,8 @@
 #include <string_view>
 #include <vector>
 
-#include <bench/resp_protocol.hpp>
-#include <bench/resp_server.hpp>
+#include <tools/bench/resp_protocol.hpp>
+#include <tools/bench/resp_server.hpp>
 
 namespace bench {
 

@@ -18,8 +18,8 @@
 #include <string_view>
 #include <utility>
 
-#include <bench/client.hpp>
-#include <resp/protocol.hpp>
+#include <tools/bench/client.hpp>
+#include <peer/protocol/protocol.hpp>
 
 namespace bench {
 

@@ -20,8 +20,8 @@
 #include <variant>
 #include <vector>
 
-#include <bench/control.hpp>
-#include <bench/server.hpp>
+#include <tools/bench/control.hpp>
+#include <tools/bench/server.hpp>
 
 using namespace bench;
 namespace json = boost::json;

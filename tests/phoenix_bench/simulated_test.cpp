@@ -15,10 +15,10 @@
 #include <string>
 #include <utility>
 
-#include <bench/client.hpp>
-#include <bench/control.hpp>
-#include <bench/server.hpp>
-#include <bench/workload.hpp>
+#include <tools/bench/client.hpp>
+#include <tools/bench/control.hpp>
+#include <tools/bench/server.hpp>
+#include <tools/bench/workload.hpp>
 
 using namespace std::chrono_literals;
 using namespace bench;

@@ -4,8 +4,8 @@
 #include <string>
 #include <string_view>
 
-#include <bench/terminal.hpp>
-#include <bench/workload.hpp>
+#include <tools/bench/terminal.hpp>
+#include <tools/bench/workload.hpp>
 
 using namespace bench;
 

@@ -1,6 +1,6 @@
 #include <boost/test/unit_test.hpp>
 
-#include <bench/text.hpp>
+#include <tools/bench/text.hpp>
 
 using namespace bench;
 

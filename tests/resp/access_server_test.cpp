@@ -16,10 +16,10 @@
 #include <system_error>
 #include <vector>
 
-#include <resp/client_ports.hpp>
-#include <resp/client_source.hpp>
-#include <resp/client_stream.hpp>
-#include <resp/login_throttle.hpp>
+#include <peer/server/client_ports.hpp>
+#include <peer/acl/client_source.hpp>
+#include <peer/protocol/client_stream.hpp>
+#include <peer/acl/login_throttle.hpp>
 
 namespace resp {
 

@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include <resp/acl_file.hpp>
-#include <resp/command.hpp>
+#include <peer/acl/acl_file.hpp>
+#include <peer/commands/command.hpp>
 
 namespace resp {
 

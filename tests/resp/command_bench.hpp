@@ -16,8 +16,8 @@
 #include <utility>
 #include <vector>
 
-#include <resp/command.hpp>
-#include <resp/executor.hpp>
+#include <peer/commands/command.hpp>
+#include <peer/commands/executor.hpp>
 
 namespace resp {
 

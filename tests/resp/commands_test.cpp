@@ -11,8 +11,8 @@
 #include <string_view>
 #include <vector>
 
-#include <resp/command.hpp>
-#include <resp/glob.hpp>
+#include <peer/commands/command.hpp>
+#include <peer/protocol/glob.hpp>
 
 namespace resp {
 

@@ -11,8 +11,8 @@
 #include <string_view>
 #include <vector>
 
-#include <resp/protocol.hpp>
-#include <resp/reply_backlog.hpp>
+#include <peer/protocol/protocol.hpp>
+#include <peer/server/reply_backlog.hpp>
 
 namespace resp {
 

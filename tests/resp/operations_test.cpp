@@ -6,7 +6,7 @@
 #include <string>
 #include <system_error>
 
-#include <resp/operation_commands.hpp>
+#include <peer/commands/operation_commands.hpp>
 
 namespace resp {
 

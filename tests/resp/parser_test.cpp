@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include <resp/protocol.hpp>
+#include <peer/protocol/protocol.hpp>
 
 namespace resp {
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include <resp/secret_file.hpp>
+#include <peer/config/secret_file.hpp>
 
 namespace resp {
 

@@ -3,7 +3,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/state/exchange/conflict_server.hpp>
+#include <phoenix/replication/agents/exchange/conflict_server.hpp>
 
 #include "stopped_clock.hpp"
 
@@ -17,7 +17,7 @@
 #include <system_error>
 #include <vector>
 
-#include <resp/server.hpp>
+#include <peer/server/server.hpp>
 
 namespace resp {
 

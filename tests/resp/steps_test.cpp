@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include <resp/command.hpp>
+#include <peer/commands/command.hpp>
 
 namespace resp {
 

@@ -1,7 +1,7 @@
 // A cluster clock that only the test advances.
 #pragma once
 
-#include <resp/expiry_clock.hpp>
+#include <peer/keyspace/expiry_clock.hpp>
 
 namespace resp {
 

@@ -1,7 +1,7 @@
 // Two copies of a large value exchange a digest and a delta instead of whole values.
 #include <phoenix/crdt/laws.hpp>
-#include <phoenix/replication/anti_entropy/state_index.hpp>
-#include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/shard/repair/state_index.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
 
 #include "../net/random_seed.hpp"
 
@@ -12,7 +12,7 @@
 #include <string_view>
 #include <vector>
 
-#include <resp/redis_value.hpp>
+#include <peer/keyspace/redis_value.hpp>
 
 namespace resp {
 

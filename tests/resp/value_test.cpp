@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include <resp/redis_value.hpp>
+#include <peer/keyspace/redis_value.hpp>
 
 namespace resp {
 

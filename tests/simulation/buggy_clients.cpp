@@ -3,7 +3,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/telemetry/trace_context.hpp>

@@ -7,7 +7,7 @@
 #include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/replication/causal/pure_store.hpp>
-#include <phoenix/replication/placement/placement_service.hpp>
+#include <phoenix/replication/keyspace/placement_service.hpp>
 #include <phoenix/replication/state_node.hpp>
 
 #include <cstdint>

@@ -10,9 +10,9 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/client_writes.hpp>
-#include <phoenix/replication/conflict_client.hpp>
+#include <phoenix/replication/agents/conflict_client.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 
 #include "buggy_clients.hpp"

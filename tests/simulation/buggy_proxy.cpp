@@ -2,7 +2,7 @@
 
 #include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/frame_shortener.hpp>
-#include <phoenix/codec/packing.hpp>
+#include <phoenix/codec/frame_compression.hpp>
 #include <phoenix/codec/placement_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/net/connect.hpp>
@@ -11,8 +11,8 @@
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/session/mac.hpp>
-#include <phoenix/replication/session/session_options.hpp>
+#include <phoenix/replication/transport/mac.hpp>
+#include <phoenix/replication/transport/session_options.hpp>
 
 #include <array>
 #include <cstring>

@@ -27,7 +27,7 @@
 #include <utility>
 #include <vector>
 
-#include <resp/redis_value.hpp>
+#include <peer/keyspace/redis_value.hpp>
 
 namespace phoenix::simulation {
 

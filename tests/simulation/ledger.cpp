@@ -11,7 +11,7 @@
 #include <cstdlib>
 #include <system_error>
 
-#include <resp/redis_value.hpp>
+#include <peer/keyspace/redis_value.hpp>
 
 namespace phoenix::simulation {
 

@@ -1,6 +1,6 @@
 #include "members_judge.hpp"
 
-#include <phoenix/replication/membership/membership.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/node_status.hpp>
 
 namespace phoenix::simulation {

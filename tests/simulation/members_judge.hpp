@@ -8,7 +8,7 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/member_service.hpp>
-#include <phoenix/replication/membership/membership_client.hpp>
+#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <cstdint>

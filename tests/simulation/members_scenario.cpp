@@ -15,7 +15,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 

@@ -5,7 +5,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/placement/placement_service.hpp>
+#include <phoenix/replication/keyspace/placement_service.hpp>
 
 #include <cstdint>
 #include <functional>

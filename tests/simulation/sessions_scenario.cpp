@@ -11,7 +11,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 
 #include "../replication/node/session_history.hpp"
 #include "cluster.hpp"

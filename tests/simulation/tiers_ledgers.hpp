@@ -1,9 +1,9 @@
 // The records of the scenario `tiers`. Each ledger holds the updates of one field, and checks each read against the
-// promises of replication/state/README.md.
+// promises of replication/agents/README.md.
 #pragma once
 
 #include <phoenix/net/sim/world.hpp>
-#include <phoenix/replication/state/update_result.hpp>
+#include <phoenix/replication/agents/update_result.hpp>
 
 #include <bitset>
 #include <cstddef>

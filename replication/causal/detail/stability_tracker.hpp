@@ -13,7 +13,7 @@
 #pragma once
 
 #include <phoenix/replication/causal/detail/shared_state.hpp>
-#include <phoenix/replication/membership/member_list.hpp>
+#include <phoenix/replication/cluster/member_list.hpp>
 
 #include <cstdint>
 #include <map>

@@ -6,7 +6,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/durability/data_directory.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/raft/group/detail/group_metrics.hpp>
 #include <phoenix/replication/raft/group/detail/group_runner.hpp>
 #include <phoenix/replication/raft/group/detail/member_changes.hpp>

@@ -19,7 +19,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/membership/membership_client.hpp>
+#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/raft/group/service_options.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>

@@ -3,7 +3,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
-#include <phoenix/replication/journal/patient_read.hpp>
+#include <phoenix/replication/storage/read_with_retry.hpp>
 
 #include <cstddef>
 #include <system_error>

@@ -2,7 +2,7 @@
 //
 //   lock             locked by the process that uses the directory
 //   disk             the id of the directory (disk_id.hpp)
-//   segment-N        the write-ahead log that all groups share (journal/journal.hpp)
+//   segment-N        the write-ahead log that all groups share (storage/journal.hpp)
 //   checkpoint       the number of the first record in that log that is still needed
 //   snapshot-GROUP, entries-GROUP-INDEX, incoming-GROUP-INDEX      the files of each group (group_file.hpp)
 //   promise-GROUP    the first configuration of a group, as this node has promised it to the other founders
@@ -11,7 +11,7 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/journal/journal_reader.hpp>
+#include <phoenix/replication/storage/journal_reader.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/log/group_file.hpp>
 

@@ -1,7 +1,7 @@
 // Options of the write-ahead log that the Raft groups of a node share.
 #pragma once
 
-#include <phoenix/replication/journal/journal_options.hpp>
+#include <phoenix/replication/storage/journal_options.hpp>
 
 #include <cstdint>
 #include <string_view>

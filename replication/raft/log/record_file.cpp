@@ -3,9 +3,9 @@
 #include <phoenix/codec/state_compression.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/durability/block_file.hpp>
-#include <phoenix/replication/durability/data_directory.hpp>
-#include <phoenix/replication/journal/patient_read.hpp>
+#include <phoenix/replication/storage/block_file.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
+#include <phoenix/replication/storage/read_with_retry.hpp>
 
 #include <array>
 #include <optional>

@@ -1,4 +1,4 @@
-// Files that consist of checksummed records (journal/record.hpp), and are written only once.
+// Files that consist of checksummed records (storage/record.hpp), and are written only once.
 //
 //   record_writer out = co_await record_writer::create(path + ".new");
 //   co_await out.add(make_record(kind, 0, payload));
@@ -16,7 +16,7 @@
 #include <phoenix/codec/compression.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/journal/record.hpp>
+#include <phoenix/replication/storage/record.hpp>
 
 #include <cstddef>
 #include <cstdint>

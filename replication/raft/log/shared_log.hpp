@@ -16,7 +16,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/journal/journal.hpp>
+#include <phoenix/replication/storage/journal.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/log/log_directory.hpp>
 #include <phoenix/replication/raft/log/log_options.hpp>

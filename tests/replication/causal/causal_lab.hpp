@@ -10,7 +10,7 @@
 #pragma once
 
 #include <phoenix/replication/causal/causal_service.hpp>
-#include <phoenix/replication/membership/membership.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 
 #include <cstdint>
 #include <deque>

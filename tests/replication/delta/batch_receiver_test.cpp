@@ -1,6 +1,6 @@
 // A `batch_receiver` receives batches of changes from one peer, and joins them into the objects of its node.
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/delta/batch_receiver.hpp>
+#include <phoenix/replication/shard/delta/batch_receiver.hpp>
 
 #include "part_lab.hpp"
 

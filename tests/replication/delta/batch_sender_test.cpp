@@ -1,6 +1,6 @@
 // A `batch_sender` sends batches of changes to one peer. This file also tests `send_window` and `batch_log`.
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/delta/batch_sender.hpp>
+#include <phoenix/replication/shard/delta/batch_sender.hpp>
 
 #include "part_lab.hpp"
 

@@ -13,7 +13,7 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/resettable_counter.hpp>
-#include <phoenix/replication/delta/delta_machine.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
 
 #include <chrono>
 #include <cstddef>

@@ -11,8 +11,8 @@
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/delta/own_batches.hpp>
-#include <phoenix/replication/delta/part_assembly.hpp>
+#include <phoenix/replication/shard/delta/batch_builder.hpp>
+#include <phoenix/replication/shard/delta/part_assembly.hpp>
 
 #include "lab.hpp"
 

@@ -1,8 +1,8 @@
 // A state transfer between two nodes, without a `delta_machine`. The last tests are about `uncovered_objects`, which
 // tracks objects whose changes reached a node without their batches.
-#include <phoenix/replication/delta/incoming_transfer.hpp>
-#include <phoenix/replication/delta/outgoing_transfer.hpp>
-#include <phoenix/replication/delta/uncovered_objects.hpp>
+#include <phoenix/replication/shard/delta/incoming_transfer.hpp>
+#include <phoenix/replication/shard/delta/outgoing_transfer.hpp>
+#include <phoenix/replication/shard/delta/uncovered_objects.hpp>
 
 #include "part_lab.hpp"
 

@@ -1,14 +1,14 @@
 // Checks the examples in codec/WIRE.md against the bytes that nodes send. Updates the file if `PHOENIX_REWRITE` is set.
 #include <phoenix/codec/frame_shortener.hpp>
 #include <phoenix/codec/messages.hpp>
-#include <phoenix/codec/packing.hpp>
+#include <phoenix/codec/frame_compression.hpp>
 #include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/crdt/sequence.hpp>
-#include <phoenix/replication/anti_entropy/anti_entropy.hpp>
+#include <phoenix/replication/shard/repair/anti_entropy.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/session/handshake.hpp>
+#include <phoenix/replication/transport/handshake.hpp>
 
-#include "../session/memory_transport.hpp"
+#include "../transport/memory_transport.hpp"
 #include "lab.hpp"
 
 #include <boost/test/unit_test.hpp>

@@ -7,9 +7,9 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/presence.hpp>
-#include <phoenix/replication/session/close_reason.hpp>
+#include <phoenix/replication/transport/close_reason.hpp>
 
 #include "sim_lab.hpp"
 

@@ -6,7 +6,7 @@
 #include <phoenix/replication/client/client_copy.hpp>
 #include <phoenix/replication/client/copy_stream.hpp>
 #include <phoenix/replication/client_writes.hpp>
-#include <phoenix/replication/visitor.hpp>
+#include <phoenix/replication/admin/admin_client.hpp>
 
 #include "../store/tally.hpp"
 #include "member_lab.hpp"

@@ -1,6 +1,6 @@
 // Full syncs on request, and the ratio of converged members.
 #include <phoenix/net/deadline.hpp>
-#include <phoenix/replication/delta/full_sync.hpp>
+#include <phoenix/replication/shard/delta/full_sync.hpp>
 
 #include "../telemetry/scrape.hpp"
 #include "sim_lab.hpp"

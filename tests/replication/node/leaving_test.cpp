@@ -1,7 +1,7 @@
 // Nodes leave an agreed member list, and hand over their data, their key groups and their votes.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/causal/causal_service.hpp>
-#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 
 #include "../from_environment.hpp"
 #include "member_lab.hpp"

@@ -2,7 +2,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 
 #include "../telemetry/scrape.hpp"
 #include "sim_lab.hpp"

@@ -5,7 +5,7 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/durability/data_directory.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include <utility>

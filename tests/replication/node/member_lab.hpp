@@ -7,7 +7,7 @@
 #include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
-#include <phoenix/replication/placement/placement_service.hpp>
+#include <phoenix/replication/keyspace/placement_service.hpp>
 
 #include <boost/test/unit_test.hpp>
 

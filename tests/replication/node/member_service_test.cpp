@@ -1,8 +1,8 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/level.hpp>
-#include <phoenix/replication/membership/list_rules.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include "../raft/frame_forger.hpp"

@@ -1,5 +1,5 @@
 // A subscriber with a slow callback does not delay the frames that its node sends.
-#include <phoenix/replication/detail/notifier.hpp>
+#include <phoenix/replication/shard/notifier.hpp>
 
 #include "node_lab.hpp"
 

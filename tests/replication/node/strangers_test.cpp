@@ -2,7 +2,7 @@
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/stream.hpp>
-#include <phoenix/replication/session/handshake.hpp>
+#include <phoenix/replication/transport/handshake.hpp>
 
 #include "node_lab.hpp"
 #include "relay.hpp"

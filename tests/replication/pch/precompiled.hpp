@@ -2,7 +2,7 @@
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/replication/delta/delta_machine.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
 
 #include <boost/test/unit_test.hpp>
 

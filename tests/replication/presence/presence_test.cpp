@@ -1,5 +1,5 @@
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/membership/failure_detector.hpp>
+#include <phoenix/replication/cluster/failure_detector.hpp>
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/presence/entry_table.hpp>
 

@@ -1,7 +1,7 @@
 // The log of Raft groups on disk: crashes, damage, checkpoints and backups.
 #include <phoenix/replication/core/error.hpp>
 
-#include "../durability/cancellation.hpp"
+#include "../persistence/cancellation.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>

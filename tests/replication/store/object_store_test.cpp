@@ -2,7 +2,7 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -2,7 +2,7 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/store/type_registry.hpp>
+#include <phoenix/replication/shard/store/type_registry.hpp>
 
 #include <boost/test/unit_test.hpp>
 

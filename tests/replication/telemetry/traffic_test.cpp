@@ -5,7 +5,7 @@
 #include <phoenix/codec/reflection.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/net/file.hpp>
-#include <phoenix/replication/frame_printer.hpp>
+#include <phoenix/replication/admin/frame_printer.hpp>
 
 #include "../node/sim_lab.hpp"
 

@@ -6,5 +6,5 @@
 #include <string_view>
 #include <vector>
 
-#include <resp/command.hpp>
-#include <resp/executor.hpp>
+#include <peer/commands/command.hpp>
+#include <peer/commands/executor.hpp>

@@ -1,7 +1,7 @@
 #include <phoenix/replication/raft/group/detail/cluster_view.hpp>
 
-#include <phoenix/replication/membership/holders.hpp>
-#include <phoenix/replication/membership/membership.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 
 #include <algorithm>
 

@@ -1,0 +1,258 @@
+// The subcommands of ACL, with the replies of Redis 7.0.
+#include <peer/commands/command.hpp>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <string>
+#include <vector>
+
+namespace resp {
+
+namespace {
+
+constexpr std::array acl_help_lines{
+    "ACL <subcommand> [<argument> ...]. Users are not replicated: each peer has its own. Subcommands are:",
+    "CAT [<category>]",
+    "    Lists the categories, or the commands in one of them.",
+    "DELUSER <username> [<username> ...]",
+    "    Deletes users, and closes their connections.",
+    "DRYRUN <username> <command> [<argument> ...]",
+    "    Checks whether a user may run a command.",
+    "GENPASS [<bits>]",
+    "    Returns a random password of 256 bits, or of the given size.",
+    "GETUSER <username>",
+    "    Returns the rules of a user.",
+    "LIST",
+    "    Returns all users as lines of an ACL file.",
+    "LOAD",
+    "    Replaces all users by those in the ACL file.",
+    "LOG [<count> | RESET]",
+    "    Returns or clears the latest refusals.",
+    "SAVE",
+    "    Writes all users to the ACL file.",
+    "SETUSER <username> [<rule> ...]",
+    "    Creates or changes a user.",
+    "USERS",
+    "    Returns the names of all users.",
+    "WHOAMI",
+    "    Returns the name of this connection's user.",
+    "HELP",
+    "    Returns this text.",
+};
+
+template <class Texts>
+void write_texts(reply_writer& reply, const Texts& all) {
+    for (const auto& each : all) {
+        reply.bulk(each);
+    }
+}
+
+void expect_one_argument_at_most(const call& c) {
+    if (c.count() > 3) {
+        refuse("ERR unknown subcommand or wrong number of arguments for '" + std::string(c[1]) +
+               "'. Try ACL HELP.");
+    }
+}
+
+/// Quotes a rule only if it is a command or a pattern. Any other one may be a password, perhaps without its ">".
+[[nodiscard]] std::string name_of_rule(std::string_view rule, std::size_t index) {
+    constexpr std::size_t quoted_max = 128;
+    const bool is_public =
+        rule.find_first_of("+-~%&") == 0 && rule.find_first_of("><#!") == std::string_view::npos;
+    return is_public ? "'" + std::string(rule.substr(0, quoted_max)) + "'"
+                     : "number " + std::to_string(index + 1);
+}
+
+void acl_setuser(call& c) {
+    const std::span<const std::string_view> rules = c.arguments.subspan(3);
+    try {
+        c.owner.access().set_user(c[2], rules);
+    } catch (const acl_rule_error& e) {
+        refuse("ERR Error in ACL SETUSER modifier " + name_of_rule(rules[e.index], e.index) + ": " +
+               e.what());
+    }
+    c.reply.ok();
+}
+
+void acl_getuser(call& c) {
+    const acl_user* const user = c.owner.access().find(c[2]);
+    if (user == nullptr) {
+        c.reply.null();
+        return;
+    }
+    c.reply.map(6);
+    c.reply.bulk("flags");
+    const std::vector<std::string_view> flags = user->flags();
+    c.reply.set(flags.size());
+    write_texts(c.reply, flags);
+    c.reply.bulk("passwords");
+    c.reply.array(user->password_hashes().size());
+    write_texts(c.reply, user->password_hashes());
+    c.reply.bulk("commands");
+    c.reply.bulk(user->describe_commands());
+    c.reply.bulk("keys");
+    c.reply.bulk(user->describe_keys());
+    c.reply.bulk("channels");
+    c.reply.bulk(user->describe_channels());
+    c.reply.bulk("selectors");
+    c.reply.array(0);
+}
+
+void acl_deluser(call& c) {
+    const std::span<const std::string_view> names = c.arguments.subspan(2);
+    if (std::ranges::find(names, default_user_name) != names.end()) {
+        refuse("ERR The 'default' user cannot be removed");
+    }
+    std::int64_t deleted = 0;
+    for (const std::string_view each : names) {
+        deleted += c.owner.access().delete_user(each) ? 1 : 0;
+    }
+    c.owner.disconnect_deleted_users(c.client);
+    c.reply.integer(deleted);
+}
+
+void acl_list(call& c) {
+    const bool wants_rules = c.is(1, "LIST");
+    c.reply.array(c.owner.access().users().size());
+    for (const auto& [name, user] : c.owner.access().users()) {
+        c.reply.bulk(wants_rules ? user->describe() : name);
+    }
+}
+
+void acl_cat(call& c) {
+    expect_one_argument_at_most(c);
+    if (c.count() == 2) {
+        c.reply.array(acl_category_names.size());
+        write_texts(c.reply, acl_category_names);
+        return;
+    }
+    const std::optional<acl_categories> wanted = acl_category_of(c[2]);
+    if (!wanted) {
+        refuse("ERR Unknown category '" + std::string(c[2].substr(0, 128)) + "'");
+    }
+    std::vector<std::string_view> names;
+    for (const acl_command& each : all_acl_commands()) {
+        if ((each.categories & *wanted) != 0) {
+            names.push_back(each.name);
+        }
+    }
+    c.reply.array(names.size());
+    write_texts(c.reply, names);
+}
+
+void acl_genpass(call& c) {
+    expect_one_argument_at_most(c);
+    const std::int64_t bits = c.count() == 3 ? integer_argument(c[2]) : 256;
+    if (bits < 1 || bits > 4096) {
+        refuse(
+            "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number "
+            "up to 4096");
+    }
+    c.reply.bulk(random_hex_digits(static_cast<std::size_t>(bits + 3) / 4));
+}
+
+void acl_dryrun(call& c) {
+    const acl_user* const user = c.owner.access().find(c[2]);
+    if (user == nullptr) {
+        refuse("ERR User '" + std::string(c[2]) + "' not found");
+    }
+    const std::span<const std::string_view> request = c.arguments.subspan(3);
+    const command* const what = find_command(request[0]);
+    if (what == nullptr) {
+        refuse("ERR Command '" + std::string(request[0]) + "' not found");
+    }
+    if (!what->accepts(request.size())) {
+        refuse_count(what->name);
+    }
+    const std::optional<acl_denial> denial = user->check(*what, request);
+    if (!denial) {
+        c.reply.ok();
+        return;
+    }
+    const std::string verb = denial->why == acl_denial::reason::command ? "run" : "access";
+    c.reply.bulk("This user has no permissions to " + verb + " the '" + std::string(denial->object) + "' " +
+                 std::string(acl_reason_names[static_cast<std::size_t>(denial->why)]));
+}
+
+void acl_log(call& c) {
+    expect_one_argument_at_most(c);
+    if (c.count() == 3 && c.is(2, "RESET")) {
+        c.owner.access().clear_log();
+        c.reply.ok();
+        return;
+    }
+    const std::deque<acl_log_entry>& all = c.owner.access().log();
+    const std::int64_t wanted = c.count() == 3 ? integer_argument(c[2]) : 10;
+    const auto count = static_cast<std::size_t>(std::clamp<std::int64_t>(wanted, 0, std::ssize(all)));
+    c.reply.array(count);
+    for (std::size_t at = 0; at < count; ++at) {
+        const acl_log_entry& entry = all[at];
+        const auto age = std::chrono::floor<std::chrono::milliseconds>(c.owner.peers().uptime() - entry.time);
+        c.reply.map(7);
+        c.reply.bulk("count");
+        c.reply.integer(static_cast<std::int64_t>(entry.count));
+        c.reply.bulk("reason");
+        c.reply.bulk(acl_reason_names[static_cast<std::size_t>(entry.why)]);
+        c.reply.bulk("context");
+        c.reply.bulk(entry.is_in_block ? "multi" : "toplevel");
+        c.reply.bulk("object");
+        c.reply.bulk(entry.object);
+        c.reply.bulk("username");
+        c.reply.bulk(entry.user);
+        c.reply.bulk("age-seconds");
+        c.reply.real(std::chrono::duration<double>(age).count());
+        c.reply.bulk("client-info");
+        c.reply.bulk(entry.client);
+    }
+}
+
+void acl_load_or_save(call& c) {
+    if (c.owner.access().acl_file().empty()) {
+        refuse("ERR This Redis instance is not configured to use an ACL file. Start phoenix-peer with "
+               "--aclfile.");
+    }
+    if (c.client.runs_block) {
+        refuse("ERR ACL LOAD and ACL SAVE are not allowed inside MULTI");
+    }
+    c.then.what = outcome::kind::acl_file;
+}
+
+void acl_whoami(call& c) {
+    c.reply.bulk(c.client.login.user->name());
+}
+
+void acl_help(call& c) {
+    c.reply.array(acl_help_lines.size());
+    for (const char* const each : acl_help_lines) {
+        c.reply.simple(each);
+    }
+}
+
+struct acl_handler {
+    std::string_view name;
+    void (*run)(call&);
+};
+
+constexpr std::array acl_handlers{
+    acl_handler{"acl|cat", acl_cat},         acl_handler{"acl|deluser", acl_deluser},
+    acl_handler{"acl|dryrun", acl_dryrun},   acl_handler{"acl|genpass", acl_genpass},
+    acl_handler{"acl|getuser", acl_getuser}, acl_handler{"acl|help", acl_help},
+    acl_handler{"acl|list", acl_list},       acl_handler{"acl|load", acl_load_or_save},
+    acl_handler{"acl|log", acl_log},         acl_handler{"acl|save", acl_load_or_save},
+    acl_handler{"acl|setuser", acl_setuser}, acl_handler{"acl|users", acl_list},
+    acl_handler{"acl|whoami", acl_whoami},
+};
+
+} // namespace
+
+void run_acl(call& c) {
+    const acl_command& entry = acl_command_of(*find_command(c[0]), c.arguments);
+    const auto found = std::ranges::find(acl_handlers, entry.name, &acl_handler::name);
+    if (found == acl_handlers.end()) {
+        refuse_subcommand("ACL", c[1]);
+    }
+    found->run(c);
+}
+
+} // namespace resp

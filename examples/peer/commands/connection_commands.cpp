@@ -1,0 +1,256 @@
+#include <peer/commands/command.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <string>
+#include <utility>
+
+namespace resp {
+
+namespace {
+
+constexpr std::size_t client_name_max = 64UL * 1024;
+
+std::string printable_argument(std::string_view text, std::string_view what) {
+    const bool is_good = std::ranges::all_of(text, [](char c) { return c >= '!' && c <= '~'; });
+    if (!is_good || text.size() > client_name_max) {
+        refuse("ERR " + std::string(what) + " cannot contain spaces, newlines or special characters.");
+    }
+    return std::string(text);
+}
+
+void expect_count(const call& c, std::size_t count, std::string_view subcommand) {
+    if (c.count() != count) {
+        refuse_count("client|" + std::string(subcommand));
+    }
+}
+
+/// Returns true if the login must wait. It is then left to answer_login().
+[[nodiscard]] bool postpone_login(call& c) {
+    if (!c.owner.access().delays(c.client.login, c.owner.peers().uptime())) {
+        return false;
+    }
+    if (c.client.runs_block) {
+        refuse("ERR too many logins from this address have failed: log in outside MULTI");
+    }
+    c.then.what = outcome::kind::login;
+    return true;
+}
+
+void answer_auth(call& c) {
+    c.owner.access().authenticate(c.client, c.count() == 3 ? c[1] : default_user_name, c.arguments.back(),
+                                  c.owner.peers().uptime());
+    c.reply.ok();
+}
+
+struct hello_request {
+    int protocol;
+    std::string name;
+    /// A user and a password, or nothing.
+    std::span<const std::string_view> credentials = {};
+};
+
+[[nodiscard]] hello_request parse_hello(const call& c) {
+    hello_request made{c.client.protocol, c.client.name};
+    if (c.count() > 1) {
+        const auto version = parse_integer(c[1]);
+        if (!version) {
+            refuse("ERR Protocol version is not an integer or out of range");
+        }
+        if (*version < 2 || *version > 3) {
+            refuse("NOPROTO unsupported protocol version");
+        }
+        made.protocol = static_cast<int>(*version);
+    }
+    for (std::size_t next = 2; next < c.count();) {
+        if (c.is(next, "AUTH") && next + 2 < c.count()) {
+            made.credentials = c.arguments.subspan(next + 1, 2);
+            next += 3;
+        } else if (c.is(next, "SETNAME") && next + 1 < c.count()) {
+            made.name = printable_argument(c[next + 1], "Client names");
+            next += 2;
+        } else {
+            // After AUTH, the word may be the rest of a password with a space.
+            refuse("ERR Syntax error in HELLO option '" +
+                   std::string(made.credentials.empty() ? c[next] : "(redacted)") + "'");
+        }
+    }
+    return made;
+}
+
+void answer_hello(call& c, hello_request wanted) {
+    if (!wanted.credentials.empty()) {
+        c.owner.access().authenticate(c.client, wanted.credentials[0], wanted.credentials[1],
+                                      c.owner.peers().uptime());
+    }
+    if (c.client.login.user->is_anonymous()) {
+        refuse("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH "
+               "<user> <pass> option can be used to authenticate the client and select the RESP protocol "
+               "version at the same time");
+    }
+    c.client.name = std::move(wanted.name);
+    c.client.protocol = wanted.protocol;
+    c.reply.set_protocol(wanted.protocol);
+    c.reply.map(7);
+    c.reply.bulk("server");
+    c.reply.bulk("redis");
+    c.reply.bulk("version");
+    c.reply.bulk("7.0.15");
+    c.reply.bulk("proto");
+    c.reply.integer(wanted.protocol);
+    c.reply.bulk("id");
+    c.reply.integer(static_cast<std::int64_t>(c.client.id));
+    c.reply.bulk("mode");
+    c.reply.bulk("standalone");
+    c.reply.bulk("role");
+    c.reply.bulk("master");
+    c.reply.bulk("modules");
+    c.reply.array(0);
+}
+
+} // namespace
+
+std::string describe_client(const client_state& client, net::nanoseconds now) {
+    const auto seconds_since = [&](net::nanoseconds then) {
+        return std::to_string((now - then) / std::chrono::seconds(1));
+    };
+
+    return "id=" + std::to_string(client.id) + " addr=" + client.address + " name=" + client.name +
+           " age=" + seconds_since(client.connected) + " idle=" + seconds_since(client.heard) +
+           " db=0 sub=0 psub=0 multi=" +
+           std::to_string(client.block != nullptr ? static_cast<std::int64_t>(client.block->size()) : -1) +
+           " qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 cmd=" +
+           std::string(client.last != nullptr ? client.last->name : "NULL") + " user=" +
+           (client.login.user->is_anonymous() ? std::string(default_user_name) : client.login.user->name()) +
+           " resp=" + std::to_string(client.protocol) + " lib-name=" + client.library +
+           " lib-ver=" + client.library_version;
+}
+
+void run_ping(call& c) {
+    if (c.count() > 2) {
+        refuse_count("ping");
+    }
+    if (c.count() == 2) {
+        c.echo(c[1]);
+    } else {
+        c.reply.simple("PONG");
+    }
+}
+
+void run_echo(call& c) {
+    c.echo(c[1]);
+}
+
+void run_quit(call& c) {
+    c.reply.ok();
+    c.then.what = outcome::kind::close;
+}
+
+void run_readonly(call& c) {
+    c.client.allows_stale_reads = true;
+    c.reply.ok();
+}
+
+void run_readwrite(call& c) {
+    c.client.allows_stale_reads = false;
+    c.reply.ok();
+}
+
+void run_reset(call& c) {
+    c.client.has_wrong_database = false;
+    c.client.allows_stale_reads = false;
+    c.client.name.clear();
+    c.client.block = nullptr;
+    c.client.watched.clear();
+    c.client.presence.clear();
+    c.owner.access().greet(c.client.login);
+    c.client.protocol = 2;
+    c.reply.set_protocol(2);
+    c.reply.simple("RESET");
+}
+
+void run_select(call& c) {
+    // The executor has refused all other databases than 0.
+    c.client.has_wrong_database = false;
+    c.reply.ok();
+}
+
+void run_auth(call& c) {
+    if (c.count() > 3) {
+        refuse_syntax();
+    }
+    if (c.count() == 2 && c.owner.access().default_user().needs_no_password()) {
+        refuse(
+            "ERR AUTH <password> called without any password configured for the default user. Are you sure "
+            "your configuration is correct?");
+    }
+    if (!postpone_login(c)) {
+        answer_auth(c);
+    }
+}
+
+void run_hello(call& c) {
+    hello_request wanted = parse_hello(c);
+    if (wanted.credentials.empty() || !postpone_login(c)) {
+        answer_hello(c, std::move(wanted));
+    }
+}
+
+void answer_login(executor& run, client_state& client, std::span<const std::string_view> request,
+                  reply_writer& reply) {
+    call c{run, client, request, reply, {}};
+    try {
+        if (c.is(0, "AUTH")) {
+            answer_auth(c);
+        } else {
+            answer_hello(c, parse_hello(c));
+        }
+    } catch (const command_error& refused) {
+        reply.error(refused.what());
+    }
+}
+
+void run_client(call& c) {
+    if (c.is(1, "SETNAME")) {
+        expect_count(c, 3, "setname");
+        c.client.name = printable_argument(c[2], "Client names");
+        c.reply.ok();
+    } else if (c.is(1, "GETNAME")) {
+        expect_count(c, 2, "getname");
+        if (c.client.name.empty()) {
+            c.reply.null();
+        } else {
+            c.reply.bulk(c.client.name);
+        }
+    } else if (c.is(1, "SETINFO")) {
+        expect_count(c, 4, "setinfo");
+        if (c.is(2, "LIB-NAME")) {
+            c.client.library = printable_argument(c[3], "lib-name");
+        } else if (c.is(2, "LIB-VER")) {
+            c.client.library_version = printable_argument(c[3], "lib-ver");
+        } else {
+            refuse("ERR Unrecognized option '" + std::string(c[2]) + "'");
+        }
+        c.reply.ok();
+    } else if (c.is(1, "ID")) {
+        expect_count(c, 2, "id");
+        c.reply.integer(static_cast<std::int64_t>(c.client.id));
+    } else if (c.is(1, "INFO")) {
+        expect_count(c, 2, "info");
+        c.reply.text(describe_client(c.client, c.owner.peers().uptime()) + "\n");
+    } else if (c.is(1, "LIST")) {
+        if (c.count() > 2) {
+            refuse_option("CLIENT LIST " + std::string(c[2]), "the command always lists all clients");
+        }
+        std::string text;
+        for (const auto& [id, client] : c.owner.clients()) {
+            text += describe_client(*client, c.owner.peers().uptime()) + "\n";
+        }
+        c.reply.text(text);
+    } else {
+        refuse_subcommand("CLIENT", c[1]);
+    }
+}
+
+} // namespace resp

@@ -1,0 +1,636 @@
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
+
+#include <peer/consensus/raft_commands.hpp>
+#include <peer/commands/command.hpp>
+
+#include <algorithm>
+#include <array>
+#include <stdexcept>
+#include <string>
+#include <system_error>
+
+namespace resp {
+
+namespace {
+
+using flag = command_flag;
+
+constexpr unsigned none = 0;
+constexpr unsigned reading = static_cast<unsigned>(flag::read_only);
+constexpr unsigned fast_reading = flag::read_only | flag::fast;
+constexpr unsigned writing = static_cast<unsigned>(flag::write);
+constexpr unsigned fast_writing = flag::write | flag::fast;
+constexpr unsigned adding = flag::write | flag::deny_oom;
+constexpr unsigned fast_adding = adding | flag::fast;
+constexpr unsigned quick = static_cast<unsigned>(flag::fast);
+constexpr unsigned at_any_time = static_cast<unsigned>(flag::loading);
+constexpr unsigned of_connections = flag::fast | flag::loading;
+constexpr unsigned before_login = of_connections | flag::no_auth;
+constexpr unsigned of_blocks = of_connections | flag::immediate;
+constexpr unsigned administrative = flag::admin | flag::loading;
+
+// Sorted by name, since find_command() is a binary search.
+constexpr std::array commands{
+    command{"acl", -2, at_any_time, 0, 0, 0, run_acl, "server",
+            "A container for commands on users and their permissions."},
+    command{"append", 3, fast_adding, 1, 1, 1, run_append, "string",
+            "Appends a string to the value of a key."},
+    command{"auth", -2, before_login, 0, 0, 0, run_auth, "connection", "Authenticates the connection."},
+    command{"client", -2, at_any_time, 0, 0, 0, run_client, "connection",
+            "A container for client connection commands."},
+    command{"command", -1, at_any_time, 0, 0, 0, run_command, "server",
+            "Returns detailed information about all commands."},
+    command{"config", -2, at_any_time, 0, 0, 0, run_config, "server",
+            "A container for configuration commands."},
+    command{"dbsize", 1, fast_reading, 0, 0, 0, run_dbsize, "server", "Returns the number of keys."},
+    command{"decr", 2, fast_adding, 1, 1, 1, run_decr, "string",
+            "Subtracts one from the integer value of a key."},
+    command{"decrby", 3, fast_adding, 1, 1, 1, run_decrby, "string",
+            "Subtracts a number from the integer value of a key."},
+    command{"del", -2, writing, 1, -1, 1, run_del, "generic", "Deletes keys."},
+    command{"discard", 1, of_blocks, 0, 0, 0, run_discard, "transactions", "Discards a MULTI block."},
+    command{"echo", 2, of_connections, 0, 0, 0, run_echo, "connection", "Returns the given string."},
+    command{"exec", 1, flag::loading | flag::immediate, 0, 0, 0, run_exec, "transactions",
+            "Runs a MULTI block."},
+    command{"exists", -2, fast_reading, 1, -1, 1, run_exists, "generic",
+            "Counts how many of the keys exist."},
+    command{"expire", -3, fast_writing, 1, 1, 1, run_expire, "generic",
+            "Sets the time to live of a key, in seconds."},
+    command{"expireat", -3, fast_writing, 1, 1, 1, run_expireat, "generic",
+            "Sets when a key expires, in seconds since 1970."},
+    command{"expiretime", 2, fast_reading, 1, 1, 1, run_expiretime, "generic",
+            "Returns when a key expires, in seconds since 1970."},
+    command{"flushall", -1, writing, 0, 0, 0, run_flushall, "server",
+            "Deletes all keys that this peer sees."},
+    command{"flushdb", -1, writing, 0, 0, 0, run_flushall, "server", "Deletes all keys that this peer sees."},
+    command{"get", 2, fast_reading, 1, 1, 1, run_get, "string", "Returns the string value of a key."},
+    command{"getdel", 2, fast_writing, 1, 1, 1, run_getdel, "string",
+            "Returns the string value of a key and deletes the key."},
+    command{"getex", -2, fast_writing, 1, 1, 1, run_getex, "string",
+            "Returns the string value of a key and sets when it expires."},
+    command{"getset", 3, fast_adding, 1, 1, 1, run_getset, "string", "Sets a key and returns its old value."},
+    command{"hdel", -3, fast_writing, 1, 1, 1, run_hdel, "hash", "Deletes fields of a hash."},
+    command{"hello", -1, before_login, 0, 0, 0, run_hello, "connection", "Handshakes with the server."},
+    command{"hget", 3, fast_reading, 1, 1, 1, run_hget, "hash", "Returns the value of a field."},
+    command{"hgetall", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all fields and values of a hash."},
+    command{"hincrby", 4, fast_adding, 1, 1, 1, run_hincrby, "hash", "Adds to the integer value of a field."},
+    command{"hlen", 2, fast_reading, 1, 1, 1, run_hlen, "hash", "Returns the number of fields of a hash."},
+    command{"hmget", -3, fast_reading, 1, 1, 1, run_hmget, "hash", "Returns the values of fields."},
+    command{"hmset", -4, fast_adding, 1, 1, 1, run_hmset, "hash", "Sets fields of a hash."},
+    command{"hscan", -3, reading, 1, 1, 1, run_hscan, "hash", "Iterates over the fields of a hash."},
+    command{"hset", -4, fast_adding, 1, 1, 1, run_hset, "hash", "Sets fields of a hash."},
+    command{"incr", 2, fast_adding, 1, 1, 1, run_incr, "string", "Adds one to the integer value of a key."},
+    command{"incrby", 3, fast_adding, 1, 1, 1, run_incrby, "string",
+            "Adds a number to the integer value of a key."},
+    command{"info", -1, at_any_time, 0, 0, 0, run_info, "server", "Returns information about this peer."},
+    command{"keys", 2, reading, 0, 0, 0, run_keys, "generic", "Returns all keys that match a pattern."},
+    command{"mget", -2, fast_reading, 1, -1, 1, run_mget, "string", "Returns the string values of keys."},
+    command{"mset", -3, adding, 1, -1, 2, run_mset, "string", "Sets keys."},
+    command{"multi", 1, of_blocks, 0, 0, 0, run_multi, "transactions", "Begins a block of commands."},
+    command{"persist", 2, fast_writing, 1, 1, 1, run_persist, "generic",
+            "Removes the time to live of a key."},
+    command{"pexpire", -3, fast_writing, 1, 1, 1, run_pexpire, "generic",
+            "Sets the time to live of a key, in milliseconds."},
+    command{"pexpireat", -3, fast_writing, 1, 1, 1, run_pexpireat, "generic",
+            "Sets when a key expires, in milliseconds since 1970."},
+    command{"pexpiretime", 2, fast_reading, 1, 1, 1, run_pexpiretime, "generic",
+            "Returns when a key expires, in milliseconds since 1970."},
+    command{"phoenix.conflicts", -3, administrative, 0, 0, 0, run_phoenix_conflicts, "cluster",
+            "Manages conflicts of agents: LIST host:port, or RESOLVE host:port field agent ticket number."},
+    command{"phoenix.forget", -2, administrative, 0, 0, 0, run_phoenix_forget, "cluster",
+            "Removes a node from the members after it has left the cluster: id [FOREVER]."},
+    command{"phoenix.lag", 1, administrative, 0, 0, 0, run_phoenix_lag, "cluster",
+            "Returns how far each other peer is behind this one, in changes and in time."},
+    command{"phoenix.link", 3, administrative, 0, 0, 0, run_phoenix_link, "cluster",
+            "Cuts or heals the link to a peer: DOWN|UP id."},
+    command{"phoenix.members", -2, administrative, 0, 0, 0, run_phoenix_members, "cluster",
+            "Manages the agreed member list: LIST, FOUND, LEAVE, REMOVE id [FOREVER] or RECOVER."},
+    command{"phoenix.peer", 3, administrative, 0, 0, 0, run_phoenix_peer, "cluster",
+            "Begins or ends dialling a peer: ADD|REMOVE host:port."},
+    command{"phoenix.presence", -3, none, 0, 0, 0, run_phoenix_presence, "cluster",
+            "Manages entries that disappear with their connection or peer: JOIN|LEAVE|LIST|COUNT room."},
+    command{"phoenix.raft", -2, administrative, 0, 0, 0, run_phoenix_raft, "cluster",
+            "Manages the Raft group of the keys that begin with raft:"},
+    command{"phoenix.reach", 3, none, 0, 0, 0, run_phoenix_reach, "cluster",
+            "Waits until this peer has all writes that a token names: token milliseconds."},
+    command{"phoenix.repair", -1, administrative, 0, 0, 0, run_phoenix_repair, "cluster",
+            "Compares all keys with those of all linked peers, or of one, and repairs differences."},
+    command{"phoenix.status", 1, administrative, 0, 0, 0, run_phoenix_status, "cluster",
+            "Returns the state of this peer, its links and other peers."},
+    command{"phoenix.sync", 2, administrative, 0, 0, 0, run_phoenix_sync, "cluster",
+            "Fetches and merges all keys of a linked peer, and returns their number: id."},
+    command{"phoenix.token", 1, none, 0, 0, 0, run_phoenix_token, "cluster",
+            "Returns a token that names all writes that this peer has."},
+    command{"phoenix.turns", 2, administrative, 0, 0, 0, run_phoenix_turns, "cluster",
+            "Measures the CPU time of each turn of the event loop: START|STOP."},
+    command{"phoenix.updates", -1, administrative, 0, 0, 0, run_phoenix_updates, "cluster",
+            "Returns the last writes at this peer, newest first: [count]."},
+    command{"ping", -1, quick, 0, 0, 0, run_ping, "connection", "Returns PONG, or its argument."},
+    command{"psetex", 4, adding, 1, 1, 1, run_psetex, "string",
+            "Sets a key with a time to live in milliseconds."},
+    command{"pttl", 2, fast_reading, 1, 1, 1, run_pttl, "generic",
+            "Returns the time to live of a key, in milliseconds."},
+    command{"quit", -1, before_login | flag::immediate, 0, 0, 0, run_quit, "connection",
+            "Closes the connection."},
+    command{"readonly", 1, of_connections, 0, 0, 0, run_readonly, "connection",
+            "Allows stale reads of keys that begin with raft:"},
+    command{"readwrite", 1, of_connections, 0, 0, 0, run_readwrite, "connection", "Ends READONLY."},
+    command{"reset", 1, before_login | flag::immediate, 0, 0, 0, run_reset, "connection",
+            "Resets the connection."},
+    command{"sadd", -3, fast_adding, 1, 1, 1, run_sadd, "set", "Adds members to a set."},
+    command{"scan", -2, reading, 0, 0, 0, run_scan, "generic", "Iterates over the keys."},
+    command{"scard", 2, fast_reading, 1, 1, 1, run_scard, "set", "Returns the number of members of a set."},
+    command{"select", 2, of_connections, 0, 0, 0, run_select, "connection",
+            "Selects the database, which must be 0."},
+    command{"set", -3, adding, 1, 1, 1, run_set, "string", "Sets a key to a string."},
+    command{"setex", 4, adding, 1, 1, 1, run_setex, "string", "Sets a key with a time to live in seconds."},
+    command{"setnx", 3, fast_adding, 1, 1, 1, run_setnx, "string", "Sets a key that does not exist."},
+    command{"sismember", 3, fast_reading, 1, 1, 1, run_sismember, "set",
+            "Returns 1 if a set has a member, and 0 otherwise."},
+    command{"smembers", 2, reading, 1, 1, 1, run_smembers, "set", "Returns all members of a set."},
+    command{"srem", -3, fast_writing, 1, 1, 1, run_srem, "set", "Removes members from a set."},
+    command{"sscan", -3, reading, 1, 1, 1, run_sscan, "set", "Iterates over the members of a set."},
+    command{"strlen", 2, fast_reading, 1, 1, 1, run_strlen, "string",
+            "Returns the length of a string value."},
+    command{"ttl", 2, fast_reading, 1, 1, 1, run_ttl, "generic",
+            "Returns the time to live of a key, in seconds."},
+    command{"type", 2, fast_reading, 1, 1, 1, run_type, "generic", "Returns the type of a key."},
+    command{"unlink", -2, fast_writing, 1, -1, 1, run_del, "generic", "Deletes keys."},
+    command{"unwatch", 1, of_connections, 0, 0, 0, run_unwatch, "transactions", "Forgets the keys of WATCH."},
+    command{"wait", 3, none, 0, 0, 0, run_wait, "generic",
+            "Waits until other nodes hold this connection's last write."},
+    command{"waitaof", 4, none, 0, 0, 0, run_waitaof, "generic",
+            "Waits until this connection's last write is on the disks of this and other nodes."},
+    command{"watch", -2, of_blocks, 1, -1, 1, run_watch, "transactions",
+            "Lets EXEC run a block only if these keys have not changed. Supported for keys that begin with "
+            "raft:"},
+};
+
+static_assert(std::ranges::is_sorted(commands, {}, &command::name));
+static_assert(commands.size() <= acl_commands_max);
+
+[[nodiscard]] bool needs_authorization(const client_state& client, const command& what) noexcept {
+    return !client.login.user->needs_no_check(static_cast<std::size_t>(&what - commands.data()));
+}
+
+constexpr std::size_t command_name_max =
+    std::ranges::max(commands, {}, [](const command& each) { return each.name.size(); }).name.size();
+/// Limit on the bytes that an error message quotes: one such limit for the command's name, one for all its arguments.
+constexpr std::size_t quoted_bytes_max = 128;
+
+std::string unknown_command(std::span<const std::string_view> request) {
+    std::string text = "ERR unknown command '" + std::string(request[0].substr(0, quoted_bytes_max)) +
+                       "', with args beginning with: ";
+    std::size_t quoted = 0;
+    for (const std::string_view each : request.subspan(1)) {
+        if (quoted >= quoted_bytes_max) {
+            break;
+        }
+        const std::string_view part = each.substr(0, quoted_bytes_max - quoted);
+        text += "'" + std::string(part) + "' ";
+        quoted += part.size() + 3;
+    }
+    return text;
+}
+
+} // namespace
+
+std::span<const command> all_commands() noexcept {
+    return commands;
+}
+
+const command* find_command(std::string_view name) noexcept {
+    std::array<char, command_name_max> lower;
+    if (name.size() > lower.size()) {
+        return nullptr;
+    }
+    std::ranges::transform(name, lower.begin(), to_lower);
+    const std::string_view sought(lower.data(), name.size());
+    const auto found = std::ranges::lower_bound(commands, sought, {}, &command::name);
+    return found != commands.end() && found->name == sought ? &*found : nullptr;
+}
+
+void refuse(const std::string& text) {
+    // The text may quote an argument of many megabytes.
+    constexpr std::size_t bytes_max = 512;
+    throw command_error(text.size() <= bytes_max ? text : text.substr(0, bytes_max) + "...");
+}
+
+void refuse_syntax() {
+    throw command_error("ERR syntax error");
+}
+
+void refuse_count(std::string_view name) {
+    throw command_error("ERR wrong number of arguments for '" + std::string(name) + "' command");
+}
+
+void refuse_subcommand(std::string_view command, std::string_view found) {
+    throw command_error("ERR unknown subcommand '" + std::string(found.substr(0, quoted_bytes_max)) +
+                        "'. Try " + std::string(command) + " HELP.");
+}
+
+void refuse_type() {
+    throw command_error("WRONGTYPE Operation against a key holding the wrong kind of value");
+}
+
+void refuse_option(std::string_view option, std::string_view why) {
+    throw command_error("ERR option " + std::string(option) + " is not supported: " + std::string(why));
+}
+
+std::int64_t integer_argument(std::string_view text) {
+    const auto value = parse_integer(text);
+    if (!value) {
+        throw command_error("ERR value is not an integer or out of range");
+    }
+    return *value;
+}
+
+const redis_value* call::find(std::string_view key, redis_value::type type) const {
+    const redis_value* const value = keys().find(key);
+    if (value == nullptr) {
+        return nullptr;
+    }
+    const redis_value::type visible = value->visible();
+    if (visible == redis_value::type::none) {
+        return nullptr;
+    }
+    if (visible != type) {
+        refuse_type();
+    }
+    return value;
+}
+
+namespace {
+
+/// Returns the kind of keys that a request uses. Refuses the request if it mixes agreed keys (those that begin with
+/// "raft:") and ordinary keys, or if its command is not supported for agreed keys.
+[[nodiscard]] key_kind kind_of_keys(const command& what, std::span<const std::string_view> request) {
+    if (what.first_key == 0) {
+        if (is_revision_request(request)) {
+            return key_kind::agreed;
+        }
+        return is_agreed_command(what.name) ? key_kind::none : key_kind::ordinary;
+    }
+    const auto first = static_cast<std::size_t>(what.first_key);
+    const auto step = static_cast<std::size_t>(what.key_step);
+    const std::size_t end = what.last_key < 0 ? request.size() : static_cast<std::size_t>(what.last_key) + 1;
+    const bool is_agreed = request[first].starts_with(agreed_prefix);
+    for (std::size_t at = first + step; at < end; at += step) {
+        if (request[at].starts_with(agreed_prefix) != is_agreed) {
+            refuse("ERR a command can use either keys that begin with raft: or other keys");
+        }
+    }
+    if (is_agreed && what.name != "watch" && !is_agreed_command(what.name)) {
+        refuse("ERR '" + std::string(what.name) + "' is not supported for keys that begin with raft:");
+    }
+    return is_agreed ? key_kind::agreed : key_kind::ordinary;
+}
+
+/// Refuses SELECT of another database than 0, and the commands on keys that follow it. SELECT is refused before it is
+/// queued, since the rest of its block would otherwise run in database 0.
+void check_database(const client_state& client, const command& what,
+                    std::span<const std::string_view> request) {
+    if (what.handler == run_select && integer_argument(request[1]) != 0) {
+        refuse("ERR DB index is out of range");
+    }
+    if (client.has_wrong_database &&
+        (what.first_key != 0 || what.has(flag::read_only) || what.has(flag::write))) {
+        refuse(
+            "ERR this connection's last SELECT was refused, since the only database is 0: send SELECT 0 to "
+            "use its keys");
+    }
+}
+
+[[noreturn, gnu::noinline]] void refuse_loading(const cluster& peers) {
+    refuse("LOADING " + peers.describe_loading());
+}
+
+} // namespace
+
+executor::~executor() {
+    if (turn_times_ != nullptr) {
+        peers_.measure_turns(nullptr);
+    }
+}
+
+void executor::start_measuring() {
+    turn_times_ = std::make_unique<net::histogram>();
+    peers_.measure_turns(turn_times_.get());
+}
+
+net::histogram_snapshot executor::stop_measuring() {
+    peers_.measure_turns(nullptr);
+    const std::unique_ptr<net::histogram> measured = std::move(turn_times_);
+    return measured != nullptr ? measured->snapshot() : net::histogram_snapshot();
+}
+
+void executor::add(client_state& client) {
+    client.id = ++connections_;
+    client.connected = client.heard = peers_.uptime();
+    access_.greet(client.login);
+    clients_.emplace(client.id, &client);
+}
+
+void executor::disconnect_deleted_users(const client_state& caller) {
+    for (const auto& [id, client] : clients_) {
+        client_login& login = client->login;
+        if (!login.is_revoked && access_.has_lost_user(login)) {
+            login.is_revoked = login.has_changed = true;
+            if (client != &caller && login.disconnect) {
+                login.disconnect();
+            }
+        }
+    }
+}
+
+void executor::authorize(client_state& client, const command& what,
+                         std::span<const std::string_view> request) {
+    if (client.login.user->is_anonymous()) {
+        // The default user may have lost its password since the client connected.
+        access_.greet(client.login);
+    }
+    const acl_user& user = *client.login.user;
+    const std::optional<acl_denial> denial = user.check(what, request);
+    if (!denial) {
+        return;
+    }
+    if (user.is_anonymous()) {
+        refuse("NOAUTH Authentication required.");
+    }
+    client.last = &what;
+    access_.record(*denial, user.name(), client, peers_.uptime());
+    if (denial->why == acl_denial::reason::command) {
+        refuse("NOPERM this user has no permissions to run the '" + std::string(denial->object) +
+               "' command");
+    }
+    refuse(std::string("NOPERM this user has no permissions to access one of the ") +
+           (denial->why == acl_denial::reason::key ? "keys" : "channels") + " used as arguments");
+}
+
+void executor::authorize_queued(client_state& client, std::span<const std::string_view> request) {
+    const command& what = find(client, request);
+    if (!needs_authorization(client, what)) {
+        return;
+    }
+    if (const std::optional<acl_denial> denial = client.login.user->check(what, request)) {
+        access_.record(*denial, client.login.user->name(), client, peers_.uptime());
+        refuse(
+            std::string(
+                "NOPERM ACLs rules changed between the moment the transaction was accumulated and the "
+                "EXEC call. This command is no longer allowed for the following reason: no permission to ") +
+            (denial->why == acl_denial::reason::command ? "execute the command or subcommand"
+             : denial->why == acl_denial::reason::key   ? "touch the specified keys"
+                                                        : "access one of the channels used as arguments"));
+    }
+}
+
+const command& executor::find(const client_state& client, std::span<const std::string_view> request) const {
+    // Clients often repeat a command, so try the previous command before searching the table.
+    const command* const found = client.last != nullptr && equals_nocase(request[0], client.last->name)
+                                     ? client.last
+                                     : find_command(request[0]);
+    if (found == nullptr) {
+        refuse(unknown_command(request));
+    }
+    if (!found->accepts(request.size())) {
+        refuse_count(found->name);
+    }
+    return *found;
+}
+
+outcome executor::refuse_request(client_state& client, std::span<const std::string_view> request,
+                                 std::string_view why, reply_writer& reply) {
+    // Lines that begin with POST or Host: belong to an HTTP request. A malicious web page could have hidden commands in
+    // the other lines, so the connection is closed.
+    if (equals_nocase(request[0], "post") || equals_nocase(request[0], "host:")) {
+        outcome closed;
+        closed.what = outcome::kind::foreign;
+        return closed;
+    }
+    if (equals_nocase(request[0], "select") && request.size() > 1 && request[1] != "0") {
+        client.has_wrong_database = true;
+    }
+    if (equals_nocase(request[0], "exec")) {
+        client.block = nullptr;
+        client.watched.clear();
+        reply.error("EXECABORT Transaction discarded because of: " +
+                    std::string(why.substr(why.starts_with("ERR ") ? 4 : 0)));
+        return {};
+    }
+    if (client.block != nullptr) {
+        client.block->fail();
+    }
+    reply.error(why);
+    return {};
+}
+
+void executor::refuse_if_loading(const command& what) const {
+    if (is_loading() && !what.has(command_flag::loading)) [[unlikely]] {
+        refuse_loading(peers_);
+    }
+}
+
+inline void executor::refuse_if_full(const command& what) {
+    if (options_.memory_max != 0 && what.has(command_flag::deny_oom) &&
+        peers_.used_memory() > options_.memory_max) [[unlikely]] {
+        const std::vector<std::uint64_t> absent = peers_.absent_members();
+        refuse("OOM command not allowed when used memory > 'maxmemory'." +
+               (absent.empty() ? ""
+                               : " Expired and deleted keys cannot be freed in the absence of " +
+                                     replication::describe_nodes(absent) +
+                                     ". Bring absent peers back, or remove them from the member list."));
+    }
+}
+
+outcome executor::execute(client_state& client, std::span<const std::string_view> request,
+                          reply_writer& reply) {
+    if (request.empty()) {
+        return {};
+    }
+    const command* found = nullptr;
+    key_kind keys = key_kind::none;
+    try {
+        found = &find(client, request);
+        if (needs_authorization(client, *found)) [[unlikely]] {
+            authorize(client, *found, request);
+        }
+        check_database(client, *found, request);
+        keys = kind_of_keys(*found, request);
+        // Agreed keys are served even during loading, since the Raft group brings this peer up to date first.
+        if (keys != key_kind::agreed) {
+            refuse_if_loading(*found);
+        }
+        refuse_if_full(*found);
+    } catch (const command_error& refused) {
+        return refuse_request(client, request, refused.what(), reply);
+    }
+    if (client.block != nullptr && !found->has(command_flag::immediate)) {
+        if (!client.block->join(keys)) {
+            return refuse_request(
+                client, request,
+                "ERR a block with keys that begin with raft: cannot use other keys. The only keyless "
+                "commands that it can contain are PING, ECHO, SELECT and UNWATCH",
+                reply);
+        }
+        client.block->add(request);
+        reply.simple("QUEUED");
+        return {};
+    }
+    if (keys == key_kind::agreed && client.block == nullptr) {
+        ++executed_;
+        client.last = found;
+        outcome passed;
+        passed.what = outcome::kind::agree;
+        return passed;
+    }
+    return run(client, *found, request, reply);
+}
+
+std::uint64_t executor::estimate_delta(const command& what, std::span<const std::string_view> request) const {
+    // Room for the dots, timestamps and lengths of a change, and for those of each of its elements.
+    constexpr std::uint64_t change_overhead = 256;
+    constexpr std::uint64_t element_overhead = 32;
+    if (!what.has(command_flag::deny_oom)) {
+        return 0;
+    }
+    const bool has_one_key = what.last_key == what.first_key;
+    std::uint64_t bytes = 0;
+    for (const std::string_view each : request.subspan(2)) {
+        const std::uint64_t element = each.size() + element_overhead;
+        bytes = has_one_key ? bytes + element : std::max(bytes, element);
+    }
+    // APPEND writes the whole value.
+    const redis_value* const found = what.handler == run_append ? keys_.find(request[1]) : nullptr;
+    if (found != nullptr && found->visible() == redis_value::type::string) {
+        scalar::digits room;
+        bytes += found->string().text(room).size();
+    }
+    return bytes + change_overhead;
+}
+
+void executor::reserve_delta(std::uint64_t bytes, std::string_view code) {
+    const std::uint64_t limit = keys_.delta_bytes_max();
+    if (bytes > limit) [[unlikely]] {
+        refuse(std::string(code) + " expected a write of at most " + std::to_string(limit) +
+               " bytes (the lowest object_bytes_max of all members), found about " + std::to_string(bytes) +
+               ": write less at once, or upgrade or forget the member with that limit");
+    }
+    reserved_bytes_ += bytes;
+    if (reserved_bytes_ > limit) [[unlikely]] {
+        // The unsent changes of a key are joined, so small writes could add up to one that is too large.
+        static_cast<void>(peers_.mark());
+        reserved_bytes_ = bytes;
+    }
+}
+
+template <class Act>
+outcome executor::reply_from(std::size_t begin, reply_writer& reply, Act&& act) {
+    try {
+        return std::forward<Act>(act)();
+    } catch (const command_error& refused) {
+        reply.cut_back(begin);
+        reply.error(refused.what());
+    } catch (const std::system_error& failed) {
+        reply.cut_back(begin);
+        if (failed.code() == replication::errc::provisional_time) {
+            reply.error(std::string("TRYAGAIN ") + failed.what());
+            return {};
+        }
+        // MISCONF is Redis's error for a server that cannot write to its disk, so clients recognize it.
+        const bool is_full = failed.code() == replication::errc::storage_full;
+        const bool is_reloading = failed.code() == replication::errc::reloading;
+        const bool is_pinned = failed.code() == replication::errc::members_absent;
+        const std::string code = is_full        ? "MISCONF "
+                                 : is_reloading ? "LOADING "
+                                 : is_pinned    ? "OOM "
+                                                : "ERR ";
+        reply.error(code + failed.what());
+    } catch (const std::length_error& too_large) {
+        reply.cut_back(begin);
+        reply.error(std::string("ERR ") + too_large.what());
+    }
+    return {};
+}
+
+outcome executor::run(client_state& client, const command& what, std::span<const std::string_view> request,
+                      reply_writer& reply) {
+    const std::size_t begin = reply.size();
+    return reply_from(begin, reply, [&] {
+        ++executed_;
+        client.last = &what;
+        if (what.has(command_flag::deny_oom) && !client.runs_block) {
+            reserve_delta(estimate_delta(what, request), "ERR");
+        }
+        if (what.has(command_flag::write) && what.last_key == 1) {
+            // A removal or renewal would ignore a hidden key, which may then reappear unchanged.
+            keys_.check_start_anew(request[1]);
+        }
+        client.has_written = client.has_written || what.has(command_flag::write);
+        call under_way{*this, client, request, reply, {}};
+        const replication::operation_label label(updates_, what.name);
+        what.handler(under_way);
+        // A refused command needs no commit, since its handler throws before changing anything. It does not get here.
+        client.needs_commit = client.needs_commit || what.has(command_flag::write);
+        if (under_way.then.what == outcome::kind::pause) {
+            client.reply_begin = begin;
+        }
+        return under_way.then;
+    });
+}
+
+outcome executor::resume(client_state& client, reply_writer& reply) {
+    steps work = std::move(client.under_way);
+    return reply_from(client.reply_begin, reply, [&] {
+        refuse_if_loading(*client.last);
+        const replication::operation_label label(updates_, client.last->name);
+        outcome then;
+        if (work.resume()) {
+            client.under_way = std::move(work);
+            then.what = outcome::kind::pause;
+        }
+        return then;
+    });
+}
+
+void executor::run_trusted(std::span<const std::string_view> request, reply_writer& reply) {
+    client_state caller;
+    try {
+        const command& what = find(caller, request);
+        if (kind_of_keys(what, request) == key_kind::agreed) {
+            refuse("ERR keys that begin with raft: can be used only by Redis clients");
+        }
+        refuse_if_full(what);
+        for (outcome step = run(caller, what, request, reply); step.what == outcome::kind::pause;) {
+            step = resume(caller, reply);
+        }
+    } catch (const command_error& refused) {
+        reply.error(refused.what());
+    }
+}
+
+void executor::run_queued(client_state& client, std::span<const std::string_view> request,
+                          reply_writer& reply) {
+    const command& what = find(client, request);
+    if (needs_authorization(client, what)) [[unlikely]] {
+        try {
+            authorize_queued(client, request);
+        } catch (const command_error& refused) {
+            reply.error(refused.what());
+            return;
+        }
+    }
+    outcome done = run(client, what, request, reply);
+    while (done.what == outcome::kind::pause) {
+        done = resume(client, reply);
+    }
+}
+
+void call::begin(steps work) {
+    if (work.resume()) {
+        client.under_way = std::move(work);
+        then.what = outcome::kind::pause;
+    }
+}
+
+} // namespace resp

@@ -1,0 +1,291 @@
+// Executes the requests of clients on a keyspace. Needs no sockets.
+//
+//   executor run(keys, peers);                 // a keyspace, and access to the node (class cluster)
+//   client_state client = ...;
+//   const outcome done = run.execute(client, request, reply);
+//
+// execute() appends the reply to `reply`. The outcome tells the caller what to do next, such as closing the connection.
+#pragma once
+
+#include <phoenix/net/metrics.hpp>
+#include <phoenix/net/semaphore.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/cluster_lag.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/presence.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/update_log.hpp>
+
+#include <peer/acl/access_control.hpp>
+#include <peer/consensus/raft_request.hpp>
+#include <peer/keyspace/keyspace.hpp>
+#include <peer/protocol/protocol.hpp>
+#include <peer/commands/steps.hpp>
+#include <peer/commands/transaction.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace resp {
+
+namespace net = phoenix::net;
+namespace replication = phoenix::replication;
+
+struct command;
+
+/// The name and the value of an entry of PHOENIX.PRESENCE.
+using named_value = std::pair<std::string, std::string>;
+/// The entries that a connection or the peer holds, by room and name.
+using presence_entries =
+    std::map<std::pair<std::string, std::string>, replication::presence_handle<named_value>>;
+
+/// The functions of replication::node that commands use, and this peer's uptime.
+class cluster {
+public:
+    virtual ~cluster() = default;
+
+    [[nodiscard]] virtual replication::node_status status() const = 0;
+
+    [[nodiscard]] virtual replication::node_status brief_status() const { return status(); }
+
+    [[nodiscard]] virtual replication::cluster_lag lag() const = 0;
+    [[nodiscard]] virtual std::vector<replication::logged_update> recent_updates(std::size_t count) const = 0;
+    [[nodiscard]] virtual replication::update_log& updates() noexcept = 0;
+
+    virtual void cut(std::uint64_t node) = 0;
+    virtual void heal(std::uint64_t node) = 0;
+    virtual bool forget(std::uint64_t node, replication::departure how) = 0;
+    virtual void repair_now() = 0;
+    virtual bool repair_now(std::uint64_t peer) = 0;
+    virtual bool dial(const std::string& address) = 0;
+    virtual bool stop_dialling(std::string_view address) = 0;
+    [[nodiscard]] virtual replication::write_mark mark() = 0;
+    [[nodiscard]] virtual replication::causal_token token() = 0;
+    [[nodiscard]] virtual net::nanoseconds uptime() const = 0;
+
+    /// True as long as this peer lacks keys that other peers have. A loading peer refuses PING, WAIT and all commands
+    /// on ordinary keys.
+    [[nodiscard]] virtual bool is_loading() const noexcept = 0;
+
+    /// Returns the text of the error -LOADING, without that code.
+    [[nodiscard]] virtual std::string describe_loading() const {
+        return "Redis is loading the dataset in memory";
+    }
+
+    /// Returns the number of bytes that the process has allocated. The value may be some milliseconds old.
+    [[nodiscard]] virtual std::size_t used_memory() = 0;
+
+    [[nodiscard]] virtual std::vector<std::uint64_t> absent_members() const { return {}; }
+
+    /// Calls net::loop::measure_turns() for this peer's loop. Null ends the measurement.
+    virtual void measure_turns(net::histogram* /*into*/) {}
+
+    /// Returns null if this server has no presence.
+    [[nodiscard]] virtual std::shared_ptr<replication::presence_registry> rooms() { return nullptr; }
+
+    /// Returns the Raft section of the reply to INFO.
+    [[nodiscard]] virtual std::string describe_group() const { return {}; }
+};
+
+/// The state of one connection.
+struct client_state {
+    std::uint64_t id = 0;
+    int protocol = 2;
+    std::string address;
+    std::string name;
+    std::string library;
+    std::string library_version;
+    /// The values of cluster::uptime() when the client connected, and when its last request arrived.
+    net::nanoseconds connected{0};
+    net::nanoseconds heard{0};
+    /// The last command; null before the first.
+    const command* last = nullptr;
+    /// Identifies the writes that the client made before its most recent WAIT.
+    replication::write_mark mark;
+    /// True if the client has written since `mark` was taken.
+    bool has_written = false;
+    /// True if a write since `mark` was taken has had no effect, or only a partial one. Its outcome then rests on
+    /// the writes of other peers.
+    bool has_skipped_write = false;
+    /// True if `mark` stands for such a write. WAIT then waits for all data of this peer.
+    bool needs_barrier = false;
+    /// True if the client has written since its last replies were sent.
+    bool needs_commit = false;
+    /// The requests queued since MULTI; null outside a block.
+    std::unique_ptr<transaction> block;
+    bool runs_block = false;
+    /// The keys passed to WATCH since the last EXEC. Only keys that begin with "raft:" can be watched.
+    watched_keys watched;
+    /// True after READONLY: reads of keys that begin with "raft:" may be stale.
+    bool allows_stale_reads = false;
+    /// True from a refused SELECT until SELECT 0 or RESET. The client may believe that it uses another database.
+    bool has_wrong_database = false;
+    /// A block of requests on "raft:" keys. It is kept here from EXEC until agreement::answer() takes it.
+    std::unique_ptr<transaction> agreed_block;
+    /// A command that has paused, and the offset of its reply in the reply buffer.
+    steps under_way;
+    std::size_t reply_begin = 0;
+    /// The buffers of the current request's large arguments. If null, commands copy such arguments.
+    const large_arguments* large = nullptr;
+    /// The argument of the PHOENIX.REACH that is being answered.
+    replication::causal_token awaited;
+    presence_entries presence;
+    client_login login;
+};
+
+/// Returns a line of CLIENT LIST, without its end. `now` is cluster::uptime().
+[[nodiscard]] std::string describe_client(const client_state& client, net::nanoseconds now);
+
+struct outcome {
+    enum class kind : std::uint8_t {
+        done,
+        close,   ///< the connection is closed once the reply is sent
+        foreign, ///< the client speaks HTTP: its connection is closed without a reply
+        pause,   ///< the command has paused: the caller serves other clients, then calls resume()
+        /// The caller waits until `nodes` other nodes have the writes that `mark` identifies, or until `at_most` has
+        /// passed. It then replies with the number of nodes that have these writes.
+        wait,
+        /// Like `wait`, but for copies on disk, including this node's copy if `needs_local` is set. The reply has two
+        /// numbers: whether this node has the writes on disk (1 or 0), and how many other nodes do.
+        wait_durable,
+        /// The caller waits until this node has reached client_state::awaited, or until `at_most` has passed.
+        reach,
+        sync,     ///< the caller fetches all keys of `peer`, and replies with their number
+        agree,    ///< the caller passes the request to agreement::answer()
+        visit,    ///< the caller passes the request to answer_conflicts()
+        acl_file, ///< the caller passes the request to answer_acl_file()
+        login,    ///< the caller waits for login_throttle::delay, then passes the request to answer_login()
+    };
+
+    kind what = kind::done;
+    replication::write_mark mark;
+    std::size_t nodes = 0;
+    net::nanoseconds at_most{0};
+    bool needs_local = false;
+    std::uint64_t peer = 0;
+};
+
+struct executor_options {
+    /// Refuses SET with NX and an expiry. Clients use that command as a lock, but it may succeed at two peers at once.
+    bool strict_nx = false;
+    /// Refuses commands that add data while cluster::used_memory() exceeds this number of bytes; 0 for no limit.
+    std::size_t memory_max = 0;
+};
+
+class executor {
+public:
+    /// `keys` and `peers` must outlive the executor.
+    executor(keyspace& keys, cluster& peers, const executor_options& options = {})
+        : keys_(keys), peers_(peers), updates_(peers.updates()), options_(options) {}
+
+    executor(const executor&) = delete;
+    executor& operator=(const executor&) = delete;
+    ~executor();
+
+    /// Adds a connection to clients(). `client` must keep its address until remove() is called.
+    void add(client_state& client);
+
+    void remove(client_state& client) noexcept { clients_.erase(client.id); }
+
+    /// Throws only std::bad_alloc: other errors become the reply. An empty request has no reply.
+    [[nodiscard]] outcome execute(client_state& client, std::span<const std::string_view> request,
+                                  reply_writer& reply);
+
+    /// Continues a request that has paused. The request must still be valid, and `reply` must be the same object.
+    [[nodiscard]] outcome resume(client_state& client, reply_writer& reply);
+
+    /// Runs a request of a MULTI block without pausing.
+    void run_queued(client_state& client, std::span<const std::string_view> request, reply_writer& reply);
+
+    /// Runs a request on ordinary keys without pausing, for a caller that has no connection and needs no permissions.
+    void run_trusted(std::span<const std::string_view> request, reply_writer& reply);
+
+    /// Throws command_error if the permissions for a request of a MULTI block were lost after it was queued.
+    void authorize_queued(client_state& client, std::span<const std::string_view> request);
+
+    /// Revokes the logins of deleted users, and disconnects their clients. `caller` is left to get its reply first.
+    void disconnect_deleted_users(const client_state& caller);
+
+    [[nodiscard]] access_control& access() noexcept { return access_; }
+
+    [[nodiscard]] bool is_loading() const noexcept { return peers_.is_loading(); }
+
+    void prefetch(std::span<const std::span<const std::string_view>> group) { keys_.prefetch(group); }
+
+    [[nodiscard]] keyspace& keys() noexcept { return keys_; }
+
+    [[nodiscard]] cluster& peers() noexcept { return peers_; }
+
+    /// The presence entries that outlive their connections.
+    [[nodiscard]] presence_entries& presence() noexcept { return presence_; }
+
+    [[nodiscard]] const executor_options& options() const noexcept { return options_; }
+
+    [[nodiscard]] const std::map<std::uint64_t, client_state*>& clients() const noexcept { return clients_; }
+
+    [[nodiscard]] std::uint64_t connections() const noexcept { return connections_; }
+
+    /// A command needs a permit to pause while it holds a copy of a large value. This bounds the memory of such copies.
+    [[nodiscard]] net::semaphore& paused_copies() noexcept { return paused_copies_; }
+
+    /// Starts or restarts measuring the CPU time of each turn (iteration) of the event loop.
+    void start_measuring();
+
+    /// Ends the measurement, and returns the CPU times of the turns in nanoseconds; none if there was no measurement.
+    net::histogram_snapshot stop_measuring();
+
+    [[nodiscard]] std::uint64_t executed() const noexcept { return executed_; }
+
+    /// Estimates, from above, the number of bytes that a request adds to the unsent change of any one key.
+    [[nodiscard]] std::uint64_t estimate_delta(const command& what,
+                                               std::span<const std::string_view> request) const;
+
+    /// Makes room for a change of this size, by sending earlier changes if necessary. Throws command_error with the
+    /// error code `code` if the change is larger than a peer accepts.
+    void reserve_delta(std::uint64_t bytes, std::string_view code);
+
+private:
+    /// Returns the command that a request names. Throws command_error if there is none, or if the number of
+    /// arguments is wrong.
+    [[nodiscard]] const command& find(const client_state& client,
+                                      std::span<const std::string_view> request) const;
+    /// Throws command_error unless the client may make this request.
+    void authorize(client_state& client, const command& what, std::span<const std::string_view> request);
+    void refuse_if_loading(const command& what) const;
+    void refuse_if_full(const command& what);
+    static outcome refuse_request(client_state& client, std::span<const std::string_view> request,
+                                  std::string_view why, reply_writer& reply);
+    /// Calls the command's handler; an error becomes the reply.
+    outcome run(client_state& client, const command& what, std::span<const std::string_view> request,
+                reply_writer& reply);
+    /// Calls act(), which writes a reply. If act() throws, the error replaces all of `reply` from offset `begin` on.
+    template <class Act>
+    static outcome reply_from(std::size_t begin, reply_writer& reply, Act&& act);
+
+    keyspace& keys_;
+    cluster& peers_;
+    replication::update_log& updates_;
+    const executor_options options_;
+    /// The sum of the estimates since reserve_delta() last sent the pending changes.
+    std::uint64_t reserved_bytes_ = 0;
+    std::map<std::uint64_t, client_state*> clients_;
+    std::uint64_t connections_ = 0;
+    std::uint64_t executed_ = 0;
+    net::semaphore paused_copies_{4};
+    presence_entries presence_;
+    /// Null unless turns are being measured.
+    std::unique_ptr<net::histogram> turn_times_;
+    access_control access_;
+};
+
+} // namespace resp

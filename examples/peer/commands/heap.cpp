@@ -1,0 +1,187 @@
+#include <peer/commands/heap.hpp>
+
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
+
+#include <peer/commands/command.hpp>
+#include <peer/keyspace/redis_value.hpp>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstdint>
+#include <ctime>
+#include <fstream>
+#include <memory>
+#include <new>
+#include <string_view>
+#include <utility>
+
+#include <malloc.h>
+#include <unistd.h>
+
+namespace resp {
+
+namespace {
+
+namespace net = phoenix::net;
+namespace replication = phoenix::replication;
+using namespace std::chrono_literals;
+
+[[nodiscard]] net::nanoseconds thread_time() noexcept {
+    timespec now{};
+    ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
+    return std::chrono::seconds(now.tv_sec) + net::nanoseconds(now.tv_nsec);
+}
+
+[[nodiscard]] std::size_t allocated_bytes() noexcept {
+    const struct mallinfo2 heap = ::mallinfo2();
+    return heap.uordblks + heap.hblkhd;
+}
+
+/// Returns the number of resident bytes that are neither allocated nor backed by a file; 0 if it is unknown.
+[[nodiscard]] std::size_t wasted_bytes(const crdt::buffer_allocator& buffers) {
+    std::size_t size = 0;
+    std::size_t resident = 0;
+    std::size_t of_files = 0;
+    std::ifstream("/proc/self/statm") >> size >> resident >> of_files;
+    const std::size_t anonymous = (resident - of_files) * static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+    return anonymous - std::min(anonymous, allocated_bytes() + buffers.bytes() + buffers.spare_bytes());
+}
+
+/// True if copying the value takes only microseconds.
+[[nodiscard]] bool is_small(const redis_value& value) {
+    constexpr std::size_t elements_max = 64;
+    constexpr std::size_t bytes_max = 4096;
+    static_assert(elements_max < elements_a_step,
+                  "a command must not pause while it refers to a value that can move");
+    if (value.set().size() > elements_max || value.field_count() > elements_max) {
+        return false;
+    }
+    scalar::digits room;
+    std::size_t bytes = value.string().exists() ? value.string().text(room).size() : 0;
+    for (const std::string_view member : value.set()) {
+        bytes += member.size();
+    }
+    for (const auto& [name, field] : value.unsorted_fields()) {
+        bytes += name.size() + field.text(room).size();
+    }
+    return bytes <= bytes_max;
+}
+
+/// Moves some small keys to new memory, from the place `from` on. Returns the next place, or replication::no_place.
+[[nodiscard]] std::size_t relocate_some(replication::object_store& objects, std::size_t from) noexcept {
+    // The old copies are freed together, and glibc's lists of small free blocks (fastbins) are switched off. Otherwise,
+    // each key would get the blocks of the previous key, and the gaps would stay.
+    constexpr std::size_t keys_max = 512;
+    constexpr int default_fastbin_bytes = 128;
+    const replication::object_table& all = objects.table();
+    std::array<std::unique_ptr<replication::stored_object>, keys_max> old;
+    ::mallopt(M_MXFAST, 0);
+    std::size_t place = all.find_present(from);
+    try {
+        for (std::size_t count = 0; count < keys_max && place != replication::no_place; ++count) {
+            const redis_value* const value = objects.find<redis_value>(all.at(place).key());
+            if (value != nullptr && is_small(*value)) {
+                old[count] = objects.relocate(place);
+            }
+            place = all.find_present(place + 1);
+        }
+    } catch (const std::bad_alloc&) {
+        place = replication::no_place;
+    }
+    old = {};
+    ::mallopt(M_MXFAST, default_fastbin_bytes);
+    return place;
+}
+
+/// True if the number of keys has changed by at most 1/16.
+[[nodiscard]] bool is_steady(std::size_t keys_before, std::size_t keys_now) noexcept {
+    return std::max(keys_before, keys_now) - std::min(keys_before, keys_now) <= keys_before / 16;
+}
+
+/// Moves all small keys, and repeats this until a pass frees less than 1 % of the allocated memory. Gives up if many keys
+/// are created or deleted meanwhile. Takes a tenth of the loop's time while it runs. Returns the CPU time used.
+net::task<net::nanoseconds> defragment(replication::object_store* objects,
+                                       const crdt::buffer_allocator* buffers) {
+    const std::size_t keys = objects->size();
+    net::nanoseconds spent{0};
+    std::size_t wasted = wasted_bytes(*buffers);
+    for (bool has_gained = true; has_gained;) {
+        for (std::size_t place = 0; place != replication::no_place;) {
+            if (!is_steady(keys, objects->size())) {
+                co_return spent;
+            }
+            const net::nanoseconds began = thread_time();
+            place = relocate_some(*objects, place);
+            const net::nanoseconds took = thread_time() - began;
+            spent += took;
+            co_await net::sleep_for(9 * took);
+        }
+        ::malloc_trim(0);
+        const std::size_t before = std::exchange(wasted, wasted_bytes(*buffers));
+        has_gained = wasted + allocated_bytes() / 100 < before;
+    }
+    co_return spent;
+}
+
+} // namespace
+
+std::size_t resident_bytes() {
+    std::size_t size = 0;
+    std::size_t resident = 0;
+    std::ifstream("/proc/self/statm") >> size >> resident;
+    return resident * static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+}
+
+std::size_t heap_gauge::used() {
+    if (loop_.now() >= due_) {
+        const net::nanoseconds began = thread_time();
+        used_ = allocated_bytes();
+        due_ = loop_.now() + std::max<net::nanoseconds>(100 * (thread_time() - began), 1ms);
+    }
+    return used_ + buffers_.bytes();
+}
+
+net::task<> release_free_memory(net::loop* here, replication::object_store* objects,
+                                crdt::buffer_allocator* buffers) {
+    // If keys are constantly created and deleted, any released memory would be needed again at once. So memory is
+    // released only after many keys were forgotten or have shrunk, and only once that activity has died down.
+    constexpr std::size_t objects_min = 1024;
+    const replication::object_table& all = objects->table();
+    std::size_t peak = 0;
+    std::uint64_t released_at = 0;
+    bool may_have_gaps = false;
+    net::monotonic_time rest_until{};
+    for (;;) {
+        const std::uint64_t rebuilds = all.rebuilds();
+        const std::size_t keys = all.size();
+        co_await net::sleep_for(500ms);
+        // Frees the buffers of clients that left in the middle of a large request. An idle node would not free them.
+        buffers->give_up_spares();
+        while (buffers->release_some()) {
+            co_await net::next_turn();
+        }
+        peak = std::max(peak, all.size());
+        const std::size_t few = all.size() / 16;
+        if (all.removed() > few || all.rebuilds() != rebuilds || !is_steady(keys, all.size())) {
+            continue;
+        }
+        if (peak - all.size() + rebuilds - released_at > few + objects_min) {
+            peak = all.size();
+            released_at = rebuilds;
+            may_have_gaps = true;
+            here->release_memory();
+            ::malloc_trim(0);
+        }
+        if (here->now() >= rest_until && std::exchange(may_have_gaps, false) &&
+            wasted_bytes(*buffers) > allocated_bytes() / 16) {
+            const net::nanoseconds spent = co_await defragment(objects, buffers);
+            may_have_gaps = !is_steady(keys, all.size());
+            // This pause limits defragmentation to 1 % of the loop's time on average.
+            rest_until = here->now() + 90 * spent;
+        }
+    }
+}
+
+} // namespace resp

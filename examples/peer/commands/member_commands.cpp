@@ -1,0 +1,103 @@
+#include <peer/commands/member_commands.hpp>
+
+#include <phoenix/replication/node_status.hpp>
+
+#include <peer/commands/command.hpp>
+
+#include <cstdint>
+#include <string>
+
+namespace resp {
+
+namespace {
+
+void reply_members(const replication::members_status& now, const replication::forgetting_status& forgetting,
+                   reply_writer& reply) {
+    const auto number = [&](std::string_view name, std::uint64_t value) {
+        reply.bulk(name);
+        reply.integer(static_cast<std::int64_t>(value));
+    };
+    reply.map(7);
+    number("number", now.number);
+    number("is_member", now.is_member ? 1 : 0);
+    reply.bulk("members");
+    reply.array(now.members.size());
+    for (const replication::members_status::member& each : now.members) {
+        reply.bulk("node=" + std::to_string(each.node) + " address=" + each.address +
+                   " can_vote=" + (each.can_vote ? "1" : "0") +
+                   " list=" + (each.list ? std::to_string(*each.list) : "unknown"));
+    }
+    reply.bulk("voters");
+    reply.array(now.voters.size());
+    for (const std::uint64_t each : now.voters) {
+        reply.integer(static_cast<std::int64_t>(each));
+    }
+    number("leader", now.leader);
+    number("blocked_by", forgetting.blocked_by);
+    number("pinned_bytes", forgetting.pinned_bytes);
+}
+
+[[nodiscard]] net::task<replication::list_outcome> change_members(replication::member_service& members,
+                                                                  std::span<const std::string_view> request) {
+    const auto is = [&](std::string_view name, std::size_t words) {
+        return request.size() == words && equals_nocase(request[1], name);
+    };
+    if (is("found", 2)) {
+        return members.found();
+    }
+    if (is("leave", 2)) {
+        return members.leave();
+    }
+    if (is("recover", 2)) {
+        return members.recover();
+    }
+    if (is("remove", 3)) {
+        return members.remove(peer_argument(request[2]));
+    }
+    if (is("remove", 4) && equals_nocase(request[3], "forever")) {
+        return members.remove(peer_argument(request[2]), replication::departure::for_good);
+    }
+    refuse("ERR expected PHOENIX.MEMBERS LIST, FOUND, LEAVE, REMOVE id [FOREVER] or RECOVER");
+}
+
+/// A peer is stopped after it has left, so the group of the "raft:" keys must not need its vote.
+[[nodiscard]] net::task<> refuse_if_voter(replication::raft::group keys) {
+    if (!keys.status().is_running && keys.status().failure.empty()) {
+        co_await keys.allow_stale_read();
+    }
+    const replication::raft::group_status now = keys.status();
+    // The leader may have promoted a joining learner already.
+    const replication::raft::member* const learner = find_node(now.members.learners, now.self.node);
+    if (now.members.is_voter(now.self) || (learner != nullptr && learner->is_joining)) {
+        refuse("ERR this peer is a voter for the keys that begin with raft:. Run PHOENIX.RAFT REMOVE " +
+               std::to_string(now.self.node) + " first" +
+               (now.members.voters.size() == 1 ? ", after PHOENIX.RAFT ADD of another peer" : ""));
+    }
+}
+
+} // namespace
+
+net::task<> answer_members(replication::member_service* members, const replication::node& self,
+                           replication::raft::group keys, std::span<const std::string_view> request,
+                           reply_writer& reply) {
+    if (members == nullptr) {
+        refuse("ERR expected a peer with --agreed-members");
+    }
+    if (request.size() == 2 && equals_nocase(request[1], "list")) {
+        reply_members(members->status(), self.brief_status().forgetting, reply);
+        co_return;
+    }
+    if (request.size() == 2 && equals_nocase(request[1], "leave") && !keys.follows_members()) {
+        co_await refuse_if_voter(keys);
+    }
+    const replication::list_outcome found = co_await change_members(*members, request);
+    if (found.kind == replication::list_outcome::result::unknown) {
+        refuse("UNKNOWN the change may still be made: " + found.reason);
+    }
+    if (!found.is_committed()) {
+        refuse("ERR " + found.reason);
+    }
+    reply.ok();
+}
+
+} // namespace resp

@@ -1,0 +1,22 @@
+// The command PHOENIX.MEMBERS, which shows and changes a member list that the peers agree on.
+#pragma once
+
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+
+#include <peer/commands/executor.hpp>
+
+#include <span>
+#include <string_view>
+
+namespace resp {
+
+/// Writes the reply. `members` is null if the peer runs without --agreed-members. `keys` is the group of the "raft:"
+/// keys. Throws command_error. All arguments must stay valid until the task ends.
+[[nodiscard]] net::task<> answer_members(replication::member_service* members, const replication::node& self,
+                                         replication::raft::group keys,
+                                         std::span<const std::string_view> request, reply_writer& reply);
+
+} // namespace resp

@@ -1,0 +1,435 @@
+#include <peer/config/options.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/service.hpp>
+#include <phoenix/replication/telemetry/json_log.hpp>
+
+#include <peer/config/access_flags.hpp>
+#include <peer/config/compression_flag.hpp>
+#include <peer/config/config_file.hpp>
+#include <peer/config/link_flags.hpp>
+#include <peer/server/metrics_server.hpp>
+#include <peer/config/number_options.hpp>
+#include <peer/config/secret_file.hpp>
+
+#include <cstddef>
+#include <fstream>
+#include <iostream>
+#include <iterator>
+#include <limits>
+#include <map>
+#include <stdexcept>
+#include <string_view>
+
+#include <CLI/CLI.hpp>
+
+namespace resp {
+
+namespace {
+
+namespace net = phoenix::net;
+
+/// Ids are sent to clients as RESP integers, which are signed.
+constexpr whole_number node_id_format{1, std::numeric_limits<std::int64_t>::max()};
+
+net::endpoint read_address(const std::string& flag, const std::string& text) {
+    try {
+        return net::endpoint::parse(text);
+    } catch (const std::exception& e) {
+        throw std::runtime_error(flag + ": expected an address and a port, such as 127.0.0.1:7001, found " +
+                                 text + ": " + e.what());
+    }
+}
+
+/// Accepts an address or a host name, each with a port, or the name of a service. Names are resolved only when the peer
+/// is dialled.
+void check_peer(const std::string& text) {
+    if (net::is_service_name(text)) {
+        return;
+    }
+    try {
+        (void)net::endpoint::parse(text);
+    } catch (const std::exception&) {
+        try {
+            (void)net::host_and_port::parse(text);
+        } catch (const std::exception& e) {
+            throw std::runtime_error("--peer: expected the --listen address of a peer, such as "
+                                     "127.0.0.1:7101, host:7101 or _phoenix._tcp.example.org, found " +
+                                     text + ": " + e.what());
+        }
+    }
+}
+
+/// Reads a secret file, and warns if it is not private.
+std::vector<std::string> load_secrets(const std::string& flag, const std::string& path,
+                                      const peer_options& of) {
+    std::vector<std::string> secrets = read_secrets(flag, path);
+    of.warn_if_exposed(path);
+    return secrets;
+}
+
+/// Runs the library's checks. Their errors name a field, so this adds the flag that sets the field.
+void validate_node_flags(const peer_options& options) {
+    static const std::map<std::string, std::string> flags{
+        {"members", "--member"}, {"cluster", "--cluster"}, {"buffer_bytes_max", "--delta-buffer-bytes"}};
+    try {
+        options.to_node_options().validate();
+    } catch (const std::exception& e) {
+        for (const auto& [field, flag] : flags) {
+            if (std::string_view(e.what()).find("expected " + field + " to be") != std::string_view::npos) {
+                throw std::runtime_error(flag + ": " + e.what());
+            }
+        }
+        throw;
+    }
+}
+
+phoenix::replication::member_options complete_member_options(phoenix::replication::member_options given,
+                                                             const peer_options& of) {
+    if (of.groups.is_founder(of.id) && of.data.empty()) {
+        throw std::runtime_error("--bootstrap-expect: expected --data on the peers 1 to " +
+                                 std::to_string(of.groups.bootstrap_expect) +
+                                 ", which must remember that they have created the cluster");
+    }
+    given.directory = of.data;
+    if (given.address.empty() && !of.listen.empty()) {
+        given.address = of.listen.front().to_string();
+    }
+    try {
+        given.validate();
+    } catch (const std::exception&) {
+        throw std::runtime_error(
+            "--advertise: expected HOST:PORT at which other peers can dial this one, such as "
+            "10.0.0.1:7101, found " +
+            given.address);
+    }
+    return given;
+}
+
+} // namespace
+
+phoenix::replication::node_options peer_options::to_node_options() const {
+    phoenix::replication::node_options how;
+    how.id = id;
+    how.cluster = cluster;
+    if (!secrets.empty()) {
+        how.secret = secrets.front();
+        how.secret_fallbacks.assign(secrets.begin() + 1, secrets.end());
+    }
+    how.security = security;
+    how.listen = listen;
+    how.peers = peers;
+    how.members = members;
+    how.admits_restrictive_nodes = admits_restrictive_nodes;
+    how.software = "phoenix-peer " PHOENIX_VERSION_STRING;
+    how.session.compression = compression;
+    how.repair.interval = repair_interval;
+    if (repairs_by_tree_only) {
+        how.repair.method = phoenix::replication::repair_method::tree;
+    }
+    how.directory = data;
+    how.durability.snapshot_compression = snapshot_compression;
+    how.memory_max = memory_max;
+    how.forgetting.on_absence = on_absence;
+    how.updates_kept = updates_kept;
+    how.recording = recording;
+    if (delta_buffer_bytes > 0) {
+        how.delta.buffer_bytes_max = delta_buffer_bytes;
+    }
+    return how;
+}
+
+void peer_options::announce(net::log_level level, std::string_view event, std::string_view message) const {
+    if (logs_json) {
+        phoenix::replication::json_log_sink sink({{"node", id}});
+        sink({level, "resp.server", message, std::chrono::system_clock::now(), event});
+    } else {
+        std::cerr << "phoenix-peer: " << message << '\n';
+    }
+}
+
+void peer_options::warn_if_exposed(const std::string& path) const {
+    if (is_open_to_all(path)) {
+        announce(net::log_level::warning, "secret_exposed",
+                 "every user of this machine can read or change " + path + ": chmod 600 it");
+    }
+}
+
+parsed_options parse_options(int argc, char** argv) {
+    static const std::map<std::string, net::driver_kind> drivers{{"auto", net::driver_kind::automatic},
+                                                                 {"uring", net::driver_kind::uring},
+                                                                 {"asio", net::driver_kind::asio}};
+    static const std::map<std::string, net::log_level> levels{
+        {"trace", net::log_level::trace}, {"debug", net::log_level::debug},
+        {"info", net::log_level::info},   {"warning", net::log_level::warning},
+        {"error", net::log_level::error}, {"off", net::log_level::off}};
+
+    using phoenix::replication::durability;
+    static const std::map<std::string, durability> durabilities{
+        {"memory", durability::memory}, {"interval", durability::interval}, {"disk", durability::disk}};
+
+    peer_options made;
+    std::vector<std::string> listen;
+    std::vector<std::string> clients{"127.0.0.1:6379"};
+    std::string metrics;
+    std::string secret_file;
+    std::string driver = "auto";
+    std::string level = "info";
+    std::string compression = "auto";
+    bool only_checks = false;
+
+    CLI::App app("phoenix-peer: a replicated in-memory key-value server for Redis clients");
+    app.footer("Backups of a directory: phoenix-peer --data DIR --backup FILE, and later\n"
+               "phoenix-peer --data NEW_DIR --restore FILE");
+    app.set_version_flag("--version", "phoenix-peer " PHOENIX_VERSION_STRING);
+    config_file config(app);
+    bind_number(app, "--id", made.id, "This node's number, unique in the cluster, at least 1", node_id_format)
+        ->required();
+    app.add_option("--listen", listen, "ADDRESS:PORT at which other peers can connect; may be repeated");
+    app.add_option("--resp", clients,
+                   "ADDRESS:PORT at which Redis clients can connect without TLS; may be repeated. The "
+                   "default does not apply beside --tls-port or --unixsocket")
+        ->capture_default_str();
+    app.add_option("--metrics", metrics,
+                   "ADDRESS:PORT at which Prometheus can scrape /metrics, without authentication");
+    app.add_option("--peer", made.peers,
+                   "HOST:PORT of a peer to dial, or a name with SRV records, such as "
+                   "_phoenix._tcp.example.org; may be repeated");
+    bind_number(
+        app, "--member", made.members,
+        "The id of a member of the cluster; repeat this option for each member, including this node. By "
+        "default, every node that this one has heard of is a member, until PHOENIX.FORGET removes it",
+        node_id_format);
+    app.add_flag(
+        "--admit-restrictive-nodes", made.admits_restrictive_nodes,
+        "Admit new nodes that lack a type or have lower limits, although they restrict the writes of "
+        "all peers");
+    bool is_agreed = false;
+    phoenix::replication::member_options listed;
+    app.add_flag("--agreed-members", is_agreed,
+                 "Take part in a member list on which the peers agree. PHOENIX.MEMBERS FOUND creates "
+                 "the list; later peers need only one --peer");
+    bind_number(app, "--bootstrap-expect", made.groups.bootstrap_expect,
+                "The peers with the ids 1 to this number create the member list and the group of the raft: "
+                "keys, once, when they are all linked. They need --data. Give all peers the same value. "
+                "Implies --agreed-members",
+                whole_number{1, 32});
+    const CLI::Option* const advertise = app.add_option(
+        "--advertise", listed.address,
+        "HOST:PORT at which the other members dial this peer; by default, the first --listen address");
+    const CLI::Option* const voters =
+        bind_number(app, "--voters", made.groups.voters_max,
+                    "Maximum number of peers with --data that vote on the member list, 3 to 7; with "
+                    "--bootstrap-expect, also on the raft: keys",
+                    whole_number{3, 7})
+            ->capture_default_str();
+    app.add_option("--driver", driver, "auto, uring or asio")
+        ->check(CLI::IsMember(drivers))
+        ->capture_default_str();
+    std::int64_t busy_poll = 0;
+    bind_number(
+        app, "--busy-poll", busy_poll,
+        "Microseconds for which the idle peer polls for requests before it sleeps. Lowers the latency, "
+        "but can use a whole CPU",
+        whole_number{0, 1'000'000'000})
+        ->capture_default_str();
+    bind_number(app, "--cpu", made.cpu, "The number of a CPU to which the peer pins itself",
+                whole_number{0, 1023});
+    app.add_option("--cluster", made.cluster, "The cluster's name; nodes of other clusters are refused")
+        ->required();
+    const CLI::Option* const secret = app.add_option(
+        "--secret-file", secret_file,
+        "A file with the secrets of the cluster, one per line. This node prefers the first, but accepts "
+        "peers that use any of them. Required unless all links use TLS");
+    link_flags links(app, "--node", "this node's certificate, which needs the URI phoenix://CLUSTER/node/ID");
+    links.add_modes(app);
+    agents_cluster agents;
+    std::string agents_secret_file;
+    CLI::Option* const visited = app.add_option(
+        "--agents-cluster", agents.name, "The name of the cluster whose nodes PHOENIX.CONFLICTS may visit");
+    const CLI::Option* const agents_secret =
+        app.add_option("--agents-secret-file", agents_secret_file,
+                       "A file with the secrets of that cluster, one per line")
+            ->needs(visited);
+    link_flags visits(app, "--agents", "a certificate with the URI phoenix://AGENTS-CLUSTER/visitor");
+    app.get_option("--agents-certificate")->needs(visited);
+    app.add_option("--log", level,
+                   "The lowest level that is logged: trace, debug, info, warning, error or off")
+        ->check(CLI::IsMember(levels))
+        ->capture_default_str();
+    std::string format = "text";
+    app.add_option("--log-format", format, "text, or json for one JSON object per line")
+        ->check(CLI::IsMember({"text", "json"}))
+        ->capture_default_str();
+    app.add_option("--compression", compression,
+                   "How changes are compressed on the way to peers: auto (only if that speeds up the "
+                   "transfer), none (plain FlatBuffers in both directions), "
+                   "zlib, lz4, snappy or zstd")
+        ->check(CLI::IsMember({"auto", "none", "zlib", "lz4", "snappy", "zstd"}))
+        ->capture_default_str();
+    bind_number(app, "--delta-buffer-bytes", made.delta_buffer_bytes,
+                "Maximum size of the changes that are kept to be sent to peers, at least 1048576; 0 for "
+                "the library's default")
+        ->capture_default_str();
+    CLI::Option* const record =
+        app.add_option("--record", made.recording.path,
+                       "A file that records the frames of all links to peers, for phoenix-frames");
+    bind_number(app, "--record-bytes", made.recording.file_bytes_max,
+                "The size at which the recording continues in a new file; one older file is kept",
+                whole_number{65'536, std::uint64_t{1} << 40})
+        ->needs(record)
+        ->capture_default_str();
+    app.add_flag("--record-hashes", made.recording.includes_hashes,
+                 "Also record the hashes of repairs, against which guesses of the secret can be tested")
+        ->needs(record);
+    bind_number(app, "--updates-kept", made.updates_kept,
+                "Number of writes that PHOENIX.UPDATES remembers; 0 for none", whole_number{0, 100'000})
+        ->capture_default_str();
+    bind_number(app, "--memory-max", made.memory_max,
+                "Limit on the memory of this peer, a whole number such as 512MiB; at least 16MiB. Above "
+                "it, commands that add data are refused with -OOM. 0 for no limit",
+                byte_count{})
+        ->capture_default_str();
+    std::string on_absence = "exclude";
+    app.add_option("--on-absence", on_absence,
+                   "If expired and deleted keys take too much memory because a peer is absent: exclude (a "
+                   "majority goes "
+                   "on without that peer, and renewals that only it has seen are lost) or refuse-writes")
+        ->check(CLI::IsMember({"exclude", "refuse-writes"}))
+        ->capture_default_str();
+    app.add_flag("--repair-tree-only", made.repairs_by_tree_only,
+                 "Find differing keys by the Merkle tree alone, without sketches, and hash keys with "
+                 "SHA-256; use it on all peers or on none");
+    std::int64_t repair_interval = made.repair_interval.count();
+    bind_number(
+        app, "--repair-interval", repair_interval,
+        "Seconds between two comparisons of all keys with those of the other peers; use the same value on "
+        "all. Keys that differ are repaired. 0 disables this",
+        whole_number{0, 1'000'000})
+        ->capture_default_str();
+    app.add_option("--data", made.data,
+                   "A directory for this peer's keys, which is created if it does not exist. By default, "
+                   "keys are kept only "
+                   "in memory");
+    add_snapshot_compression(app, made.snapshot_compression);
+    std::string kept = "interval";
+    app.add_option("--durability", kept,
+                   "With --data: disk (replies are sent once the writes are on disk), interval (writes are "
+                   "on disk within a "
+                   "second) or memory (the same, but writes are accepted even if the disk is full)")
+        ->check(CLI::IsMember(durabilities))
+        ->capture_default_str();
+    app.add_flag(
+        "--strict-nx", made.strict_nx,
+        "Refuse SET with NX and an expiry: clients use it as a lock, but two peers may both grant it");
+    std::int64_t keepalive = made.client_keepalive.count();
+    bind_number(app, "--client-keepalive", keepalive,
+                "Seconds of silence after which a client is probed. If it does not answer within the same "
+                "time, it "
+                "is disconnected. 0 disables both",
+                whole_number{0, 32767})
+        ->capture_default_str();
+    bind_number(app, "--max-clients", made.clients.clients_max,
+                "Maximum number of clients; a further one evicts a client that has not logged in, or "
+                "receives an error",
+                whole_number{1, 1'000'000})
+        ->capture_default_str();
+    bind_number(app, "--client-backlog-bytes", made.clients.backlog_bytes_max,
+                "Limit on unread replies of one client; beyond it, the client is disconnected")
+        ->capture_default_str();
+    bind_number(app, "--total-backlog-bytes", made.clients.total_backlog_bytes_max,
+                "Limit on unread replies of all clients; beyond it, the client with the most is disconnected")
+        ->capture_default_str();
+    access_flags access;
+    access.add_to(app);
+    app.add_flag("--check-config", only_checks, "Check the options and exit")->configurable(false);
+
+    try {
+        config.parse(argc, argv);
+        made.logs_json = format == "json";
+        made.client_keepalive = std::chrono::seconds(keepalive);
+        made.clients.refused_silence_max = made.client_keepalive;
+        made.repair_interval = std::chrono::seconds(repair_interval);
+        for (const std::string& each : listen) {
+            made.listen.push_back(read_address("--listen", each));
+        }
+        for (const std::string& each : clients) {
+            made.ports.plain.push_back(read_address("--resp", each));
+        }
+        access.apply(app, made);
+        if (app.count("--metrics") > 0) {
+            made.metrics = read_address("--metrics", metrics);
+            metrics_server::check(*made.metrics);
+        }
+        for (const std::string& each : made.peers) {
+            check_peer(each);
+        }
+        if (is_agreed || made.groups.bootstrap_expect != 0) {
+            made.agreed_members = complete_member_options(std::move(listed), made);
+        } else if (const CLI::Option* const given = voters->empty() ? advertise : voters; !given->empty()) {
+            throw std::invalid_argument(given->get_name() +
+                                        " requires --agreed-members or --bootstrap-expect");
+        }
+        if (made.memory_max != 0) {
+            if (made.memory_max < std::size_t{16} << 20 || made.memory_max > std::size_t{1} << 60) {
+                throw std::invalid_argument(
+                    "--memory-max: expected 0 or at least 16MiB (16777216), up to 1EiB, found " +
+                    std::to_string(made.memory_max));
+            }
+            server_options& all = made.clients;
+            // The backlog must hold a reply with the largest storable value, plus 2 MiB of other replies.
+            const std::size_t one_value =
+                std::min(all.requests.bulk_bytes_max, made.memory_max) + (2UL << 20);
+            all.total_backlog_bytes_max =
+                std::min(all.total_backlog_bytes_max, std::max(made.memory_max / 4, one_value));
+            all.backlog_bytes_max = std::min(all.backlog_bytes_max, all.total_backlog_bytes_max);
+        }
+        made.on_absence = on_absence == "exclude" ? phoenix::replication::absence_policy::exclude
+                                                  : phoenix::replication::absence_policy::refuse_writes;
+        made.driver = drivers.at(driver);
+        made.busy_poll = std::chrono::microseconds(busy_poll);
+        if (app.count("--data") > 0 && made.data.empty()) {
+            throw std::invalid_argument("--data: expected the path of a directory, found an empty text");
+        }
+        if (record->count() > 0 && made.recording.path.empty()) {
+            throw std::invalid_argument("--record: expected the path of a file, found an empty text");
+        }
+        made.log = levels.at(level);
+        made.durability = durabilities.at(kept);
+        made.groups.snapshot_compression = made.snapshot_compression;
+        made.clients.commits_writes = !made.data.empty() && made.durability == durability::disk;
+        made.compression = phoenix::replication::link_compression_of(compression).value();
+        made.security = links.read(secret->count() > 0, "--secret-file");
+        if (secret->count() > 0) {
+            made.secrets = load_secrets("--secret-file", secret_file, made);
+        }
+        if (visited->count() > 0) {
+            if (agents.name.empty()) {
+                throw std::invalid_argument("--agents-cluster: expected a name, found an empty text");
+            }
+            agents.security = visits.read(agents_secret->count() > 0, "--agents-secret-file");
+            agents.secrets = agents_secret->count() > 0
+                                 ? load_secrets("--agents-secret-file", agents_secret_file, made)
+                                 : std::vector<std::string>(1);
+            made.clients.agents = std::move(agents);
+        }
+        validate_node_flags(made);
+        if (only_checks) {
+            verify_own_certificate(made.security);
+        }
+    } catch (const CLI::ParseError& e) {
+        std::cerr << config.location_of(e.what());
+        return {{}, app.exit(e) == 0 ? 0 : 2};
+    } catch (const std::exception& e) {
+        made.announce(net::log_level::error, "failed", config.location_of(e.what()) + e.what());
+        return {{}, 2};
+    }
+    if (only_checks) {
+        std::cout << "phoenix-peer: the options are valid\n";
+        return {std::move(made), 0};
+    }
+    return {std::move(made), std::nullopt};
+}
+
+} // namespace resp

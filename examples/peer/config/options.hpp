@@ -1,0 +1,80 @@
+// The options of phoenix-peer, from flags or from a TOML file whose keys are the names of the flags.
+#pragma once
+
+#include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/loop_options.hpp>
+#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/group/service_options.hpp>
+
+#include <peer/server/client_ports.hpp>
+#include <peer/server/server.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace resp {
+
+struct peer_options {
+    std::uint64_t id = 0;
+    std::vector<phoenix::net::endpoint> listen;
+    std::optional<phoenix::net::endpoint> metrics;
+    std::vector<std::string> peers;
+    std::vector<std::uint64_t> members;
+    bool admits_restrictive_nodes = false;
+    /// Set by --agreed-members and by --bootstrap-expect.
+    std::optional<phoenix::replication::member_options> agreed_members;
+    /// Without the directory.
+    phoenix::replication::raft::service_options groups;
+    phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;
+    /// See net::loop_options.
+    std::chrono::microseconds busy_poll{0};
+    std::optional<unsigned> cpu;
+    std::string cluster;
+    /// Peers may use any of these secrets. This node tries the first one, and then the others if a peer rejects it.
+    std::vector<std::string> secrets;
+    phoenix::replication::security_options security;
+    phoenix::net::log_level log = phoenix::net::log_level::info;
+    bool logs_json = false;
+    phoenix::replication::link_compression compression = phoenix::replication::link_compression::automatic;
+    std::size_t delta_buffer_bytes = 0; ///< 0: the library's default
+    std::size_t memory_max = 0;         ///< 0: no limit
+    std::size_t updates_kept = 1000;
+    phoenix::replication::recording_options recording;
+    std::chrono::seconds repair_interval{30};
+    bool repairs_by_tree_only = false;
+    phoenix::replication::absence_policy on_absence = phoenix::replication::absence_policy::exclude;
+    std::string data; ///< the directory for the keys; empty to keep them only in memory
+    phoenix::replication::durability durability = phoenix::replication::durability::interval;
+    phoenix::codec::compression snapshot_compression = phoenix::codec::compression::zlib;
+    bool strict_nx = false; ///< see executor_options
+    std::chrono::seconds client_keepalive{300};
+    server_options clients;
+    port_options ports;
+    access_options access;
+
+    [[nodiscard]] phoenix::replication::node_options to_node_options() const;
+
+    /// Writes a message to standard error in the log's format, regardless of the log level. Needs no loop.
+    void announce(phoenix::net::log_level level, std::string_view event, std::string_view message) const;
+
+    /// Announces a warning if a file with secrets is not private.
+    void warn_if_exposed(const std::string& path) const;
+};
+
+struct parsed_options {
+    peer_options options;
+    /// Has a value if the program must exit now: after printing its help, its version or an error, or after checking
+    /// the options for --check-config.
+    std::optional<int> exit_code;
+};
+
+/// Prints help to standard output, and errors to standard error.
+[[nodiscard]] parsed_options parse_options(int argc, char** argv);
+
+} // namespace resp

@@ -1,0 +1,77 @@
+#include <peer/config/secret_file.hpp>
+
+#include <phoenix/replication/transport/handshake.hpp>
+
+#include <peer/config/flag_file.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <filesystem>
+#include <stdexcept>
+#include <system_error>
+
+namespace resp {
+
+namespace {
+
+constexpr std::size_t secret_bytes_min = 16;
+constexpr std::size_t secret_bytes_max = 4096;
+constexpr std::size_t secrets_max = phoenix::replication::secret_fallbacks_max + 1;
+
+[[nodiscard]] std::string_view trimmed(std::string_view line) {
+    constexpr std::string_view white = " \t\r\v\f";
+    const std::size_t first = line.find_first_not_of(white);
+    return first == std::string_view::npos ? std::string_view()
+                                           : line.substr(first, line.find_last_not_of(white) - first + 1);
+}
+
+} // namespace
+
+std::vector<std::string> parse_secrets(std::string_view text) {
+    // Some editors begin a file with a byte order mark.
+    constexpr std::string_view mark = "\xef\xbb\xbf";
+    text.remove_prefix(text.starts_with(mark) ? mark.size() : 0);
+    std::vector<std::string> found;
+    for (std::size_t number = 1; !text.empty(); ++number) {
+        const std::size_t end = std::min(text.find('\n'), text.size());
+        const std::string_view line = trimmed(text.substr(0, end));
+        text.remove_prefix(std::min(end + 1, text.size()));
+        if (line.empty()) {
+            continue;
+        }
+        if (line.size() < secret_bytes_min || line.size() > secret_bytes_max) {
+            throw std::runtime_error("expected a secret of 16 to 4096 bytes on each line, found " +
+                                     std::to_string(line.size()) + " bytes on line " +
+                                     std::to_string(number));
+        }
+        if (std::ranges::find(found, line) == found.end()) {
+            found.emplace_back(line);
+        }
+    }
+    if (found.empty() || found.size() > secrets_max) {
+        throw std::runtime_error("expected 1 to " + std::to_string(secrets_max) +
+                                 " secrets, one on each line, found " + std::to_string(found.size()));
+    }
+    return found;
+}
+
+std::vector<std::string> read_secrets(const std::string& flag, const std::string& path) {
+    // The file may be an endless pipe, so the size is limited.
+    constexpr std::size_t bytes_max = 2 * secrets_max * secret_bytes_max;
+    const std::string text = read_flag_file(flag, path, bytes_max);
+    try {
+        return parse_secrets(text);
+    } catch (const std::runtime_error& e) {
+        throw std::runtime_error(flag + ": " + path + ": " + e.what());
+    }
+}
+
+bool is_open_to_all(const std::string& path) {
+    using std::filesystem::perms;
+    std::error_code ignored;
+    const std::filesystem::file_status found = std::filesystem::status(path, ignored);
+    return !ignored && found.type() == std::filesystem::file_type::regular &&
+           (found.permissions() & (perms::others_read | perms::others_write)) != perms::none;
+}
+
+} // namespace resp

@@ -1,0 +1,330 @@
+#include <peer/consensus/raft_frontend.hpp>
+
+#include <phoenix/replication/core/error.hpp>
+
+#include <peer/consensus/raft_commands.hpp>
+#include <peer/commands/command.hpp>
+#include <peer/protocol/failure_reply.hpp>
+#include <peer/commands/member_commands.hpp>
+
+#include <charconv>
+#include <system_error>
+#include <utility>
+
+namespace resp {
+
+namespace {
+
+/// Redis Cluster uses this error code when it has no quorum, so clients know that they should retry.
+[[nodiscard]] std::string unavailable(const std::string& why) {
+    return "CLUSTERDOWN " + why;
+}
+
+[[nodiscard]] std::string token_of(const raft::operation_id& id) {
+    return std::to_string(id.session) + "-" + std::to_string(id.number);
+}
+
+void reply_outcome(const raft::outcome& found, reply_writer& reply) {
+    switch (found.kind) {
+    case raft::outcome_kind::committed:
+        reply.raw({reinterpret_cast<const char*>(found.result.data()), found.result.size()});
+        return;
+    case raft::outcome_kind::rejected:
+        reply.error(unavailable("the command was not applied: " + found.reason));
+        return;
+    case raft::outcome_kind::unknown:
+        reply.error("UNKNOWN the command may have been applied, or may still be: " + found.reason +
+                    ". PHOENIX.RAFT RESOLVE " + token_of(found.id) + " settles this");
+        return;
+    case raft::outcome_kind::expired:
+        reply.error("UNKNOWN the command may have been applied, and this can no longer be settled: " +
+                    found.reason);
+        return;
+    }
+}
+
+[[nodiscard]] std::uint64_t node_argument(std::string_view text) {
+    const std::int64_t node = integer_argument(text);
+    if (node <= 0) {
+        refuse("ERR expected the id of a peer, found " + std::string(text));
+    }
+    return static_cast<std::uint64_t>(node);
+}
+
+// --- The status.
+
+using named_number = std::pair<std::string_view, std::uint64_t>;
+
+[[nodiscard]] std::vector<named_number> numbers_of(const raft::group_status& now, const agreed_keys& keys) {
+    const raft::group_counters& total = now.counters;
+    return {
+        {"node", now.self.node},
+        {"leader", now.leader.node},
+        {"term", now.term.value},
+        {"last_entry", now.last.value},
+        {"last_term", now.last_term.value},
+        {"durable", now.durable.value},
+        {"committed", now.committed.value},
+        {"applied", now.applied.value},
+        {"snapshot", now.snapshot.value},
+        {"keys", keys.size()},
+        {"proposals_committed", total.committed},
+        {"proposals_rejected", total.rejected},
+        {"proposals_unknown", total.unknown},
+        {"reads", total.reads},
+        {"failed_reads", total.failed_reads},
+        {"leader_changes", total.leader_changes},
+        {"snapshots_saved", total.snapshots_saved},
+        {"snapshots_installed", total.snapshots_installed},
+        {"snapshot_bytes_sent", total.snapshot_bytes_sent},
+    };
+}
+
+[[nodiscard]] std::string_view role_of(const raft::group_status& now) {
+    return now.is_running ? to_text(now.role) : "starting";
+}
+
+[[nodiscard]] std::string_view leader_reason(const raft::group_status& now) {
+    std::string_view latest;
+    for (const raft::group_event& each : now.events) {
+        latest = each.cause ? to_text(*each.cause) : latest;
+    }
+    return latest;
+}
+
+/// phoenix-raft parses this text.
+[[nodiscard]] std::string name_of(const raft::member_id& id) {
+    return "node=" + std::to_string(id.node) + " disk=" + std::to_string(id.disk);
+}
+
+} // namespace
+
+agreed_request agreement::new_request(const reply_writer& reply) const {
+    return {reply.protocol(), static_cast<std::int64_t>(self_.cluster_time() / 1000)};
+}
+
+net::task<> agreement::answer(client_state& client, std::span<const std::string_view> request,
+                              reply_writer& reply) {
+    const std::size_t begin = reply.size();
+    try {
+        const command& what = *find_command(request[0]);
+        if (what.name == "phoenix.raft" && !is_revision_request(request)) {
+            co_await administer(request, reply);
+        } else if (what.name == "phoenix.members") {
+            co_await answer_members(members_, self_, group_, request, reply);
+        } else if (what.name == "watch") {
+            co_await watch(client, request, reply);
+        } else if (what.name == "exec" || what.has(command_flag::write)) {
+            agreed_request wanted = new_request(reply);
+            wanted.is_block = what.name == "exec";
+            if (wanted.is_block) {
+                wanted.watched = std::exchange(client.watched, {});
+                const std::unique_ptr<transaction> block = std::move(client.agreed_block);
+                block->for_each([&](std::span<const std::string_view> each) { wanted.add(each); });
+            } else {
+                wanted.add(request);
+            }
+            const raft::outcome found = co_await propose(wanted);
+            reply_outcome(found, reply);
+        } else {
+            co_await read(request, client.allows_stale_reads, reply);
+        }
+    } catch (...) {
+        reply_failure(reply, begin, [&](const std::system_error& e) {
+            // CLUSTERDOWN promises that nothing was applied. A membership change may still complete, so reply with ERR.
+            const bool is_down =
+                e.code() == replication::errc::unavailable && !equals_nocase(request[0], "phoenix.raft");
+            return is_down ? unavailable(e.what()) : "ERR " + std::string(e.what());
+        });
+    }
+}
+
+net::task<> agreement::read(std::span<const std::string_view> request, bool may_be_stale,
+                            reply_writer& reply) {
+    if (may_be_stale) {
+        co_await group_.allow_stale_read();
+    } else {
+        co_await group_.catch_up();
+    }
+    agreed_request wanted = new_request(reply);
+    // A local read uses the time of the last log entry, which can be a second old. TTL and PTTL would then overstate
+    // how long a lock remains valid, so these commands are proposed as new log entries.
+    const bool needs_time = equals_nocase(request[0], "ttl") || equals_nocase(request[0], "pttl");
+    const agreed_value* const timed = needs_time && !may_be_stale ? keys_.find(request[1]) : nullptr;
+    if (timed == nullptr || !timed->expiry) {
+        run_agreed({keys_, request, wanted.since_1970, reply});
+        co_return;
+    }
+    wanted.add(request);
+    const raft::outcome found = co_await propose(wanted);
+    if (!found.is_committed()) {
+        refuse(unavailable(found.reason));
+    }
+    reply_outcome(found, reply);
+}
+
+net::task<raft::outcome> agreement::propose(const agreed_request& wanted) {
+    std::vector<std::byte> command = wanted.encode();
+    // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
+    if (command.size() > raft::command_bytes_max) {
+        refuse("ERR expected at most " + std::to_string(raft::command_bytes_max) +
+               " bytes in a command or MULTI block that uses raft:* keys, found " +
+               std::to_string(command.size()));
+    }
+    return group_.propose(std::move(command));
+}
+
+net::task<> agreement::watch(client_state& client, std::span<const std::string_view> request,
+                             reply_writer& reply) {
+    // A client may send its MULTI block without waiting for the reply to WATCH. That block must not run if catch_up()
+    // fails, so the keys first get a version that never matches.
+    for (const std::string_view key : request.subspan(1)) {
+        client.watched.try_emplace(std::string(key), unknown_version);
+    }
+    co_await group_.catch_up();
+    for (const std::string_view key : request.subspan(1)) {
+        key_version& seen = client.watched.find(key)->second;
+        seen = seen == unknown_version ? keys_.version(key) : seen;
+    }
+    reply.ok();
+}
+
+// --- PHOENIX.RAFT
+
+net::task<> agreement::administer(std::span<const std::string_view> request, reply_writer& reply) {
+    const std::string_view wanted = request[1];
+    const bool has_argument = request.size() == 3;
+    if (equals_nocase(wanted, "status") && request.size() == 2) {
+        reply_status(reply);
+        co_return;
+    }
+    if (equals_nocase(wanted, "found") && request.size() <= 3) {
+        const std::string backup = has_argument ? backup_path(request[2]) : std::string();
+        co_await group_.found(backup);
+    } else if (equals_nocase(wanted, "backup") && has_argument) {
+        co_await group_.backup(backup_path(request[2]));
+    } else if (equals_nocase(wanted, "add") && request.size() >= 3) {
+        co_await add_member(request);
+    } else if (equals_nocase(wanted, "remove") && has_argument) {
+        co_await group_.remove_member(node_argument(request[2]));
+    } else if (equals_nocase(wanted, "transfer") && has_argument) {
+        co_await group_.transfer(node_argument(request[2]));
+    } else if (equals_nocase(wanted, "recover") && request.size() == 2) {
+        group_.recover();
+    } else if (equals_nocase(wanted, "resolve") && has_argument) {
+        co_await resolve(request[2], reply);
+        co_return;
+    } else {
+        refuse("ERR expected PHOENIX.RAFT STATUS, FOUND [backup], ADD id [LEARNER] [PRIORITY n], REMOVE id, "
+               "TRANSFER id, BACKUP name, "
+               "RECOVER, REVISION key or RESOLVE token");
+    }
+    reply.ok();
+}
+
+net::task<> agreement::add_member(std::span<const std::string_view> request) {
+    raft::member_kind kind = raft::member_kind::voter;
+    std::int64_t priority = 0;
+    for (std::size_t at = 3; at < request.size(); ++at) {
+        if (equals_nocase(request[at], "learner")) {
+            kind = raft::member_kind::learner;
+        } else if (equals_nocase(request[at], "priority") && at + 1 < request.size()) {
+            priority = integer_argument(request[++at]);
+        } else {
+            refuse("ERR expected LEARNER or PRIORITY n, found " + std::string(request[at]));
+        }
+    }
+    if (!std::in_range<std::uint32_t>(priority)) {
+        refuse("ERR expected a priority from 0 to 4294967295, found " + std::to_string(priority));
+    }
+    return group_.add_member(node_argument(request[2]), kind, static_cast<std::uint32_t>(priority));
+}
+
+std::string agreement::backup_path(std::string_view name) const {
+    constexpr std::string_view allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
+    if (backups_.empty()) {
+        refuse("ERR expected a peer with --data: backups are stored in the --data directory");
+    }
+    if (name.empty() || name.find_first_not_of(allowed) != std::string_view::npos) {
+        refuse("ERR expected a name of letters, digits, _ and -, found " + std::string(name));
+    }
+    return backups_ + "/" + std::string(name) + ".raft";
+}
+
+net::task<> agreement::resolve(std::string_view token, reply_writer& reply) {
+    raft::operation_id id;
+    const char* const end = token.data() + token.size();
+    const auto [middle, error] = std::from_chars(token.data(), end, id.session);
+    const bool has_session = error == std::errc() && middle != end && *middle == '-';
+    if (!has_session ||
+        std::from_chars(middle + 1, end, id.number) != std::from_chars_result{end, std::errc()}) {
+        refuse("ERR expected a token from an UNKNOWN error, such as 12345-7, found " + std::string(token));
+    }
+    const raft::outcome found = co_await group_.resolve(id);
+    reply_outcome(found, reply);
+}
+
+void agreement::reply_status(reply_writer& reply) const {
+    const raft::group_status now = group_.status();
+    const std::vector<named_number> numbers = numbers_of(now, keys_);
+    reply_writer fields = reply.for_elements();
+    std::size_t count = 0;
+    const auto field = [&](std::string_view name) -> reply_writer& {
+        ++count;
+        fields.bulk(name);
+        return fields;
+    };
+    const auto members = [&](std::string_view name, const std::vector<raft::member>& all) {
+        field(name).array(all.size());
+        for (const raft::member& each : all) {
+            fields.bulk(name_of(each.id) + " priority=" + std::to_string(each.priority) +
+                        (each.is_joining ? " joining" : ""));
+        }
+    };
+    field("role").bulk(role_of(now));
+    field("failure").bulk(now.failure);
+    field("alarm").bulk(now.alarm);
+    field("leader_reason").bulk(leader_reason(now));
+    // These ids are unsigned 64-bit numbers, which do not fit into RESP's signed integers.
+    field("disk").bulk(std::to_string(now.self.disk));
+    field("founding").bulk(std::to_string(now.members.founding));
+    for (const auto& [name, value] : numbers) {
+        field(name).integer(static_cast<std::int64_t>(value));
+    }
+    members("voters", now.members.voters);
+    members("old_voters", now.members.old_voters);
+    members("learners", now.members.learners);
+    field("followers").array(now.followers.size());
+    for (const raft::group_status::follower& each : now.followers) {
+        fields.bulk(name_of(each.id) + " state=" + std::string(to_text(each.state)) +
+                    " matched=" + std::to_string(each.matched.value));
+    }
+    field("events").array(now.events.size());
+    for (const raft::group_event& each : now.events) {
+        fields.bulk("entry " + std::to_string(each.index.value) + ": " + each.text);
+    }
+    reply.map(count);
+    reply.append(fields);
+}
+
+bool agreement::is_outside_list() const {
+    const replication::members_status now =
+        members_ != nullptr ? members_->status() : replication::members_status();
+    return now.number != 0 && !now.is_member;
+}
+
+std::string agreement::describe() const {
+    const raft::group_status now = group_.status();
+    std::vector<named_number> numbers = numbers_of(now, keys_);
+    numbers.emplace_back("voters", now.members.voters.size());
+    numbers.emplace_back("learners", now.members.learners.size());
+    numbers.emplace_back("failed", now.failure.empty() ? 0 : 1);
+    numbers.emplace_back("contradicted", now.alarm.empty() ? 0 : 1);
+    std::string text = "raft_role:" + std::string(role_of(now)) + "\r\n";
+    for (const auto& [name, value] : numbers) {
+        text += "raft_" + std::string(name) + ":" + std::to_string(value) + "\r\n";
+    }
+    return text;
+}
+
+} // namespace resp

@@ -1,0 +1,60 @@
+// Answers requests on keys that begin with "raft:", and the commands PHOENIX.RAFT and PHOENIX.MEMBERS.
+//
+// Clients may use any peer. Writes are passed to the leader of the peers' Raft group. Before a read, this peer catches
+// up with all committed writes, unless the client has sent READONLY.
+#pragma once
+
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+
+#include <peer/consensus/raft_keys.hpp>
+#include <peer/commands/executor.hpp>
+
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace resp {
+
+class agreement {
+public:
+    /// `backups` is the directory for backups, or empty if there is none. `members` may be null. All other arguments
+    /// must outlive this object.
+    agreement(const replication::node& self, raft::group agreed, agreed_keys& keys, std::string backups,
+              replication::member_service* members)
+        : self_(self), group_(agreed), keys_(keys), backups_(std::move(backups)), members_(members) {}
+
+    /// Writes the reply. `request` must stay valid until the task ends.
+    [[nodiscard]] net::task<> answer(client_state& client, std::span<const std::string_view> request,
+                                     reply_writer& reply);
+
+    /// Returns the lines of INFO about the group.
+    [[nodiscard]] std::string describe() const;
+
+    /// True if this peer has an agreed member list that does not contain it.
+    [[nodiscard]] bool is_outside_list() const;
+
+private:
+    [[nodiscard]] net::task<> read(std::span<const std::string_view> request, bool may_be_stale,
+                                   reply_writer& reply);
+    [[nodiscard]] net::task<raft::outcome> propose(const agreed_request& wanted);
+    [[nodiscard]] net::task<> watch(client_state& client, std::span<const std::string_view> request,
+                                    reply_writer& reply);
+    [[nodiscard]] net::task<> administer(std::span<const std::string_view> request, reply_writer& reply);
+    [[nodiscard]] net::task<> add_member(std::span<const std::string_view> request);
+    [[nodiscard]] net::task<> resolve(std::string_view token, reply_writer& reply);
+    [[nodiscard]] std::string backup_path(std::string_view name) const;
+    void reply_status(reply_writer& reply) const;
+    [[nodiscard]] agreed_request new_request(const reply_writer& reply) const;
+
+    const replication::node& self_;
+    raft::group group_;
+    agreed_keys& keys_;
+    const std::string backups_;
+    replication::member_service* members_;
+};
+
+} // namespace resp

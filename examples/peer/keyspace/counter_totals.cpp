@@ -1,0 +1,309 @@
+#include <peer/keyspace/counter_totals.hpp>
+
+#include <phoenix/crdt/core/replica_totals.hpp>
+
+#include <algorithm>
+#include <utility>
+
+template class phoenix::crdt::detail::share_table<3>;
+
+namespace resp {
+
+namespace {
+
+const field_counters::table& nothing() {
+    static const field_counters::table empty;
+    return empty;
+}
+
+/// Writes a field and its counter, and returns the size of the encoded field name, as crdt::entry_hashes requires.
+std::size_t write_counter(crdt::byte_writer& out, const field_counters::table::value_type& each) {
+    out.write_string(each.first);
+    const std::size_t key_size = out.size();
+    each.second.write(out);
+    return key_size;
+}
+
+} // namespace
+
+std::int64_t counter_totals::value(std::int64_t base) const noexcept {
+    return crdt::detail::saturated(base + shares_.sum(shares::up) - shares_.sum(shares::down));
+}
+
+bool counter_totals::count(const crdt::replica_id& here, std::int64_t amount, counter_totals& delta,
+                           std::uint64_t above) {
+    const std::uint64_t units =
+        amount > 0 ? static_cast<std::uint64_t>(amount) : 0 - static_cast<std::uint64_t>(amount);
+    return units == 0 ||
+           shares_.add(here, amount > 0 ? shares::up : shares::down, units, above, delta.shares_) > 0;
+}
+
+void counter_totals::replace_former_deadlines(const crdt::replica_id& here, counter_totals& delta) {
+    shares_.reset_if(deadlines, delta.shares_, [&](const crdt::replica_id& writer) {
+        return writer.node == here.node && writer < here;
+    });
+}
+
+counter_totals counter_totals::delta_and_merge(const counter_totals& theirs) {
+    counter_totals fresh = theirs.delta_since(*this);
+    join(fresh);
+    return fresh;
+}
+
+counter_totals counter_totals::delta_since(const counter_totals& theirs) const {
+    counter_totals missing;
+    missing.shares_ = shares_.delta_since(theirs.shares_);
+    return missing;
+}
+
+std::vector<counter_totals> counter_totals::decompose() const {
+    std::vector<counter_totals> parts;
+    for (shares& each : shares_.decompose()) {
+        parts.emplace_back().shares_ = std::move(each);
+    }
+    return parts;
+}
+
+counter_totals counter_totals::read(crdt::byte_reader& in) {
+    counter_totals made;
+    made.shares_ = shares::read(in);
+    return made;
+}
+
+field_counters::field_counters(const field_counters& other)
+    : counters_(other.counters_ != nullptr ? std::make_unique<counters>(*other.counters_) : nullptr) {}
+
+field_counters& field_counters::operator=(const field_counters& other) {
+    if (&other != this) {
+        *this = field_counters(other);
+    }
+    return *this;
+}
+
+const field_counters::table& field_counters::all() const noexcept {
+    return counters_ != nullptr ? counters_->by_field : nothing();
+}
+
+const counter_totals* field_counters::find(std::string_view field) const {
+    const auto found = all().find(field);
+    return found != all().end() ? &found->second : nullptr;
+}
+
+template <class Change>
+decltype(auto) field_counters::change(std::string_view field, Change&& change) {
+    if (counters_ == nullptr) {
+        counters_ = std::make_unique<counters>();
+    }
+    auto place = counters_->by_field.find(field);
+    if (place == counters_->by_field.end()) {
+        place = counters_->by_field.emplace(std::string(field), counter_totals()).first;
+    }
+
+    /// A scope guard for a change. Updates the count `present` and removes an empty counter, even after an exception.
+    struct keep_count {
+        ~keep_count() {
+            all.present = all.present - (was_present ? 1 : 0) + (place->second.is_present() ? 1 : 0);
+            if (place->second.is_bottom()) {
+                all.by_field.erase(place);
+            }
+        }
+
+        counters& all;
+        table::iterator place;
+        bool was_present;
+    };
+
+    const keep_count counted{*counters_, place, place->second.is_present()};
+    return std::forward<Change>(change)(place->second);
+}
+
+bool field_counters::count(std::string_view field, const crdt::replica_id& here, std::int64_t amount,
+                           field_counters& delta, std::uint64_t above) {
+    if (amount == 0) {
+        return true;
+    }
+    return delta.change(field, [&](counter_totals& told) {
+        return change(field, [&](counter_totals& mine) { return mine.count(here, amount, told, above); });
+    });
+}
+
+void field_counters::reset(std::string_view field, field_counters& delta) {
+    const counter_totals* const found = find(field);
+    if (found != nullptr && found->is_present()) {
+        delta.change(field, [&](counter_totals& told) {
+            change(field, [&](counter_totals& mine) { mine.reset(told); });
+        });
+    }
+}
+
+void field_counters::reset(field_counters& delta) {
+    if (present() > 0) {
+        for (const auto& [field, counter] : all()) {
+            reset(field, delta);
+        }
+    }
+}
+
+template <class Change>
+void field_counters::change_each(Change&& change) {
+    for (auto next = all().begin(); next != all().end();) {
+        // The change may erase the field.
+        const std::string field = next++->first;
+        this->change(field, [&](counter_totals& mine) { change(field, mine); });
+    }
+    if (is_bottom()) {
+        counters_.reset();
+    }
+}
+
+bool field_counters::has_garbage() const noexcept {
+    return std::ranges::any_of(all(), [](const auto& each) { return each.second.has_garbage(); });
+}
+
+bool field_counters::has_writes_of(const crdt::replica_id& writer) const noexcept {
+    return std::ranges::any_of(all(), [&](const auto& each) { return each.second.has_writes_of(writer); });
+}
+
+std::uint64_t field_counters::forget(const field_counters& stable, const crdt::replica_id& here,
+                                     std::uint64_t above) {
+    std::uint64_t used = 0;
+    change_each([&](const std::string& field, counter_totals& mine) {
+        if (const counter_totals* const earlier = stable.find(field)) {
+            used = std::max(used, mine.forget(*earlier, here, above));
+        }
+    });
+    return used;
+}
+
+void field_counters::keep_only(std::span<const crdt::replica_id> writers) {
+    change_each([&](const std::string& /*field*/, counter_totals& mine) { mine.keep_only(writers); });
+}
+
+template <class Write>
+void field_counters::write_each(field_counters& delta, Write&& write) {
+    change_each([&](const std::string& field, counter_totals& mine) {
+        counter_totals written;
+        write(mine, written);
+        if (!written.is_bottom()) {
+            delta.change(field, [&](counter_totals& told) { told.join(written); });
+        }
+    });
+}
+
+void field_counters::prepare_fold(const crdt::replica_id& here, field_counters& delta) {
+    write_each(delta, [&](counter_totals& mine, counter_totals& told) { mine.prepare_fold(here, told); });
+}
+
+void field_counters::complete_fold(const crdt::replica_id& here, field_counters& delta) {
+    write_each(delta, [&](counter_totals& mine, counter_totals& told) { mine.complete_fold(here, told); });
+}
+
+void field_counters::reset_all(field_counters& delta) {
+    write_each(delta, [](counter_totals& mine, counter_totals& told) { mine.reset(told); });
+}
+
+void field_counters::join(const field_counters& theirs) {
+    if (&theirs == this) {
+        return;
+    }
+    for (const auto& [field, counter] : theirs.all()) {
+        change(field, [&](counter_totals& mine) { mine.join(counter); });
+    }
+}
+
+field_counters field_counters::delta_and_merge(const field_counters& theirs) {
+    field_counters fresh;
+    if (&theirs == this) {
+        return fresh;
+    }
+    for (const auto& [field, counter] : theirs.all()) {
+        const counter_totals news =
+            change(field, [&](counter_totals& mine) { return mine.delta_and_merge(counter); });
+        if (!news.is_bottom()) {
+            fresh.change(field, [&](counter_totals& told) { told.join(news); });
+        }
+    }
+    return fresh;
+}
+
+bool field_counters::leq(const field_counters& theirs) const {
+    return std::ranges::all_of(all(), [&](const auto& each) {
+        const counter_totals* const found = theirs.find(each.first);
+        return found != nullptr && each.second.leq(*found);
+    });
+}
+
+void field_counters::write(crdt::byte_writer& out) const {
+    out.write_varint(all().size());
+    for (const auto& [field, counter] : all()) {
+        out.write_string(field);
+        counter.write(out);
+    }
+}
+
+field_counters field_counters::read(crdt::byte_reader& in) {
+    const std::size_t at = in.position();
+    auto by_field = crdt::read_value<std::map<std::string, counter_totals>>(in);
+    field_counters made;
+    for (auto& [field, counter] : by_field) {
+        if (counter.is_bottom()) {
+            crdt::byte_reader::fail_at(at, "counters that are not empty");
+        }
+        made.change(field, [&](counter_totals& mine) { mine = std::move(counter); });
+    }
+    return made;
+}
+
+field_counters::digest_type field_counters::digest(std::uint64_t seed) const {
+    if (all().size() <= crdt::entry_hashes::most_listed) {
+        return {*this, {}};
+    }
+    return {{}, crdt::entry_hashes(all(), seed, write_counter)};
+}
+
+field_counters field_counters::delta_since(const digest_type& theirs) const {
+    field_counters missing;
+    const auto take = [&](const std::string& field, const counter_totals& counter) {
+        if (!counter.is_bottom()) {
+            missing.change(field, [&](counter_totals& told) { told.join(counter); });
+        }
+    };
+    if (!theirs.hashes.empty()) {
+        theirs.hashes.for_each_different(all(), write_counter,
+                                         [&](const auto& each) { take(each.first, each.second); });
+        return missing;
+    }
+    for (const auto& [field, counter] : all()) {
+        const counter_totals* const known = theirs.listed.find(field);
+        take(field, known != nullptr ? counter.delta_since(*known) : counter);
+    }
+    return missing;
+}
+
+std::vector<field_counters> field_counters::decompose() const {
+    std::vector<field_counters> parts;
+    for (const auto& [field, counter] : all()) {
+        for (const counter_totals& part : counter.decompose()) {
+            parts.emplace_back().change(field, [&](counter_totals& told) { told = part; });
+        }
+    }
+    return parts;
+}
+
+void field_counters_digest::write(crdt::byte_writer& out) const {
+    hashes.write(out);
+    if (hashes.empty()) {
+        listed.write(out);
+    }
+}
+
+field_counters_digest field_counters_digest::read(crdt::byte_reader& in) {
+    field_counters_digest made;
+    made.hashes = crdt::entry_hashes::read(in);
+    if (made.hashes.empty()) {
+        made.listed = field_counters::read(in);
+    }
+    return made;
+}
+
+} // namespace resp

@@ -1,0 +1,246 @@
+#include <peer/keyspace/keyspace.hpp>
+
+#include <phoenix/replication/shard/store/typed_object.hpp>
+
+#include <algorithm>
+#include <array>
+#include <new>
+
+namespace resp {
+
+namespace replication = phoenix::replication;
+
+namespace {
+
+/// sweep() returns once it has handled this many keys, members and fields, usually within a millisecond.
+constexpr std::size_t sweep_size = 500;
+
+/// Precondition: the object is a redis_value.
+[[nodiscard]] std::uint64_t read_deadline_us(const replication::stored_object& object) {
+    constexpr std::uint64_t none = replication::provisional_deadlines::none;
+    const unix_milliseconds deadline =
+        static_cast<const replication::typed_object<redis_value>&>(object).state().deadline();
+    return deadline > none / 1000 ? none : deadline * 1000;
+}
+
+void write_deadline_us(replication::object_store& objects, std::string_view key, std::uint64_t deadline) {
+    objects.edit<redis_value>(key, [deadline](redis_value::editor& value) {
+        value.set_deadline(std::max<unix_milliseconds>(deadline / 1000, 1));
+    });
+}
+
+} // namespace
+
+keyspace::keyspace(replication::object_store& objects, const expiry_clock& clock)
+    : objects_(objects), type_(objects.types().at<redis_value>()), clock_(clock), clients_(clock) {
+    for (std::size_t place = next_place(0); place != replication::no_place; place = next_place(place + 1)) {
+        note_object(objects_.at(place));
+    }
+    objects_.add_observer(*this);
+    objects_.add_erasure_observer(*this);
+}
+
+keyspace::~keyspace() {
+    objects_.remove_observer(*this);
+    objects_.remove_erasure_observer(*this);
+}
+
+void keyspace::announce(std::span<const std::span<const std::string_view>> group) {
+    // Usually, the first argument is the key. The second is a member or a field, if the command has one.
+    const auto key_of = [](std::span<const std::string_view> request) {
+        return request.size() > 1 ? request[1] : std::string_view();
+    };
+    constexpr std::size_t requests_max = replication::object_prefetcher::capacity;
+    group = group.first(std::min(group.size(), requests_max));
+    const std::string_view first_key = key_of(group[0]);
+    ahead_.clear();
+    if (first_key.empty() || first_key != key_of(group[1])) {
+        for (const std::span<const std::string_view> each : group) {
+            ahead_.announce(type_, key_of(each));
+        }
+    } else if (const redis_value* const shared = find(first_key)) {
+        // Assume that the remaining requests have the same key. At worst, this causes a useless prefetch.
+        std::array<std::string_view, requests_max> names;
+        std::size_t count = 0;
+        for (const std::span<const std::string_view> each : group) {
+            if (each.size() > 2) {
+                names[count++] = each[2];
+            }
+        }
+        shared->prefetch(std::span(names).first(count));
+    }
+}
+
+void keyspace::check_hidden(std::string_view key) {
+    if (const replication::stored_object* const found = objects_.find_object(type_, key)) {
+        objects_.deadlines().check_start_anew(*found, read_deadline_us(*found));
+    }
+}
+
+void keyspace::record_deadline(std::string_view key) {
+    const replication::stored_object& object = *objects_.find_object(type_, key);
+    objects_.deadlines().record(object, read_deadline_us(object), {read_deadline_us, write_deadline_us});
+}
+
+bool keyspace::remove(std::string_view key) {
+    const redis_value* const found = objects_.find<redis_value>(key);
+    if (found == nullptr || found->types() == 0) {
+        return false;
+    }
+    const bool is_visible = !has_expired(*found);
+    if (is_visible || is_time_provisional()) {
+        change<false>(key, [](redis_value::editor& value) { value.remove(); });
+    }
+    return is_visible;
+}
+
+void keyspace::changed_elsewhere(const replication::stored_object& object) noexcept {
+    try {
+        note_object(object);
+    } catch (const std::bad_alloc&) {
+        // The key was changed, but the counts are not up to date. The next change of the key corrects them.
+    }
+}
+
+void keyspace::erasing(const replication::stored_object& object) noexcept {
+    // If the update after this object's last change failed, the counts may still include the object.
+    if (object.place() < noted_.size()) {
+        changed_elsewhere(object);
+    }
+}
+
+void keyspace::note_object(const replication::stored_object& object) {
+    if (const redis_value* const value = value_of(object)) {
+        note(object.place(), summary(*value));
+    }
+}
+
+keyspace::item keyspace::at(std::size_t place) const {
+    // Callers visit the places in order, but after many deletions, successive keys can lie anywhere in memory. So
+    // prefetch a later key, and avoid reading the current value if possible.
+    constexpr std::size_t distance = 16;
+    if (const replication::stored_object* const later = objects_.table().find_at(place + distance)) {
+        __builtin_prefetch(later);
+        __builtin_prefetch(later + 1);
+    }
+    const replication::stored_object& object = objects_.at(place);
+    const redis_value* const value = value_of(object);
+    const bool is_lasting = place < noted_.size() && noted_[place].types > 0 && !noted_[place].is_indexed;
+    const bool is_visible = value != nullptr && (is_lasting || (value->types() > 0 && !has_expired(*value)));
+    return {object.key(), is_visible ? value : nullptr};
+}
+
+const redis_value* keyspace::value_of(const replication::stored_object& object) const {
+    return &object.type() == &type_
+               ? &static_cast<const replication::typed_object<redis_value>&>(object).state()
+               : nullptr;
+}
+
+void keyspace::note(std::size_t place, const summary& now) {
+    if (place >= noted_.size()) {
+        noted_.resize(std::max(place + 1, 2 * noted_.size()));
+    }
+    noted_key& noted = noted_[place];
+    const bool is_indexed = now.types > 0 && now.deadline != never;
+    const bool is_hidden = is_indexed && now.deadline <= hidden_until_;
+    if (is_indexed || noted.is_indexed) {
+        replication::deadline_index& right = is_hidden ? expired_ : waiting_;
+        replication::deadline_index& wrong = is_hidden ? waiting_ : expired_;
+        wrong.erase(place);
+        if (is_indexed) {
+            right.set(place, now.deadline);
+        } else {
+            right.erase(place);
+        }
+    }
+    const std::size_t types = is_hidden ? 0 : now.types;
+    count(noted.types, types);
+    noted.types = static_cast<std::uint8_t>(types & 0x3f);
+    noted.is_indexed = is_indexed ? 1 : 0;
+}
+
+void keyspace::count(std::size_t before, std::size_t now) {
+    visible_ += std::size_t{now > 0} - std::size_t{before > 0};
+    clashing_ += std::size_t{now > 1} - std::size_t{before > 1};
+    hidden_slots_ += std::max<std::size_t>(now, 1) - std::max<std::size_t>(before, 1);
+}
+
+std::size_t keyspace::hide_expired(std::size_t most) {
+    const unix_milliseconds now = clock_.now();
+    std::vector<std::size_t> back;
+    if (now < hidden_until_) {
+        // The cluster time was set back, so some keys in `expired_` may no longer be expired.
+        swept_until_ = sweep_until_ = sweep_at_ = 0;
+        while (const auto place = expired_.pop(never)) {
+            back.push_back(*place);
+        }
+    }
+    hidden_until_ = now;
+    for (const std::size_t place : back) {
+        note_object(objects_.at(place));
+    }
+    std::size_t hidden = 0;
+    for (; hidden < most; ++hidden) {
+        const auto place = waiting_.pop(now);
+        if (!place) {
+            break;
+        }
+        note_object(objects_.at(*place));
+    }
+    return hidden;
+}
+
+unix_milliseconds keyspace::sweep_limit() {
+    const unix_milliseconds now = clock_.now();
+    const unix_milliseconds settled = clock_.settled_until();
+    if (sweep_until_ <= swept_until_ && settled > swept_until_) {
+        // Peers sweep at staggered times. Most of them receive the first peer's deletions before their own turn, and
+        // need not delete the same keys again. The order of the peers changes each minute.
+        constexpr unix_milliseconds minute = 60'000;
+        constexpr unix_milliseconds turn = 500;
+        constexpr std::uint64_t turns = 8;
+        sweep_until_ = settled;
+        sweep_at_ = now + (now / minute + objects_.self().node) % turns * turn;
+    }
+    if (now >= sweep_at_) {
+        swept_until_ = sweep_until_;
+    }
+    // settled_until() can go backwards when a peer restarts, so `settled` may be less than `swept_until_`.
+    return std::min(swept_until_, settled);
+}
+
+bool keyspace::sweep() {
+    if (noted_.size() > 4 * places() + sweep_size) {
+        noted_.resize(places());
+        noted_.shrink_to_fit();
+    }
+    std::size_t done = hide_expired(sweep_size);
+    if (!objects_.can_change(type_, {})) {
+        return false;
+    }
+    const unix_milliseconds limit = sweep_limit();
+    while (done < sweep_size) {
+        const auto place = expired_.pop(limit);
+        if (!place) {
+            return false;
+        }
+        const replication::stored_object& object = objects_.at(*place);
+        const redis_value* const value = value_of(object);
+        if (!objects_.can_change(type_, object.key())) {
+            // The key is too long for some node of the cluster, so its deletion cannot be sent now. The key stays
+            // hidden, and the deletion is tried again in a minute.
+            constexpr unix_milliseconds pause = 60'000;
+            expired_.set(*place, clock_.now() + pause);
+            ++done;
+        } else if (value->types() > 0 && has_expired(*value) && value->deadline() <= limit) {
+            done += 1 + value->set().size() + value->field_count();
+            change<false>(object.key(), [](redis_value::editor& gone) { gone.remove(); });
+        } else {
+            ++done;
+            note(*place, summary(*value));
+        }
+    }
+    return true;
+}
+
+} // namespace resp

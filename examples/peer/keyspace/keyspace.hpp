@@ -1,0 +1,246 @@
+// The keys of a store as Redis clients see them: objects of type redis_value that are neither empty nor expired.
+//
+//   keyspace keys(node.objects(), clock);
+//   keys.edit("hits", [](auto& value) { (void)value.count(1); });
+//   keys.size();                                    // number of visible keys
+//
+// A deleted key remains as an empty object (a tombstone) until the node forgets it. An expired key is hidden at its
+// deadline, but stays stored. sweep() deletes it once all known nodes have received the changes that were made before
+// the deadline. A keyspace must not outlive the store or the clock. Not thread-safe.
+#pragma once
+
+#include <phoenix/replication/shard/store/deadline_index.hpp>
+#include <phoenix/replication/shard/store/object_prefetcher.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+
+#include <peer/keyspace/expiry_clock.hpp>
+#include <peer/keyspace/redis_value.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace resp {
+
+class keyspace : private phoenix::replication::change_observer,
+                 private phoenix::replication::erasure_observer {
+public:
+    keyspace(phoenix::replication::object_store& objects, const expiry_clock& clock);
+    keyspace(const keyspace&) = delete;
+    keyspace& operator=(const keyspace&) = delete;
+    ~keyspace() override;
+
+    /// Returns null if the key was never written or has expired. For a deleted key, returns a value of type none.
+    /// Valid until the key changes or this turn of the loop ends: defragmentation may move small values (heap.hpp).
+    [[nodiscard]] const redis_value* find(std::string_view key) const {
+        const redis_value* const found = objects_.find<redis_value>(key);
+        return found != nullptr && !has_expired(*found) ? found : nullptr;
+    }
+
+    [[nodiscard]] redis_value::type type_of(std::string_view key) const {
+        const redis_value* const found = find(key);
+        return found != nullptr ? found->visible() : redis_value::type::none;
+    }
+
+    /// Prefetches the keys of requests that arrived together. Otherwise, short commands would spend most of their time
+    /// on cache misses. Call this function before each request: with the whole group for the first request, and with an
+    /// empty span for the others. If the first two requests have the same key, prefetches the requested members or
+    /// fields instead.
+    void prefetch(std::span<const std::span<const std::string_view>> group) {
+        if (group.size() > 1) {
+            announce(group);
+        }
+        ahead_.advance();
+    }
+
+    /// Calls `edit` with a redis_value::editor for the key. If the key has expired, its old contents are removed
+    /// first. An expired or deleted key also loses its old deadline. Throws like check_start_anew().
+    template <class Edit>
+    void edit(std::string_view key, Edit&& edit) {
+        check_start_anew(key);
+        change<true>(key, std::forward<Edit>(edit));
+    }
+
+    /// Like edit(), but for changes that begin with set_string(), which removes the old contents itself.
+    template <class Edit>
+    void replace(std::string_view key, Edit&& edit) {
+        check_start_anew(key);
+        change<false>(key, std::forward<Edit>(edit));
+    }
+
+    /// Throws errc::provisional_time if the key is hidden by a time that may be wrong.
+    void check_start_anew(std::string_view key) {
+        if (is_time_provisional()) [[unlikely]] {
+            check_hidden(key);
+        }
+    }
+
+    [[nodiscard]] bool is_time_provisional() const noexcept { return objects_.is_time_provisional(); }
+
+    /// Deletes a key (DEL). Returns false if the key was not visible. A key that a provisional time hides is deleted
+    /// too, since it could otherwise reappear.
+    bool remove(std::string_view key);
+
+    [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
+
+    /// A number that changes whenever references into the value of the key become invalid.
+    [[nodiscard]] std::uint64_t changed(std::string_view key) const {
+        const phoenix::replication::stored_object* const found = objects_.find_object(type_, key);
+        return found != nullptr ? found->changed() + objects_.table().rebuilds() : 0;
+    }
+
+    /// The size of the largest change of one key that all peers accept, in bytes.
+    [[nodiscard]] std::uint64_t delta_bytes_max() const noexcept { return objects_.delta_bytes_max(); }
+
+    /// Groups all changes that were not sent yet, so that every other peer applies them in one step.
+    void keep_together() noexcept { objects_.keep_together(); }
+
+    /// Deletes a limited number of expired keys, if that is safe yet. Returns true if there may be more.
+    [[nodiscard]] bool sweep();
+
+    [[nodiscard]] const expiry_clock& clock() const noexcept { return clock_; }
+
+    [[nodiscard]] client_clock& clients() noexcept { return clients_; }
+
+    /// Number of visible keys. If thousands of keys have just expired at once, size(), expiring() and expired() may
+    /// still count some of them as not expired.
+    [[nodiscard]] std::size_t size() {
+        hide_expired(hidden_at_once);
+        return visible_;
+    }
+
+    /// Number of keys that have a deadline and have not expired.
+    [[nodiscard]] std::size_t expiring() {
+        hide_expired(hidden_at_once);
+        return waiting_.size();
+    }
+
+    /// Number of keys that have expired and are not deleted yet.
+    [[nodiscard]] std::size_t expired() {
+        hide_expired(hidden_at_once);
+        return expired_.size();
+    }
+
+    /// Number of keys that were deleted and are still remembered.
+    [[nodiscard]] std::size_t deleted() const noexcept { return objects_.table().removed(); }
+
+    /// Number of keys that have contents of several types after concurrent writes. Clients see only one of the types.
+    [[nodiscard]] std::size_t clashing() const noexcept { return clashing_; }
+
+    /// Number of hidden types, summed over all keys. A key with contents of several types hides all but one of them.
+    [[nodiscard]] std::size_t hidden_slots() const noexcept { return hidden_slots_; }
+
+    /// Number of places (slots for one key each) in the store; some are empty. A key stays in place until it is
+    /// forgotten.
+    [[nodiscard]] std::size_t places() const noexcept { return objects_.places(); }
+
+    /// Returns the first place `>= from` that may hold a key, or replication::no_place. Skips deleted keys quickly.
+    [[nodiscard]] std::size_t next_place(std::size_t from) const noexcept {
+        return objects_.table().find_present(from);
+    }
+
+    struct item {
+        std::string_view key;
+        const redis_value* value;
+    };
+
+    /// The value is null if the key is not visible. Precondition: next_place() has just returned the place.
+    [[nodiscard]] item at(std::size_t place) const;
+
+private:
+    /// Maximum number of expired keys that a command removes from the counts. Removing them takes about a millisecond.
+    static constexpr std::size_t hidden_at_once = 4096;
+
+    /// The properties of a value that the counts and indexes depend on.
+    struct summary {
+        explicit summary(const redis_value& value) : types(value.types()), deadline(value.deadline()) {}
+
+        friend bool operator==(const summary&, const summary&) = default;
+
+        std::size_t types;
+        unix_milliseconds deadline;
+    };
+
+    void announce(std::span<const std::span<const std::string_view>> group);
+
+    template <bool StartsAnew, class Edit>
+    void change(std::string_view key, Edit&& edit) {
+        objects_.edit<redis_value>(key, [&](redis_value::editor& value) {
+            const summary before(value.value());
+            if (StartsAnew && (before.types == 0 || has_passed(before.deadline))) {
+                value.start_anew();
+            }
+            std::forward<Edit>(edit)(value);
+            if (const summary after(value.value()); after != before) {
+                note(objects_.find_object(type_, key)->place(), after);
+                if (after.deadline != before.deadline && objects_.deadlines().is_recording()) [[unlikely]] {
+                    record_deadline(key);
+                }
+            }
+        });
+    }
+
+    [[nodiscard]] bool has_passed(unix_milliseconds deadline) const {
+        return deadline != never && deadline <= clock_.now();
+    }
+
+    [[nodiscard]] bool has_expired(const redis_value& value) const { return has_passed(value.deadline()); }
+
+    void check_hidden(std::string_view key);
+    void record_deadline(std::string_view key);
+
+    /// change() updates the counts itself. Other local changes are corrections of deadlines.
+    void changed_here(const phoenix::replication::stored_object& object) noexcept override {
+        if (is_time_provisional()) [[unlikely]] {
+            changed_elsewhere(object);
+        }
+    }
+
+    void changed_elsewhere(const phoenix::replication::stored_object& object) noexcept override;
+    void erasing(const phoenix::replication::stored_object& object) noexcept override;
+    /// Brings the counts up to date after a change of this object.
+    void note_object(const phoenix::replication::stored_object& object);
+    [[nodiscard]] const redis_value* value_of(const phoenix::replication::stored_object& object) const;
+    void note(std::size_t place, const summary& now);
+    void count(std::size_t before, std::size_t now);
+    /// Removes expired keys from the counts. Checks no more than `most` keys, and returns how many it checked.
+    std::size_t hide_expired(std::size_t most);
+    /// Returns the latest deadline for which this peer may now delete expired keys. Peers take turns, so that usually
+    /// only one peer deletes a key, and the others receive the deletion.
+    [[nodiscard]] unix_milliseconds sweep_limit();
+
+    /// The state of one key at the last update of the counts.
+    struct noted_key {
+        /// The number of types that the key has; 0 once it has expired.
+        std::uint8_t types : 6 = 0;
+        /// True if the key is in `waiting_` or `expired_`.
+        std::uint8_t is_indexed : 1 = 0;
+    };
+
+    phoenix::replication::object_store& objects_;
+    const phoenix::replication::object_type& type_;
+    phoenix::replication::object_prefetcher ahead_{objects_.table()};
+    const expiry_clock& clock_;
+    client_clock clients_;
+    /// Indexed by place in the store.
+    std::vector<noted_key> noted_;
+    std::size_t visible_ = 0;
+    std::size_t clashing_ = 0;
+    std::size_t hidden_slots_ = 0;
+    /// Keys that have a deadline but do not count as expired yet, ordered by deadline.
+    phoenix::replication::deadline_index waiting_;
+    /// Keys that count as expired, since their deadline is at most `hidden_until_`. Ordered by the time from which
+    /// sweep() may delete them: the deadline, or a later time after a failed attempt.
+    phoenix::replication::deadline_index expired_;
+    unix_milliseconds hidden_until_ = 0;
+    /// sweep() deletes keys with deadlines up to `swept_until_`. At `sweep_at_`, that limit rises to `sweep_until_`.
+    unix_milliseconds swept_until_ = 0;
+    unix_milliseconds sweep_until_ = 0;
+    unix_milliseconds sweep_at_ = 0;
+};
+
+} // namespace resp

@@ -1,0 +1,360 @@
+// phoenix-peer: a node that serves stock Redis clients.
+#include <phoenix/crdt/hash_seed.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/listener.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/signals.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/until_free.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
+#include <phoenix/replication/telemetry/json_log.hpp>
+
+#include <peer/commands/command.hpp>
+#include <peer/server/descriptor_limit.hpp>
+#include <peer/commands/executor.hpp>
+#include <peer/commands/heap.hpp>
+#include <peer/config/maintenance.hpp>
+#include <peer/server/metrics_server.hpp>
+#include <peer/commands/operation_commands.hpp>
+#include <peer/config/options.hpp>
+#include <peer/server/program_metrics.hpp>
+#include <peer/server/server.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <csignal>
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <filesystem>
+#include <iostream>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fcntl.h>
+#include <unistd.h>
+
+namespace {
+
+using namespace resp;
+
+class node_cluster final : public cluster {
+public:
+    node_cluster(net::loop& here, replication::node& self, const agreement& agreed)
+        : loop_(here), self_(self), agreed_(agreed), heap_(here, self.buffers()), started_(here.now()) {
+        self_.set_memory_gauge([this] { return heap_.used(); });
+    }
+
+    node_cluster(const node_cluster&) = delete;
+    node_cluster& operator=(const node_cluster&) = delete;
+
+    ~node_cluster() override { self_.set_memory_gauge({}); }
+
+    [[nodiscard]] std::vector<std::uint64_t> absent_members() const override {
+        return self_.absent_members();
+    }
+
+    [[nodiscard]] replication::node_status status() const override { return self_.status(); }
+
+    [[nodiscard]] replication::node_status brief_status() const override { return self_.brief_status(); }
+
+    [[nodiscard]] replication::cluster_lag lag() const override { return self_.lag(); }
+
+    [[nodiscard]] std::vector<replication::logged_update> recent_updates(std::size_t count) const override {
+        return self_.recent_updates(count);
+    }
+
+    [[nodiscard]] replication::update_log& updates() noexcept override { return self_.updates(); }
+
+    void cut(std::uint64_t node) override { self_.cut(node); }
+
+    void heal(std::uint64_t node) override { self_.heal(node); }
+
+    bool forget(std::uint64_t node, replication::departure how) override { return self_.forget(node, how); }
+
+    void repair_now() override { self_.repair_now(); }
+
+    bool repair_now(std::uint64_t peer) override { return self_.repair_now(peer); }
+
+    bool dial(const std::string& address) override { return self_.dial(address); }
+
+    bool stop_dialling(std::string_view address) override { return self_.stop_dialling(address); }
+
+    [[nodiscard]] replication::write_mark mark() override { return self_.mark(); }
+
+    [[nodiscard]] replication::causal_token token() override { return self_.token(); }
+
+    [[nodiscard]] net::nanoseconds uptime() const override { return loop_.now() - started_; }
+
+    [[nodiscard]] bool is_loading() const noexcept override { return !has_rejoined_ || self_.is_loading(); }
+
+    [[nodiscard]] std::string describe_loading() const override {
+        return agreed_.is_outside_list()
+                   ? "this peer is not in the member list: it has left, or has not joined yet"
+                   : cluster::describe_loading();
+    }
+
+    [[nodiscard]] std::size_t used_memory() override { return heap_.used(); }
+
+    void measure_turns(net::histogram* into) override { loop_.measure_turns(into); }
+
+    [[nodiscard]] std::shared_ptr<replication::presence_registry> rooms() override { return self_.rooms(); }
+
+    [[nodiscard]] std::string describe_group() const override { return agreed_.describe(); }
+
+    /// Keeps this peer loading until it has its votes. Operators replace the next peer once this one answers PING.
+    [[nodiscard]] net::task<> rejoin(raft::raft_service* service) {
+        try {
+            co_await self_.caught_up();
+        } catch (const std::system_error& e) {
+            if (e.code() != replication::errc::stopping) {
+                throw;
+            }
+            co_return;
+        }
+        co_await service->until_rejoined();
+        has_rejoined_ = true;
+    }
+
+private:
+    net::loop& loop_;
+    replication::node& self_;
+    const agreement& agreed_;
+    heap_gauge heap_;
+    net::monotonic_time started_;
+    bool has_rejoined_ = false;
+};
+
+class node_clock final : public expiry_clock {
+public:
+    node_clock(net::loop& here, const replication::node& self) : loop_(here), self_(self) {}
+
+    [[nodiscard]] unix_milliseconds now() const override { return self_.cluster_time() / 1000; }
+
+    [[nodiscard]] unix_milliseconds settled_until() const override { return self_.settled_until() / 1000; }
+
+    [[nodiscard]] unix_milliseconds wall_time() const override {
+        const auto since_1970 = loop_.wall_now().time_since_epoch();
+        return static_cast<unix_milliseconds>(
+            std::chrono::duration_cast<std::chrono::milliseconds>(since_1970).count());
+    }
+
+private:
+    net::loop& loop_;
+    const replication::node& self_;
+};
+
+/// Deletes expired keys, a few at a time, until it is stopped.
+net::task<> sweep_expired(keyspace* keys) {
+    constexpr auto pause = std::chrono::milliseconds(100);
+    for (;;) {
+        if (keys->sweep()) {
+            // Sleeps to let clients be served. With net::yield(), this task could resume before sockets are polled.
+            co_await net::sleep_for(net::nanoseconds(1));
+        } else {
+            co_await net::sleep_for(pause);
+        }
+    }
+}
+
+/// Serves clients until the task is stopped. Then closes the listeners, so that new clients go to another peer.
+net::task<> serve_until_stopped(client_ports* doors, executor* run, replication::node* self,
+                                agreement* agreed, server_options clients) {
+    struct closed_at_end {
+        client_ports& doors;
+
+        ~closed_at_end() { doors.close(); }
+    };
+
+    const closed_at_end closing{*doors};
+    const tls_doors secure = doors->secure();
+    co_await serve_clients(doors->plain(), *run, *self, clients, agreed, secure);
+}
+
+/// Runs this peer's member of the Raft group that holds the "raft:" keys. All other keys work without this task.
+net::task<> agree(net::loop* here, raft::raft_service* service) {
+    std::string failure;
+    try {
+        co_await service->run();
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        failure = e.what();
+    }
+    if (!failure.empty()) {
+        here->log(net::log_level::error, "resp.server", "raft_failed",
+                  "keys that begin with raft: cannot be used at this peer until it is restarted: " + failure,
+                  {{"reason", failure}});
+    }
+}
+
+net::task<> run_all(net::scope& children, replication::node* self, client_ports* doors, executor* run,
+                    net::loop* here, raft::raft_service* service, agreement* agreed,
+                    replication::member_service* members, node_cluster* around, server_options clients) {
+    children.spawn(self->run());
+    children.spawn(agree(here, service));
+    children.spawn(around->rejoin(service));
+    if (members != nullptr) {
+        children.spawn(members->run());
+    }
+    children.spawn(release_free_memory(here, &self->objects(), &self->buffers()));
+    children.spawn(sweep_expired(&run->keys()));
+    children.spawn(doors->watch_certificates());
+    children.spawn(serve_until_stopped(doors, run, self, agreed, clients));
+    co_await children.join();
+}
+
+/// Starts `server` if --metrics was given.
+net::task<> serve_metrics(net::loop* here, replication::node* self, const peer_options* options,
+                          net::cpu_set cpus, std::optional<metrics_server>* server) {
+    if (const std::optional<net::endpoint> address = options->metrics) {
+        const auto open = [&] {
+            const metrics_server& started = server->emplace(*here, self->metrics(), *address, cpus);
+            options->announce(net::log_level::info, "metrics_started",
+                              "metrics at http://" + started.local_endpoint().to_string() + "/metrics");
+        };
+        co_await net::until_free(open);
+    }
+}
+
+/// Creates the directory `data`, and in it the directory of the Raft groups. An empty `data` means no disk.
+raft::service_options prepare_raft(raft::service_options how, const std::string& data) {
+    if (!data.empty()) {
+        how.directory = data + "/raft";
+        std::filesystem::create_directories(how.directory);
+    }
+    return how;
+}
+
+/// Lowers the limits on clients and TLS handshakes until the process has enough descriptors for both.
+void fit_into_descriptors(server_options& limits, bool has_tls) {
+    const std::size_t wanted = limits.clients_max + (has_tls ? limits.handshakes_max : 0);
+    std::size_t room = make_room_for_clients(wanted);
+    if (has_tls && room < wanted) {
+        limits.handshakes_max = std::clamp<std::size_t>(room / 4, 1, limits.handshakes_max);
+        room -= limits.handshakes_max;
+    }
+    limits.clients_max = std::clamp<std::size_t>(room, 1, limits.clients_max);
+}
+
+/// `cpus` is the CPU affinity that the process had before --cpu was applied.
+net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
+    replication::type_registry types;
+    add_redis_value(types, options.durability);
+    // The node refers to its protocols, so they are made first.
+    agreed_keys agreed_values;
+    raft::raft_service service(here, options.id, prepare_raft(options.groups, options.data));
+    std::optional<replication::member_service> members;
+    if (options.agreed_members) {
+        members.emplace(here, *options.agreed_members, &service);
+    }
+    std::optional<replication::node> opened;
+    client_ports doors(options.ports);
+    const auto open = [&] {
+        if (!opened) {
+            opened.emplace(here, types, options.to_node_options());
+        }
+        doors.open(here, client_listener_options(options.client_keepalive));
+    };
+    co_await net::until_free(open);
+    replication::node& self = *opened;
+    replication::member_service* const listed = members ? &*members : nullptr;
+    agreement agreed(self, service.open("keys", agreed_values), agreed_values, options.data, listed);
+    self.add(service);
+    if (listed != nullptr) {
+        self.add(listed->exchange());
+    }
+    node_cluster around(here, self, agreed);
+    const node_clock clock(here, self);
+    keyspace keys(self.objects(), clock);
+    executor run(keys, around, {.strict_nx = options.strict_nx, .memory_max = options.memory_max});
+    run.access().configure(options.access);
+    self.set_client_handler(self.objects().types().at<redis_value>(),
+                            [&run](const auto& write) { run_client_write(run, write); });
+    options.announce(
+        net::log_level::info, "started",
+        "node " + std::to_string(options.id) + ", incarnation " + std::to_string(self.self().incarnation) +
+            ", driver " + std::string(here.driver_name()) +
+            "; listens for peers: " + to_text(self.status().listens) + ", for clients: " + doors.describe());
+    const std::size_t clients_wanted = options.clients.clients_max;
+    fit_into_descriptors(options.clients, !options.ports.tls.empty());
+    if (options.clients.clients_max < clients_wanted) {
+        here.log(net::log_level::warning, "resp.server", "few_descriptors",
+                 "serving at most " + std::to_string(options.clients.clients_max) + " clients instead of " +
+                     std::to_string(clients_wanted) + ": raise RLIMIT_NOFILE (ulimit -n)");
+    }
+    if (options.peers.empty()) {
+        constexpr auto margin = std::chrono::seconds(1);
+        options.clients.opening_max = replication::loading_options().links_max_beside_open + margin;
+    }
+    const replication::telemetry::registration own_metrics = add_program_metrics(self.metrics(), run);
+    std::optional<metrics_server> metrics;
+    co_await serve_metrics(&here, &self, &options, cpus, &metrics);
+    co_await net::with_scope(&run_all, &self, &doors, &run, &here, &service, &agreed, listed, &around,
+                             options.clients);
+}
+
+/// Opens /dev/null in place of each standard stream that is closed. Otherwise, a socket could become standard error and
+/// receive log output.
+void keep_standard_streams() {
+    int opened = 0;
+    while (opened >= 0 && opened <= STDERR_FILENO) {
+        opened = ::open("/dev/null", O_RDWR);
+    }
+    ::close(opened);
+}
+
+int run_program(peer_options options) {
+    // The program must not end if it logs to a closed pipe.
+    (void)std::signal(SIGPIPE, SIG_IGN);
+    // A peer must survive the SIGHUP that is sent when its terminal closes or its logs are rotated.
+    (void)std::signal(SIGHUP, SIG_IGN);
+
+    net::loop_options how;
+    how.driver = options.driver;
+    how.busy_poll = options.busy_poll;
+    how.cpu = options.cpu;
+    how.log.level = options.log;
+    if (options.logs_json) {
+        how.log.sink = replication::json_log_sink({{"node", options.id}});
+    }
+    net::loop here(how);
+    // Clients choose the keys, so the hash function needs a secret seed.
+    std::uint64_t seed = 0;
+    here.random_bytes(std::as_writable_bytes(std::span(&seed, 1)));
+    crdt::seed_hashes(seed);
+    here.run(
+        net::when_any(net::until_signal(), peer(here, std::move(options), net::cpu_set::of_this_thread())));
+    return 0;
+}
+
+} // namespace
+
+int main(int argc, char** argv) try {
+    keep_standard_streams();
+    if (const std::optional<int> exit_code = run_maintenance(argc, argv)) {
+        return *exit_code;
+    }
+    parsed_options parsed = parse_options(argc, argv);
+    if (parsed.exit_code) {
+        return *parsed.exit_code;
+    }
+    try {
+        return run_program(parsed.options);
+    } catch (const std::exception& error) {
+        parsed.options.announce(net::log_level::error, "failed", error.what());
+        return 1;
+    }
+} catch (const std::exception& error) {
+
+    std::cerr << "phoenix-peer: " << error.what() << '\n';
+    return 1;
+}

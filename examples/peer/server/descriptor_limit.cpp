@@ -1,0 +1,27 @@
+#include <peer/server/descriptor_limit.hpp>
+
+#include <algorithm>
+
+#include <sys/resource.h>
+
+namespace resp {
+
+std::size_t make_room_for_clients(std::size_t wanted) noexcept {
+    // Descriptors reserved for links to peers, and for connections that are being refused or are waiting to be served.
+    constexpr rlim_t others = 256;
+    rlimit limit{};
+    if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) {
+        return wanted;
+    }
+    const rlim_t needed = wanted + others;
+    if (limit.rlim_cur < needed && limit.rlim_cur < limit.rlim_max) {
+        rlimit raised = limit;
+        raised.rlim_cur = std::min(needed, limit.rlim_max);
+        if (::setrlimit(RLIMIT_NOFILE, &raised) == 0) {
+            limit = raised;
+        }
+    }
+    return limit.rlim_cur >= needed ? wanted : std::max(limit.rlim_cur, others + 1) - others;
+}
+
+} // namespace resp

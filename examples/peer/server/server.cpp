@@ -1,0 +1,854 @@
+#include <peer/server/server.hpp>
+
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/semaphore.hpp>
+#include <phoenix/net/serve.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/stream.hpp>
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/shard/delta/full_sync.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/telemetry/registry.hpp>
+
+#include <peer/acl/acl_file.hpp>
+#include <peer/server/admission.hpp>
+#include <peer/server/client_certificates.hpp>
+#include <peer/protocol/client_stream.hpp>
+#include <peer/commands/command.hpp>
+#include <peer/server/linger.hpp>
+#include <peer/server/reply_backlog.hpp>
+
+#include <algorithm>
+#include <functional>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <utility>
+
+#include <poll.h>
+
+namespace resp {
+
+using namespace std::chrono_literals;
+
+namespace {
+
+/// Replies are sent once they reach this size, or once all requests that have arrived are executed.
+constexpr std::size_t flush_bytes = 32UL * 1024;
+
+/// Replies go directly to the stream if its queue stays within this size. Otherwise, the replies wait in the backlog.
+constexpr std::size_t queued_bytes_max = 128UL * 1024;
+static_assert(queued_bytes_max < crdt::large_value_bytes, "only the backlog can send a shared value");
+
+/// Replies are written to the queue in parts of this size. The stream copies such small parts immediately.
+/// Writing a larger part might have to wait for a slow client.
+constexpr std::size_t copied_at_once = 8UL * 1024;
+
+/// A client gets at most this many units of work (about 0.5 ms) before other clients get a turn. A unit is one argument
+/// of a request, or `bytes_a_unit` bytes of replies.
+constexpr std::size_t slice_units = 1024;
+constexpr std::size_t bytes_a_unit = 2048;
+
+/// Number of bytes that are read from a client, and sent from its backlog, in one turn of the loop.
+constexpr std::size_t bytes_a_turn = 256UL * 1024;
+
+/// Once this many bytes of a request have arrived, the rest counts towards a per-turn limit shared by all clients. A
+/// link sends more bytes of large values per turn than this limit allows, so even many writers cannot outrun the links.
+constexpr std::size_t long_request_bytes = 32UL * 1024;
+constexpr std::size_t long_request_bytes_a_turn = 128UL * 1024;
+
+/// The delay before each -LOADING reply, since many clients retry immediately.
+constexpr net::nanoseconds loading_pause = 100ms;
+/// Maximum time for which the reply to a write is delayed when the disk cannot keep up.
+constexpr net::nanoseconds behind_pause_max = 1s;
+
+/// The pause between two checks of a condition for which there is no event.
+constexpr net::nanoseconds poll_interval = 50ms;
+
+/// Maximum total size of the requests that are read ahead during a WAIT.
+constexpr std::size_t ahead_bytes_max = 256UL * 1024;
+
+/// Each port accepts this many connections beyond its limits, for clients that are being refused or evicted.
+constexpr std::size_t surplus_max = admission::lingering_max + 16;
+
+/// State shared by all connections of all ports.
+struct service {
+    executor& run;
+    replication::node& self;
+    /// Null if this server does not support keys that begin with "raft:".
+    agreement* agreed;
+    const server_options& options;
+    /// Until this time, a request that arrives during loading waits, instead of being refused.
+    net::monotonic_time opening_until;
+    net::turn_budget long_requests;
+    /// Clients take turns in using `long_requests`. Only the one with the permit wakes up in each turn of the loop.
+    net::semaphore long_request_line{1};
+    /// Limits the connections that PHOENIX.CONFLICTS has open, since the descriptors are needed for clients.
+    net::semaphore visits{4};
+    backlog_pool backlogs{options.total_backlog_bytes_max};
+    /// The size of the incomplete requests of all clients that have logged in.
+    std::size_t request_bytes = 0;
+    admission entrance{run, options};
+    /// Held during ACL LOAD and ACL SAVE.
+    net::semaphore acl_file{1};
+    /// Empty if there is no TLS port.
+    std::optional<client_certificates> certificates = {};
+
+    void write_metrics(replication::telemetry::metric_writer& out) const {
+        auto used = out.gauge("phoenix_buffer_used_bytes", "Present size of a buffer.");
+        auto limit = out.gauge("phoenix_buffer_limit_bytes", "Maximum size of a buffer.");
+        used.add({{"buffer", "replies"}}, backlogs.bytes());
+        limit.add({{"buffer", "replies"}}, options.total_backlog_bytes_max);
+        used.add({{"buffer", "requests"}}, request_bytes);
+        limit.add({{"buffer", "requests"}}, options.total_request_bytes_max);
+        out.gauge("phoenix_resp_clients_limit", "Maximum number of clients.").add(options.clients_max);
+        entrance.write_metrics(out);
+    }
+};
+
+/// Fails, so that its scope cancels the other tasks of a connection.
+net::task<> abort_connection(const char* why) {
+    throw std::system_error(std::make_error_code(std::errc::connection_aborted), why);
+    co_return;
+}
+
+/// Waits for a condition, at most for the given time. The task returns whether the condition holds.
+using timed_wait = std::function<net::task<bool>(net::nanoseconds)>;
+
+/// Awaits acknowledgements, and sets `copies` to the number of those from other nodes.
+net::task<bool> count_copies(net::task<replication::acknowledgements> wait, std::size_t& copies) {
+    const replication::acknowledgements found = co_await std::move(wait);
+    copies = found.others;
+    co_return found.is_met;
+}
+
+/// Waits until `wanted` other members can be reached, and sets `reachable` to their number.
+net::task<bool> count_reachable(const replication::node& self, std::size_t wanted, net::nanoseconds timeout,
+                                std::size_t& reachable) {
+    net::loop& here = co_await net::this_loop();
+    const net::monotonic_time due = net::later(here.now(), timeout);
+    for (;;) {
+        reachable = 0;
+        for (const replication::member_lag& each : self.lag().members) {
+            reachable += each.reached != replication::member_route::unreachable ? 1 : 0;
+        }
+        if (reachable >= wanted || here.now() >= due) {
+            co_return reachable >= wanted;
+        }
+        co_await net::sleep_until(std::min(due, net::later(here.now(), poll_interval)));
+    }
+}
+
+net::task<bool> is_reached_within(replication::node& self, const replication::causal_token& token,
+                                  net::nanoseconds timeout) {
+    try {
+        co_await self.reach(token, timeout);
+        co_return true;
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out) {
+            throw;
+        }
+    }
+    co_return false;
+}
+
+class connection final : private reply_backlog {
+public:
+    /// `generation` is that of the TLS context, if any, when the handshake began.
+    connection(service& all, net::loop& here, client_stream& peer, const net::endpoint& address,
+               std::uint64_t generation)
+        : reply_backlog(all.backlogs, all.options.backlog_bytes_max), all_(all), loop_(here), peer_(peer),
+          requests_(all.options.requests, &all.self.buffers()), reply_(2, all.options.backlog_bytes_max) {
+        reply_.share_large_values();
+        state_.large = &requests_.large();
+        // The client of a Unix socket has no address. Redis shows the path of the socket instead.
+        state_.address = address.is_unix() ? std::string(peer.socket().local_endpoint().unix_name()) + ":0"
+                                           : address.to_string();
+        state_.login.is_remote = !is_local_client(address);
+        state_.login.source = client_source(address);
+        state_.login.disconnect = [this] {
+            abort("its user was deleted");
+        };
+        seat_.emplace(all.entrance.strangers(), state_.login.source, here.now(), [this, address] {
+            all_.entrance.report_eviction("login", address, loop_);
+            revoke("it has not logged in");
+        });
+        if (plain_ == nullptr) {
+            certificate_.emplace(*all.certificates, peer.secure(), generation,
+                                 [this, address](const std::system_error& why) {
+                                     all_.entrance.report_tls_failure(why, address, loop_);
+                                     revoke("its certificate is no longer valid");
+                                 });
+        }
+        all_.run.add(state_);
+        apply_login();
+    }
+
+    connection(const connection&) = delete;
+    connection& operator=(const connection&) = delete;
+
+    ~connection() {
+        all_.request_bytes -= request_bytes_;
+        all_.run.remove(state_);
+        if (!is_in_pool()) {
+            peer_.reset();
+        }
+    }
+
+    /// Serves the client until it leaves or is disconnected. The tasks that send its replies run in `senders`.
+    net::task<> talk(net::scope& senders);
+
+private:
+    /// Reads from a client that was refused during loading. Returns no bytes if the client has left or stays silent.
+    net::task<std::span<const std::byte>> read_refused();
+    /// Waits until the limit for long requests allows this client to handle `bytes` more bytes in the current turn.
+    net::task<> wait_for_share(std::size_t bytes);
+    /// Executes the requests that have arrived completely. Returns false if the connection must be closed.
+    net::task<bool> execute();
+    /// Adapts the limits to a new login. Returns false if the connection must be closed.
+    bool apply_login();
+    /// Answers a request that has to wait, after sending earlier replies. Returns false if the connection must be closed.
+    net::task<bool> answer(const outcome& asked);
+    /// Adds this client's incomplete request to the memory total. Returns false if the total exceeds its limit.
+    bool count_request();
+    /// Answers a request on keys that begin with "raft:".
+    net::task<> agree();
+    net::task<> answer_sync(std::uint64_t peer);
+    /// These answer a WAIT or WAITAOF, and a PHOENIX.REACH. They return false if the client has left.
+    net::task<bool> wait_for_copies(const outcome& asked);
+    net::task<bool> reach(net::nanoseconds at_most);
+    /// Waits for a condition until it holds, but not beyond `due`. Returns false if the client leaves first.
+    net::task<bool> wait_while_connected(const timed_wait& wait, net::monotonic_time due);
+    /// Waits until the client's writes are durable. Returns false if they may be lost.
+    net::task<bool> commit();
+    /// Returns 1 if the client's writes become durable on this node within `at_most`, else 0.
+    net::task<std::int64_t> commit_within(net::nanoseconds at_most);
+    /// Reads ahead until the client has left. Returns false if `ahead_bytes_max` is reached first.
+    net::task<bool> has_left();
+    [[nodiscard]] bool has_hung_up() const;
+    /// Runs a task that reads nothing from the client. If the client leaves meanwhile, its presence entries are removed.
+    /// The task goes on, since the client may have closed only its sending side.
+    net::task<> watching_presence(net::task<> work);
+    net::task<> run_beside_watch(net::task<> work);
+    /// Removes the presence entries once the client has left. Ends only if it is cancelled.
+    net::task<> watch_presence();
+
+    /// Sends the replies, or queues them if the client is not reading. Returns false if too many are queued.
+    net::task<bool> flush();
+    bool let_replies_wait();
+
+    /// True if the client's next request should wait, so that replies are not made faster than they are sent.
+    [[nodiscard]] bool is_ahead() const noexcept {
+        return bytes() > all_.options.backlog_bytes_max / 16 ||
+               (!empty() && all_.backlogs.bytes() > all_.options.total_backlog_bytes_max / 2);
+    }
+
+    /// Waits while is_ahead() is true, unless the client stops reading.
+    net::task<> wait_for_reader();
+    void start_sending();
+    net::task<> send_backlog();
+    /// Closes the connection after giving the client time to read everything.
+    net::task<> close();
+    /// Ends the connection's tasks, and drops unread replies. The destructor then resets the connection. Resetting it
+    /// here would free the receive buffer, to which the suspended tasks still refer.
+    void drop();
+    /// Ends the connection's tasks in a later step of the loop.
+    void abort(const char* why);
+    /// Like abort(), but also keeps further requests from being executed until then.
+    void revoke(const char* why);
+    void warn(std::string_view key, const std::string& text) const;
+
+    service& all_;
+    net::loop& loop_;
+    client_stream& peer_;
+    /// Null with TLS. Saves a coroutine frame for each read and write.
+    net::stream* const plain_ = peer_.plain();
+    net::scope* senders_ = nullptr; ///< null unless talk() is running
+    client_state state_;
+    request_parser requests_;
+    reply_writer reply_;
+    std::size_t request_bytes_ = 0;
+    std::size_t slice_ = 0;
+    std::uint64_t sent_bytes_ = 0; ///< bytes of the backlog that were sent
+    net::monotonic_time sent_at_;  ///< when the sending of the backlog began, or last made progress
+    net::event has_sent_;
+    bool is_sending_ = false;
+    bool is_closing_ = false;
+    bool met_loading_ = false; ///< this peer was loading when the last request arrived
+    /// Held until the first login.
+    std::optional<waiting_room::seat> seat_;
+    /// Empty without TLS.
+    std::optional<client_certificates::entry> certificate_;
+};
+
+net::task<> connection::talk(net::scope& senders) {
+    senders_ = &senders;
+    const replication::scope_exit at_end([this] { senders_ = nullptr; });
+    net::turn_budget budget(loop_, bytes_a_turn);
+    for (;;) {
+        std::span<const std::byte> data;
+        if (met_loading_) [[unlikely]] {
+            data = co_await read_refused();
+        } else if (plain_ != nullptr) {
+            data = co_await plain_->read_some();
+        } else {
+            data = co_await peer_.read_some();
+        }
+        if (data.empty()) {
+            state_.presence.clear();
+            // The client may have closed only its sending side, and may still be waiting for replies.
+            co_await senders.join();
+            co_return;
+        }
+        if (requests_.held_bytes() >= long_request_bytes) [[unlikely]] {
+            co_await wait_for_share(data.size());
+        }
+        state_.heard = all_.run.peers().uptime();
+        requests_.feed({reinterpret_cast<const char*>(data.data()), data.size()});
+        const bool goes_on = co_await execute();
+        if (!goes_on) {
+            break;
+        }
+        if (budget.spend(data.size())) [[unlikely]] {
+            co_await net::next_turn();
+        }
+    }
+    state_.presence.clear();
+    if (state_.needs_commit && all_.options.commits_writes) {
+        co_await commit();
+    }
+    // Frees the memory of an incomplete request, since close() may wait for a long time.
+    requests_ = request_parser(all_.options.requests);
+    count_request();
+    co_await close();
+}
+
+net::task<std::span<const std::byte>> connection::read_refused() {
+    const net::nanoseconds silence_max = all_.options.refused_silence_max;
+    if (silence_max == 0ns) {
+        co_return co_await peer_.read_some();
+    }
+    try {
+        co_return co_await net::with_deadline(peer_.read_some(), silence_max);
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out) {
+            throw;
+        }
+    }
+    co_return std::span<const std::byte>();
+}
+
+net::task<> connection::wait_for_share(std::size_t bytes) {
+    const auto first_in_line = co_await all_.long_request_line.acquire();
+    while (all_.long_requests.spend(0)) {
+        co_await net::next_turn();
+    }
+    static_cast<void>(all_.long_requests.spend(bytes));
+}
+
+net::task<bool> connection::execute() {
+    while (all_.run.is_loading() && loop_.now() < all_.opening_until) [[unlikely]] {
+        co_await net::sleep_for(loading_pause);
+    }
+    for (;;) {
+        if (state_.login.has_changed && !apply_login()) [[unlikely]] {
+            co_return false;
+        }
+        const request_parser::outcome next = requests_.next();
+        if (next == request_parser::outcome::more) {
+            if (!count_request()) [[unlikely]] {
+                reply_.error("ERR closing the connection: too many large requests arrive at the same time");
+                co_return false;
+            }
+            met_loading_ = all_.run.is_loading();
+            if (met_loading_) [[unlikely]] {
+                co_await net::sleep_for(loading_pause);
+            }
+            co_return co_await flush();
+        }
+        if (next == request_parser::outcome::error) {
+            reply_.error("ERR " + requests_.error());
+            co_return false;
+        }
+        if (is_ahead()) [[unlikely]] {
+            co_await wait_for_reader();
+        }
+        if (slice_ >= slice_units) {
+            slice_ = 0;
+            co_await net::next_turn();
+        }
+        slice_ += requests_.arguments().size();
+        all_.run.prefetch(requests_.fresh());
+        outcome done = all_.run.execute(state_, requests_.arguments(), reply_);
+        while (done.what == outcome::kind::pause) {
+            co_await net::next_turn();
+            done = all_.run.resume(state_, reply_);
+        }
+        if (done.what == outcome::kind::close) {
+            co_return false;
+        }
+        if (done.what == outcome::kind::foreign) {
+            warn("http", "disconnecting client " + state_.address +
+                             ": it speaks HTTP, so a web page may be trying to write to this peer");
+            reply_.clear();
+            co_return false;
+        }
+        if (done.what != outcome::kind::done) {
+            const bool goes_on = co_await answer(done);
+            if (!goes_on) {
+                co_return false;
+            }
+        }
+        if (reply_.size() >= flush_bytes) {
+            const bool has_room = co_await flush();
+            if (!has_room) {
+                co_return false;
+            }
+        }
+    }
+}
+
+bool connection::apply_login() {
+    client_login& login = state_.login;
+    login.has_changed = false;
+    requests_.set_anonymous(login.user->is_anonymous());
+    if (!login.user->is_anonymous()) {
+        seat_.reset();
+    }
+    return !login.is_revoked;
+}
+
+net::task<bool> connection::answer(const outcome& asked) {
+    const bool has_room = co_await flush();
+    if (!has_room) {
+        co_return false;
+    }
+    switch (asked.what) {
+    case outcome::kind::agree:
+        co_await agree();
+        co_return true;
+    case outcome::kind::visit: {
+        const auto permit = co_await all_.visits.acquire();
+        co_await answer_conflicts(all_.options.agents, requests_.arguments(), reply_);
+        co_return true;
+    }
+    case outcome::kind::acl_file: {
+        const auto permit = co_await all_.acl_file.acquire();
+        co_await answer_acl_file(all_.run, state_, requests_.arguments(), reply_);
+        co_return true;
+    }
+    case outcome::kind::login:
+        co_await net::sleep_for(login_throttle::delay);
+        answer_login(all_.run, state_, requests_.arguments(), reply_);
+        co_return true;
+    case outcome::kind::sync:
+        co_await watching_presence(answer_sync(asked.peer));
+        co_return true;
+    case outcome::kind::reach:
+        co_return co_await reach(asked.at_most);
+    default:
+        co_return co_await wait_for_copies(asked);
+    }
+}
+
+bool connection::count_request() {
+    // Clients with small requests are always served.
+    constexpr std::size_t small = 64UL * 1024;
+    static_assert(anonymous_request_limits.request_bytes_max <= small);
+    // The requests of strangers do not count, since they could otherwise get other clients disconnected.
+    const std::size_t held = state_.login.user->is_anonymous() ? 0 : requests_.held_bytes();
+    all_.request_bytes += held - request_bytes_;
+    request_bytes_ = held;
+    return request_bytes_ <= small || all_.request_bytes <= all_.options.total_request_bytes_max;
+}
+
+net::task<> connection::agree() {
+    if (all_.agreed == nullptr) {
+        reply_.error("ERR this server has no keys that begin with raft:");
+    } else {
+        co_await watching_presence(all_.agreed->answer(state_, requests_.arguments(), reply_));
+    }
+}
+
+net::task<> connection::answer_sync(std::uint64_t peer) {
+    const replication::full_sync_result result = co_await all_.self.request_full_sync(peer);
+    if (result) {
+        reply_.integer(static_cast<std::int64_t>(result.transfer.objects));
+    } else {
+        reply_.error("ERR " + replication::to_text(result));
+    }
+}
+
+net::task<bool> connection::has_left() {
+    while (requests_.held_bytes() < ahead_bytes_max) {
+        const auto data = co_await peer_.read_some();
+        if (data.empty()) {
+            co_return true;
+        }
+        requests_.feed({reinterpret_cast<const char*>(data.data()), data.size()});
+        requests_.hold();
+    }
+    co_return false;
+}
+
+bool connection::has_hung_up() const {
+    pollfd socket{.fd = peer_.socket().native_descriptor(), .events = POLLRDHUP, .revents = 0};
+    return socket.fd < 0 || ::poll(&socket, 1, 0) != 0;
+}
+
+net::task<> connection::watching_presence(net::task<> work) {
+    if (state_.presence.empty()) {
+        return work;
+    }
+    return run_beside_watch(std::move(work));
+}
+
+net::task<> connection::run_beside_watch(net::task<> work) {
+    co_await net::when_any(std::move(work), watch_presence());
+}
+
+net::task<> connection::watch_presence() {
+    for (;;) {
+        co_await net::sleep_for(poll_interval);
+        if (has_hung_up()) {
+            state_.presence.clear();
+        }
+    }
+}
+
+net::task<bool> connection::wait_for_copies(const outcome& asked) {
+    replication::node& self = all_.self;
+    const bool is_durable = asked.what == outcome::kind::wait_durable;
+    const replication::level joined = replication::level::others(asked.nodes);
+    const replication::level wanted = is_durable ? joined.durable() : joined;
+    // Every member has all writes of a client that has made none. As in Redis, the peers that are gone do not count.
+    const bool counts_peers = asked.mark.origin.node == 0 && !is_durable;
+    std::size_t copies = 0;
+    const timed_wait wait = [&](net::nanoseconds timeout) {
+        if (counts_peers) {
+            return count_reachable(self, asked.nodes, timeout, copies);
+        }
+        return count_copies(state_.needs_barrier ? self.write_barrier(wanted, timeout)
+                                                 : self.until_acknowledged(asked.mark, wanted, timeout),
+                            copies);
+    };
+    const net::monotonic_time due = net::later(loop_.now(), asked.at_most);
+    // This first attempt also asks the peers to sync their disks, which then work at the same time as this peer's.
+    const bool is_met = co_await wait(0ns);
+    std::int64_t here = 0;
+    if (is_durable && self.brief_status().durability) {
+        const net::nanoseconds timeout = asked.needs_local ? asked.at_most : net::nanoseconds(0);
+        here = co_await commit_within(timeout);
+    }
+    if (!is_met) {
+        const bool is_there = co_await wait_while_connected(wait, due);
+        if (!is_there) {
+            co_return false;
+        }
+    }
+    if (is_durable) {
+        reply_.array(2);
+        reply_.integer(here);
+    }
+    if (!counts_peers && !state_.needs_barrier) {
+        copies = self.acknowledged(asked.mark, wanted).others; // more may have arrived during the commit
+    }
+    reply_.integer(static_cast<std::int64_t>(copies));
+    co_return true;
+}
+
+net::task<bool> connection::reach(net::nanoseconds at_most) {
+    const replication::causal_token token = std::exchange(state_.awaited, {});
+    const timed_wait wait = [&](net::nanoseconds timeout) {
+        return is_reached_within(all_.self, token, timeout);
+    };
+    try {
+        if (!all_.self.has_reached(token)) {
+            const bool is_there = co_await wait_while_connected(wait, net::later(loop_.now(), at_most));
+            if (!is_there) {
+                co_return false;
+            }
+            // After a timeout, this throws an error that names the missing writes.
+            co_await all_.self.reach(token, 0ns);
+        }
+        reply_.ok();
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out && e.code() != replication::errc::invalid_token) {
+            throw;
+        }
+        reply_.error((e.code() == net::errc::timed_out ? "TIMEOUT " : "ERR ") + std::string(e.what()));
+    }
+    co_return true;
+}
+
+net::task<bool> connection::wait_while_connected(const timed_wait& wait, net::monotonic_time due) {
+    requests_.hold();
+    const auto first = co_await net::when_any(wait(due - loop_.now()), has_left());
+    if (first.index() == 0) {
+        co_return true;
+    }
+    if (std::get<1>(first)) {
+        co_return false;
+    }
+    // The read-ahead limit is reached, so only polling the socket can show whether the client has left.
+    for (bool is_met = false; !is_met && loop_.now() < due;) {
+        if (has_hung_up()) {
+            co_return false;
+        }
+        is_met = co_await wait(std::min<net::nanoseconds>(due - loop_.now(), 1s));
+    }
+    co_return true;
+}
+
+net::task<std::int64_t> connection::commit_within(net::nanoseconds at_most) {
+    try {
+        co_await net::with_deadline(watching_presence(all_.self.until_durable()), at_most);
+        co_return 1;
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out && e.code() != replication::errc::not_durable) {
+            throw;
+        }
+    }
+    co_return 0;
+}
+
+net::task<bool> connection::commit() {
+    state_.needs_commit = false;
+    std::string failure;
+    try {
+        co_await watching_presence(all_.self.until_durable());
+    } catch (const std::system_error& e) {
+        if (e.code() != replication::errc::not_durable) {
+            throw;
+        }
+        failure = e.what();
+    }
+    if (failure.empty()) {
+        co_return true;
+    }
+    reply_.clear();
+    reply_.error("ERR closing the connection: it is unknown whether its last writes are on disk: " + failure);
+    co_return false;
+}
+
+net::task<bool> connection::flush() {
+    if (reply_.size() == 0) {
+        co_return true;
+    }
+    if (state_.needs_commit && all_.options.commits_writes) {
+        const bool is_durable = co_await commit();
+        if (!is_durable) {
+            co_return false;
+        }
+    } else if (state_.needs_commit && all_.self.is_disk_behind()) [[unlikely]] {
+        state_.needs_commit = false;
+        co_await commit_within(behind_pause_max);
+    }
+    slice_ += reply_.size() / bytes_a_unit;
+    if (empty() && peer_.queued_bytes() + reply_.size() <= queued_bytes_max) {
+        for (std::string_view rest = reply_.bytes(); !rest.empty();) {
+            const std::string_view part = rest.substr(0, copied_at_once);
+            if (plain_ != nullptr) {
+                co_await plain_->write(part);
+            } else {
+                co_await peer_.write(part);
+            }
+            rest.remove_prefix(part.size());
+        }
+        reply_.clear();
+        co_return true;
+    }
+    co_return let_replies_wait();
+}
+
+bool connection::let_replies_wait() {
+    // Otherwise, a stranger could fill the memory with error replies, and get other clients disconnected.
+    if (seat_) {
+        warn("anonymous_replies", "disconnecting client " + state_.address +
+                                      ": it has not authenticated, and leaves its replies unread");
+        reply_.clear();
+        reply_.error("NOAUTH Authentication required.");
+        return false;
+    }
+    push(reply_.bytes(), reply_.insertions());
+    reply_.clear();
+    start_sending();
+    backlog_pool& all = all_.backlogs;
+    while (all.is_full() && &all.largest() != this) {
+        static_cast<connection&>(all.largest()).drop();
+    }
+    if (all.is_full_without(*this)) {
+        // Another client is being given time to read its replies and the reason, so there is no room for this one.
+        drop();
+    }
+    if (!is_in_pool()) {
+        return false;
+    }
+    if (is_full() || all.is_full()) {
+        const std::string why = std::to_string(bytes()) + " bytes of replies are unread";
+        warn("too_many_replies", "disconnecting client " + state_.address + ": " + why);
+        reply_.error("ERR closing the connection: " + why);
+        return false;
+    }
+    return true;
+}
+
+net::task<> connection::wait_for_reader() {
+    net::event_timer timeout(loop_, has_sent_);
+    const net::nanoseconds pause_max = all_.options.reading_pause_max;
+    while (is_ahead() && loop_.now() < sent_at_ + pause_max) {
+        has_sent_.reset();
+        timeout.set(sent_at_ + pause_max);
+        co_await has_sent_.wait();
+    }
+}
+
+void connection::warn(std::string_view key, const std::string& text) const {
+    loop_.log(net::log_level::warning, "resp.server", key, text, {{"address", state_.address}});
+}
+
+void connection::drop() {
+    warn("too_many_replies_together",
+         "disconnecting client " + state_.address + ": all clients together have " +
+             std::to_string(all_.backlogs.bytes()) +
+             " bytes of unread replies, and this client has the most: " + std::to_string(bytes()));
+    leave_pool();
+    abort("too many unread replies");
+}
+
+void connection::abort(const char* why) {
+    if (senders_ != nullptr) {
+        senders_->spawn(abort_connection(why));
+    }
+}
+
+void connection::revoke(const char* why) {
+    state_.login.is_revoked = state_.login.has_changed = true;
+    abort(why);
+}
+
+void connection::start_sending() {
+    if (!is_sending_) {
+        senders_->spawn(send_backlog());
+        is_sending_ = true;
+        sent_at_ = loop_.now();
+    }
+}
+
+net::task<> connection::send_backlog() {
+    net::turn_budget budget(loop_, bytes_a_turn);
+    while (!empty()) {
+        const std::string_view part = front();
+        co_await peer_.write(part);
+        sent_bytes_ += part.size();
+        sent_at_ = loop_.now();
+        pop(part.size());
+        has_sent_.set();
+        if (budget.spend(part.size())) {
+            co_await net::next_turn();
+        }
+    }
+    if (is_closing_) {
+        co_await peer_.shutdown_send();
+    }
+    is_sending_ = false;
+}
+
+net::task<> connection::close() {
+    push(reply_.bytes(), reply_.insertions());
+    reply_.clear();
+    is_closing_ = true;
+    start_sending();
+    const bool has_ended = co_await discard_input(peer_, after_error, sent_bytes_);
+    if (has_ended) {
+        co_await senders_->join();
+    }
+}
+
+net::task<> talk(net::scope& senders, connection* client) {
+    return client->talk(senders);
+}
+
+/// `tls` is null for a plain connection.
+net::task<> serve_client(net::stream socket, const net::tls_context* tls, service* all) {
+    net::loop& here = co_await net::this_loop();
+    net::endpoint address;
+    try {
+        address = socket.peer_endpoint();
+        const std::uint64_t generation = tls != nullptr ? tls->generation() : 0;
+        std::optional<client_stream> peer = co_await all->entrance.admit(std::move(socket), address, tls);
+        if (peer) {
+            connection client(*all, here, *peer, address, generation);
+            co_await net::with_scope(&talk, &client);
+        }
+    } catch (const std::system_error& lost) {
+        if (lost.code() == net::errc::canceled) {
+            throw;
+        }
+        if (lost.code().category() == net::tls_category()) {
+            all->entrance.report_tls_failure(lost, address, here);
+        } else {
+            here.log(net::log_level::debug, "resp.server", "client_lost",
+                     std::string("a client's connection ended: ") + lost.what());
+        }
+    }
+}
+
+net::task<> serve_doors(net::scope& children, std::span<net::listener> doors, tls_doors secure,
+                        service* all) {
+    const auto serve_door = [&](net::listener& door, const net::tls_context* tls) {
+        net::serve_options limits;
+        limits.max_connections =
+            all->options.clients_max + surplus_max + (tls != nullptr ? all->options.handshakes_max : 0);
+        const auto handler = [tls, all](net::stream peer) {
+            return serve_client(std::move(peer), tls, all);
+        };
+        children.spawn(net::serve(door, handler, limits));
+    };
+    for (net::listener& each : doors) {
+        serve_door(each, nullptr);
+    }
+    for (net::listener& each : secure.doors) {
+        serve_door(each, secure.context);
+    }
+    co_await children.join();
+}
+
+} // namespace
+
+net::listener_options client_listener_options(std::chrono::seconds keepalive) {
+    net::listener_options made;
+    if (keepalive > 0s) {
+        constexpr int probes = 3;
+        made.accepted.keepalive = net::keepalive_options{keepalive, std::max(keepalive / probes, 1s), probes};
+        made.accepted.user_timeout = 2 * keepalive;
+    }
+    return made;
+}
+
+net::task<> serve_clients(std::span<net::listener> doors, executor& run, replication::node& self,
+                          server_options options, agreement* agreed, tls_doors secure) {
+    net::loop& here = co_await net::this_loop();
+    service all{run,
+                self,
+                agreed,
+                options,
+                here.now() + options.opening_max,
+                net::turn_budget(here, long_request_bytes_a_turn)};
+    const replication::telemetry::registration metrics = self.metrics().add_collector(
+        [&all](replication::telemetry::metric_writer& out) { all.write_metrics(out); });
+    if (secure.context == nullptr) {
+        co_await net::with_scope(&serve_doors, doors, secure, &all);
+        co_return;
+    }
+    client_certificates& certificates = all.certificates.emplace(here, *secure.context);
+    co_await net::when_any(certificates.watch(), net::with_scope(&serve_doors, doors, secure, &all));
+}
+
+} // namespace resp

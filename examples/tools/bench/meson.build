@@ -1,0 +1,17 @@
+# All sources except phoenix_bench.cpp form a library, which the program and its tests link.
+bench_sources = []
+foreach source : fs.read('sources.txt').strip().split('\n')
+  if source != 'phoenix_bench.cpp'
+    bench_sources += source
+  endif
+endforeach
+page = {}
+foreach file : ['page.css', 'page.html', 'words.js', 'model.js', 'drawing.js', 'latency.js', 'course.js', 'controls.js']
+  page += {file.replace('.', '_'): fs.read('page' / file)}
+endforeach
+bench_sources += configure_file(input: 'page/page.cpp.in', output: 'bench_page.cpp', configuration: page)
+example_bench = static_library('example_bench', bench_sources,
+  dependencies: [example_resp_dep, example_resp_client_dep, boost_headers, dependency('CLI11')])
+example_bench_dep = declare_dependency(link_with: example_bench, include_directories: include_directories('../..'),
+  dependencies: [example_resp_dep, example_resp_client_dep, boost_headers])
+phoenix_bench = executable('phoenix-bench', 'phoenix_bench.cpp', dependencies: example_bench_dep, install: true)

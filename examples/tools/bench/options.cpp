@@ -1,0 +1,211 @@
+#include "options.hpp"
+
+#include <phoenix/config.hpp>
+
+#include "workload.hpp"
+
+#include <algorithm>
+#include <limits>
+#include <map>
+#include <stdexcept>
+
+#include <CLI/CLI.hpp>
+#include <peer/config/command_line.hpp>
+#include <peer/config/link_flags.hpp>
+#include <peer/config/number_options.hpp>
+
+namespace bench {
+
+namespace {
+
+namespace net = phoenix::net;
+
+/// Options that are converted after parsing, for example because their defaults depend on the workload.
+struct given_options {
+    std::string host;
+    std::string listen = "::";
+    std::optional<std::uint16_t> port;
+    std::optional<double> omit;
+    std::optional<std::uint64_t> bytes;
+    double rate = 0;
+    std::string driver = "auto";
+    std::string frame_authentication = "preferred";
+    bool is_server = false;
+};
+
+const std::map<std::string, net::driver_kind>& drivers() {
+    static const std::map<std::string, net::driver_kind> all{{"auto", net::driver_kind::automatic},
+                                                             {"uring", net::driver_kind::uring},
+                                                             {"asio", net::driver_kind::asio}};
+    return all;
+}
+
+std::string workload_help() {
+    std::string text = "What to measure (default: ping):";
+    for (const auto& each : all_workloads()) {
+        text.append("\n  ").append(each->traits().name).append(": ").append(each->traits().summary);
+    }
+    return text;
+}
+
+void add_options(CLI::App& app, given_options& given, command& made) {
+    app.set_version_flag("--version", "phoenix-bench " PHOENIX_VERSION_STRING);
+    app.add_flag("-s,--server", given.is_server, "Wait for clients, and take part in their tests");
+    app.add_option("-c,--client", given.host, "Run a test against the server on this host")
+        ->type_name("HOST");
+    app.add_option("workload", made.wanted.workload, workload_help())->type_name("");
+    resp::bind_number(app, "-p,--port", given.port, "Port of the server (default: 7801, or 6379 for resp)");
+    app.add_option("-B,--bind", given.listen, "Address at which the server listens (default: all)");
+    resp::bind_number(app, "-t,--time", made.wanted.seconds, "Seconds to measure; 0 measures until Ctrl-C",
+                      resp::real_number{})
+        ->capture_default_str();
+    resp::bind_number(
+        app, "-O,--omit", given.omit,
+        "Seconds to run before the measurement (default: 1, or 0 for join, converge and repair)",
+        resp::real_number{});
+    resp::bind_number(app, "-i,--interval", made.interval_s, "Seconds between two lines of output",
+                      resp::real_number{})
+        ->capture_default_str();
+    resp::bind_number(app, "-P,--parallel", made.wanted.parallel,
+                      "Number of concurrent connections or writers")
+        ->capture_default_str();
+    resp::bind_number(app, "-l,--length", given.bytes,
+                      "Bytes of each message, value or object; may end in K or M",
+                      resp::byte_count{.kilo = 1024});
+    resp::bind_number(
+        app, "-b,--rate", given.rate,
+        "Total rate of all connections in messages per second (for the workload stream: bits per second); "
+        "may end in K, M or G. By default, each connection sends its next message after the last one is "
+        "done",
+        resp::rate_format);
+    resp::bind_number(app, "-n,--objects", made.wanted.objects,
+                      "Number of objects (join, converge, repair), or of different keys (resp)")
+        ->capture_default_str();
+    resp::bind_number(app, "--pipeline", made.wanted.pipeline,
+                      "Messages that each connection sends before it waits for their replies (ping, resp)")
+        ->capture_default_str();
+    app.add_flag("-J,--json", made.as_json, "Print the result as JSON");
+    app.add_option("--report", made.report, "Also write the result as an HTML report")
+        ->type_name("FILE.html");
+    app.add_option("--driver", given.driver, "auto, uring or asio")
+        ->check(CLI::IsMember(drivers()))
+        ->capture_default_str();
+}
+
+void add_link_options(CLI::App& app, given_options& given, command& made) {
+    app.add_option(
+           "--frame-authentication", given.frame_authentication,
+           "Protects the link between the nodes if it has no TLS; preferred and required both turn it on")
+        ->check(CLI::IsMember({"off", "preferred", "required"}))
+        ->excludes("--server")
+        ->capture_default_str();
+    app.add_option("--compression", made.wanted.links.compression,
+                   "How the link between the nodes is compressed: auto, none, zlib, lz4, snappy or zstd")
+        ->excludes("--server")
+        ->capture_default_str();
+}
+
+void add_redis_options(CLI::App& app, command& made) {
+    constexpr const char* group = "Options of resp";
+    app.add_option(
+           "--command", made.wanted.commands,
+           "A request; may be repeated, so that the requests take turns. By default: \"SET __key__ "
+           "__data__\" "
+           "and \"GET __key__\".\n"
+           "__key__ is one of -n random keys, the same for all requests of a turn. These keys begin with "
+           "phoenix-bench: and are deleted after the test.\n"
+           "__data__ is a new value of -l random bytes, and __rand_int__ a random number below -n")
+        ->type_name("TEXT")
+        ->allow_extra_args(false)
+        ->group(group);
+    resp_client::login_options& login = made.wanted.login;
+    app.add_flag("--tls", login.uses_tls, "Connect with TLS")->group(group);
+    for (const resp_client::login_flag& each : resp_client::login_flags) {
+        app.add_option(each.name, login.*each.value, each.help)->group(group);
+    }
+}
+
+void add_subcommands(CLI::App& app, command& made) {
+    CLI::App* const compare =
+        app.add_subcommand("compare", "Compare runs saved with --json: compare before*.json vs after*.json");
+    compare->add_option("files", made.files, "Files of both sides, with 'vs' between them")->required();
+    compare->add_flag("-J,--json", made.as_json, "Print the comparison as JSON");
+    CLI::App* const report =
+        app.add_subcommand("report", "Write an HTML report from a file saved with --json");
+    report->add_option("files", made.files, "RUN.json and FILE.html")->required()->expected(2);
+    app.require_subcommand(0, 1);
+}
+
+/// Completes the plan with the defaults of the workload.
+void complete(command& made, const given_options& given) {
+    const workload_traits& about = find_workload(made.wanted.workload).traits();
+    made.wanted.bytes = given.bytes.value_or(about.default_bytes);
+    made.wanted.omit = given.omit.value_or(about.default_omit_s);
+    // As in iperf3, the rate of a one-way stream is given in bits.
+    constexpr double bits = 8;
+    made.wanted.rate =
+        about.has_latency ? given.rate : given.rate / bits / static_cast<double>(made.wanted.bytes);
+    made.port = given.port.value_or(about.default_port);
+    made.wanted.validate();
+    if (made.wanted.parallel > about.parallel_max) {
+        throw std::runtime_error("--parallel: " + made.wanted.workload + " supports only " +
+                                 std::to_string(about.parallel_max));
+    }
+    constexpr double day_s = 24 * 3600;
+    if (!(made.interval_s >= 0.1 && made.interval_s <= day_s)) {
+        throw std::runtime_error("--interval: expected 0.1 s to a day, found " +
+                                 std::to_string(made.interval_s) + " s");
+    }
+}
+
+} // namespace
+
+parsed_command parse_command(int argc, char** argv) {
+    CLI::App app("phoenix-bench: measures throughput and latency between two machines.\n"
+                 "On one machine: phoenix-bench -s. On the other: phoenix-bench -c HOST");
+    command made;
+    given_options given;
+    add_options(app, given, made);
+    add_link_options(app, given, made);
+    resp::link_flags certificate(app, "--node", "the certificate of this side's node");
+    add_redis_options(app, made);
+    add_subcommands(app, made);
+    try {
+        resp::parse_command_line(app, argc, argv);
+    } catch (const CLI::ParseError& e) {
+        return {{}, app.exit(e) == 0 ? 0 : 2};
+    }
+    made.driver = drivers().at(given.driver);
+    if (app.got_subcommand("compare")) {
+        made.what = action::compare;
+        return {made, std::nullopt};
+    }
+    if (app.got_subcommand("report")) {
+        made.what = action::report;
+        return {made, std::nullopt};
+    }
+    if (given.is_server == !given.host.empty()) {
+        throw std::runtime_error("expected either -s for the server, or -c HOST for the client; see --help");
+    }
+    if (given.is_server && app.count("workload") > 0) {
+        throw std::runtime_error("-s: expected no workload, since each client chooses one, found '" +
+                                 std::string(find_workload(made.wanted.workload).traits().name) + "'");
+    }
+    if (given.is_server && given.port == std::numeric_limits<std::uint16_t>::max()) {
+        throw std::runtime_error("--port: expected at most 65534, since some tests also use the next port");
+    }
+    made.what = given.is_server ? action::serve : action::measure;
+    made.host = given.is_server ? given.listen : given.host;
+    if (std::ranges::count(made.host, ':') == 1) {
+        throw std::runtime_error(std::string(given.is_server ? "--bind" : "--client") +
+                                 ": expected a host without a port, found '" + made.host +
+                                 "'; set the port with --port");
+    }
+    made.wanted.credentials = certificate.read(/*has_secret=*/true, "").credentials;
+    made.wanted.links.uses_tls = !given.is_server && !made.wanted.credentials.identities.empty();
+    made.wanted.links.authenticates_frames = given.frame_authentication != "off";
+    complete(made, given);
+    return {made, std::nullopt};
+}
+
+} // namespace bench

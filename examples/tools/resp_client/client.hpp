@@ -1,0 +1,108 @@
+// A minimal client for RESP 2, the protocol of Redis.
+//
+//   const connector peers = here.run(connector::make(options));
+//   const reply found = peers.ask("10.0.0.1:6379", {"PHOENIX.RAFT", "STATUS"}, 3s);
+//   std::cout << found["role"].text;
+//
+//   connection server = co_await peers.connect("10.0.0.1:6379");       // for several commands, in a coroutine
+//   const reply info = co_await server.ask(command);
+#pragma once
+
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/tls/context.hpp>
+
+#include "login_options.hpp"
+
+#include <chrono>
+#include <memory>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include <peer/protocol/client_stream.hpp>
+
+namespace resp_client {
+
+struct reply {
+    /// A string, or the digits of an integer.
+    std::string text;
+    std::vector<reply> elements;
+
+    /// Looks up a field in an array of names and values. Throws std::runtime_error if it is missing.
+    [[nodiscard]] const reply& operator[](std::string_view name) const;
+};
+
+/// The exception for a request that was refused by the server or by this program.
+class refusal : public std::runtime_error {
+public:
+    using std::runtime_error::runtime_error;
+};
+
+/// An error reply. The message is its text, such as "NOAUTH Authentication required."
+class error_reply : public refusal {
+public:
+    using refusal::refusal;
+};
+
+/// The exception for an address at which nothing accepts connections. No other one suggests that a server is down.
+class unreachable : public std::runtime_error {
+public:
+    using std::runtime_error::runtime_error;
+};
+
+/// True if `text` has the form HOST:PORT or unix:PATH.
+[[nodiscard]] bool is_address(const std::string& text);
+
+class connection {
+public:
+    explicit connection(resp::client_stream server) noexcept : server_(std::move(server)) {}
+
+    /// Sends `command` and waits for its reply, of at most 1 MiB. Throws `refusal` if the reply is an error or is not
+    /// RESP, or if the connection ends before its first reply. Throws std::runtime_error if it ends later. After any
+    /// exception but `error_reply`, the connection must not be used again.
+    [[nodiscard]] phoenix::net::task<reply> ask(std::vector<std::string> command);
+
+    /// For requests and replies that the caller handles itself.
+    [[nodiscard]] resp::client_stream& stream() noexcept { return server_; }
+
+private:
+    [[nodiscard]] phoenix::net::task<reply> exchange(std::string request);
+
+    resp::client_stream server_;
+    bool has_replied_ = false;
+};
+
+/// Opens connections and logs in. Use it only on the loop that has made it. It must outlive its tasks.
+class connector {
+public:
+    /// Reads the files. Throws std::runtime_error, which names the flag or the file.
+    [[nodiscard]] static phoenix::net::task<connector> make(login_options options);
+
+    /// Throws the errors of net::connect_to(), and those of log_in().
+    [[nodiscard]] phoenix::net::task<connection> connect(std::string address) const;
+
+    /// Performs the TLS handshake and the login, if the options ask for them, on a new connection to `address`. Throws
+    /// `refusal` if either fails.
+    [[nodiscard]] phoenix::net::task<connection> log_in(phoenix::net::stream socket,
+                                                        std::string address) const;
+
+    /// Sends `command` on a new connection, and runs the loop until the reply arrives. Throws `unreachable` or `refusal`.
+    /// Throws std::runtime_error after other failures, such as a server that accepts the connection but does not reply.
+    /// All messages begin with `address`.
+    reply ask(const std::string& address, const std::vector<std::string>& command,
+              std::chrono::seconds timeout) const;
+
+private:
+    connector(phoenix::net::loop& here, login_options options);
+
+    phoenix::net::loop* loop_;
+    login_options options_;
+    std::string password_;
+    /// Null without TLS.
+    std::unique_ptr<phoenix::net::tls_context> tls_;
+};
+
+} // namespace resp_client

@@ -1,0 +1,131 @@
+#include <phoenix/replication/admin/admin_client.hpp>
+
+#include <phoenix/codec/session_messages.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/transport/handshaker.hpp>
+#include <phoenix/replication/transport/link_credentials.hpp>
+#include <phoenix/replication/transport/socket_transport.hpp>
+
+#include <array>
+#include <cstdint>
+#include <cstring>
+#include <exception>
+#include <optional>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// A visitor knows nothing of the cluster.
+class no_view final : public cluster_view {
+public:
+    [[nodiscard]] std::uint64_t highest_incarnation(std::uint64_t /*node*/) const override { return 0; }
+
+    [[nodiscard]] std::uint64_t kept_time() const override { return 0; }
+};
+
+[[nodiscard]] handshake_options identity_of(net::loop& owner, const visitor_options& how) {
+    std::array<std::byte, sizeof(std::uint64_t)> random{};
+    owner.random_bytes(random);
+    handshake_options who;
+    who.self.node = codec::visitor_node;
+    std::memcpy(&who.self.incarnation, random.data(), random.size());
+    who.cluster = how.cluster;
+    who.secret = how.secret;
+    who.frames = how.frames;
+    who.compressions = 0;
+    who.software = "phoenix visitor";
+    who.security = how.security;
+    who.validate();
+    return who;
+}
+
+} // namespace
+
+struct visitor::connection {
+    connection(net::loop& owner, const visitor_options& how)
+        : who(identity_of(owner, how)), deadline(how.deadline), credentials(credentials_of(who)),
+          doorman(owner, who, options, view, counters, credentials.get()) {}
+
+    const handshake_options who;
+    const session_options options;
+    const net::nanoseconds deadline;
+    const no_view view;
+    const std::unique_ptr<link_credentials> credentials;
+    mesh_counters counters;
+    greeter doorman;
+    std::optional<frame_stream> frames;
+    session_peer node;
+};
+
+visitor::visitor(net::loop& owner, visitor_options how)
+    : connection_(std::make_unique<connection>(owner, how)) {}
+
+visitor::visitor(visitor&&) noexcept = default;
+visitor& visitor::operator=(visitor&&) noexcept = default;
+
+visitor::~visitor() {
+    if (connection_ != nullptr && connection_->frames) {
+        // No need to wait: `bye` fits into the transport's buffer, which is sent even after the transport is destroyed.
+        const session_closed end(close_reason::leaving, "the visitor has its answers");
+        static_cast<void>(connection_->frames->try_write(end.bye()));
+    }
+}
+
+const crdt::replica_id& visitor::node() const noexcept {
+    return connection_->node.replica;
+}
+
+std::uint64_t visitor::features() const noexcept {
+    return connection_->node.features;
+}
+
+const codec::limits& visitor::limits() const noexcept {
+    return connection_->who.frames;
+}
+
+net::task<> visitor::connect(net::endpoint where) {
+    connection& own = *connection_;
+    std::unique_ptr<transport> connected =
+        co_await net::with_deadline(connect_socket(where, own.options.stream), own.deadline);
+    own.frames.emplace(std::move(connected), own.who.frames);
+    const greeter::admission anyone;
+    const greeting met = co_await own.doorman.greet(*own.frames, handshake::side::dialer, 0, anyone);
+    if (met.failure) {
+        std::rethrow_exception(met.failure);
+    }
+    own.node = *met.welcomed;
+}
+
+net::task<codec::frame> visitor::ask(codec::frame question, codec::frame_kind expected) {
+    PHOENIX_ASSERT(connection_->frames, "a visitor is connected before it asks");
+    co_await connection_->frames->write(question);
+    co_return co_await net::with_deadline(next_answer(expected), connection_->deadline);
+}
+
+net::task<codec::frame> visitor::next_answer(codec::frame_kind expected) {
+    frame_stream& frames = *connection_->frames;
+    for (;;) {
+        const std::optional<codec::received_frame> received = co_await frames.read();
+        if (!received) {
+            net::throw_error(net::errc::end_of_stream, "the node closed the connection");
+        }
+        const codec::frame frame = received->share();
+        if (frame.kind() == expected) {
+            co_return frame;
+        }
+        if (frame.kind() == codec::frame_kind::bye) {
+            throw session_closed(codec::decode<codec::bye>(frame.payload(), connection_->who.frames));
+        }
+        if (frame.kind() == codec::frame_kind::ping) {
+            const auto ping = codec::decode<codec::ping>(frame.payload(), connection_->who.frames);
+            const codec::frame answer = codec::encode(codec::pong{ping.token});
+            co_await frames.write(answer);
+        }
+    }
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,71 @@
+// Asks a node about its objects, without joining its cluster.
+//
+//   visitor seen(loop, {.cluster = "tea", .secret = secret});
+//   co_await seen.connect(address);                          // where the node listens for its peers
+//   const codec::frame answer = co_await seen.ask(question, codec::frame_kind::object_copies);
+//
+// The node sends no changes to a visitor, and does not list it as a member. comparison.hpp uses visitors to compare the
+// objects of two nodes. Use only on the loop's thread.
+#pragma once
+
+#include <phoenix/codec/frame.hpp>
+#include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/transport/security_options.hpp>
+
+#include <chrono>
+#include <cstdint>
+#include <memory>
+#include <string>
+
+namespace phoenix::replication {
+
+struct visitor_options {
+    /// Name and secret of the node's cluster.
+    std::string cluster;
+    std::string secret;
+    codec::limits frames = {};
+    /// Timeout for connecting, and for each answer.
+    net::nanoseconds deadline = std::chrono::seconds(20);
+    /// With TLS, the certificate needs the URI phoenix://CLUSTER/visitor. A visitor watches no files.
+    security_options security = {};
+};
+
+class visitor {
+public:
+    /// Throws errc::invalid_options, or net::tls_errc::invalid_credentials.
+    visitor(net::loop& owner, visitor_options how);
+    visitor(visitor&&) noexcept;
+    visitor& operator=(visitor&&) noexcept;
+    ~visitor();
+
+    /// Connects to a node. May be called again only after a failure. Throws std::system_error, e.g. `session_closed`
+    /// if the node refuses the visitor.
+    [[nodiscard]] net::task<> connect(net::endpoint where);
+
+    /// The connected node.
+    [[nodiscard]] const crdt::replica_id& node() const noexcept;
+
+    /// The optional parts of the wire protocol that the connected node supports: codec::welcome::features.
+    [[nodiscard]] std::uint64_t features() const noexcept;
+
+    /// The limits for questions and answers.
+    [[nodiscard]] const codec::limits& limits() const noexcept;
+
+    /// Sends a question, and returns the node's answer, which has the kind `expected`. Throws std::system_error if the
+    /// connection ends, or if no answer arrives in time. Do not call ask() again after an error.
+    [[nodiscard]] net::task<codec::frame> ask(codec::frame question, codec::frame_kind expected);
+
+private:
+    struct connection;
+
+    [[nodiscard]] net::task<codec::frame> next_answer(codec::frame_kind expected);
+
+    std::unique_ptr<connection> connection_;
+};
+
+} // namespace phoenix::replication

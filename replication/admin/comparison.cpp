@@ -1,0 +1,245 @@
+#include <phoenix/replication/admin/comparison.hpp>
+
+#include <phoenix/codec/repair_messages.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/replication/shard/repair/merkle_tree.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/store/stored_object.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstring>
+#include <iterator>
+#include <map>
+#include <memory>
+#include <set>
+#include <span>
+#include <tuple>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// A range is not split further if ranges of its size hold fewer than this many objects on average.
+constexpr std::uint64_t objects_a_range = 8;
+
+struct object_state {
+    std::uint64_t type = 0;
+    std::string key;
+    std::vector<std::byte> state;
+    /// 0 if the node does not have the object.
+    std::uint64_t hash = 0;
+};
+
+/// Sends queries to one of the two nodes. The *name* of an object is a hash of its type and key.
+class source {
+public:
+    using names = std::set<std::uint64_t>;
+    using objects = std::map<std::uint64_t, object_state>;
+
+    static constexpr std::uint8_t hash_bytes = 8;
+    static constexpr std::size_t names_a_request = 128;
+
+    explicit source(visitor& node) noexcept : node_(node) {}
+
+    [[nodiscard]] net::task<codec::state_digest> digest() {
+        const codec::frame question = codec::encode(codec::state_digest(), node_.limits());
+        const codec::frame answer = co_await node_.ask(question, codec::frame_kind::state_digest);
+        co_return codec::decode<codec::state_digest>(answer.payload(), node_.limits());
+    }
+
+    /// The number of subtrees whose hashes or names surely fit into one reply.
+    [[nodiscard]] std::size_t subtrees_max() const noexcept {
+        return std::min<std::size_t>(node_.limits().frame_bytes_max / 512, codec::merkle_ranges_max);
+    }
+
+    [[nodiscard]] net::task<codec::merkle_reply> ask(const codec::merkle_request* request) {
+        const codec::frame sent = codec::encode(*request, node_.limits());
+        const codec::frame received = co_await node_.ask(sent, codec::frame_kind::merkle_reply);
+        auto reply = codec::decode<codec::merkle_reply>(received.payload(), node_.limits());
+        const std::size_t expected = request->prefixes.size() * merkle_tree::fanout * request->hash_bytes;
+        if (reply.hashes.size() != expected) {
+            throw_error(errc::protocol_violation, "comparing two nodes: expected " +
+                                                      std::to_string(expected) + " bytes of hashes, found " +
+                                                      std::to_string(reply.hashes.size()));
+        }
+        co_return reply;
+    }
+
+    [[nodiscard]] net::task<objects> fetch(const names* wanted) {
+        std::vector<std::uint64_t> left(wanted->rbegin(), wanted->rend());
+        objects found;
+        std::vector<std::byte> parts;
+        while (!left.empty()) {
+            codec::object_request question{
+                .request = ++questions_, .names = {}, .digests = {}, .offset = parts.size()};
+            const std::size_t count = parts.empty() ? std::min(left.size(), names_a_request) : 1;
+            question.names.assign(left.rbegin(), left.rbegin() + static_cast<std::ptrdiff_t>(count));
+            question.digests.resize(count);
+            const codec::frame sent = codec::encode(question, node_.limits());
+            const codec::frame received = co_await node_.ask(sent, codec::frame_kind::object_copies);
+            const auto answer = codec::decode<codec::object_copies>(received.payload(), node_.limits());
+            for (const codec::object_copy& each : answer.copies) {
+                if (answer.offset != parts.size() || left.empty()) {
+                    // The earlier parts belong to a state of the object that the node no longer has.
+                    parts.clear();
+                    break;
+                }
+                parts.insert(parts.end(), each.state.begin(), each.state.end());
+                if (answer.total <= parts.size()) {
+                    found[left.back()] = {each.type, std::string(key_text(each.key)),
+                                          std::exchange(parts, {}), each.hash};
+                    left.pop_back();
+                }
+            }
+        }
+        co_return found;
+    }
+
+private:
+    visitor& node_;
+    std::uint64_t questions_ = 0;
+};
+
+class comparer {
+public:
+    comparer(visitor& first, visitor& second, const type_registry& types) noexcept
+        : first_(first), second_(second), types_(types) {}
+
+    /// Fills in everything except compared_node::node.
+    [[nodiscard]] net::task<comparison> run() {
+        const codec::state_digest first = co_await first_.digest();
+        const codec::state_digest second = co_await second_.digest();
+        if (first.scope != second.scope) {
+            throw_error(errc::unsupported_type,
+                        "comparing two nodes: expected both to have the same object types, "
+                        "secret and repair method, found different ones");
+        }
+        objects_ = std::max(first.objects, second.objects);
+        comparison result{{{}, first.objects, from_wire(first.has), first.root},
+                          {{}, second.objects, from_wire(second.has), second.root},
+                          {}};
+        if (first.root != second.root) {
+            co_await search();
+            co_await fetch();
+        }
+        if (!first_copies().empty()) {
+            co_await net::sleep_for(std::chrono::seconds(1));
+            co_await fetch();
+        }
+        for (const auto& [name, copy] : first_copies()) {
+            if (copy.hash != second_copies().at(name).hash) {
+                result.differing.push_back(judge(copy, second_copies().at(name)));
+            }
+        }
+        std::ranges::sort(result.differing, {}, &differing_object::key);
+        co_return result;
+    }
+
+private:
+    /// Descends both trees, and collects the names in the small subtrees whose hashes differ.
+    [[nodiscard]] net::task<> search() {
+        using enum codec::merkle_query;
+        std::set<std::pair<codec::merkle_query, key_range>> open{{children, key_range()}};
+        while (!open.empty()) {
+            codec::merkle_request request{.query = open.begin()->first,
+                                          .bits = static_cast<std::uint8_t>(open.begin()->second.bits)};
+            request.hash_bytes = request.query == children ? source::hash_bytes : 0;
+            while (!open.empty() && open.begin()->first == request.query &&
+                   open.begin()->second.bits == request.bits &&
+                   request.prefixes.size() < std::min(first_.subtrees_max(), second_.subtrees_max())) {
+                request.prefixes.push_back(open.extract(open.begin()).value().second.prefix);
+            }
+            // Query both nodes concurrently. Otherwise, a node could close its connection after seconds without a query.
+            const auto replies = co_await net::when_all(first_.ask(&request), second_.ask(&request));
+            const auto& [ours, theirs] = replies;
+            for (std::size_t at = 0; at < ours.hashes.size(); at += source::hash_bytes) {
+                if (std::memcmp(&ours.hashes[at], &theirs.hashes[at], source::hash_bytes) != 0) {
+                    const std::size_t index = at / source::hash_bytes;
+                    const key_range child =
+                        merkle_tree::child({request.bits, request.prefixes[index / merkle_tree::fanout]},
+                                           index % merkle_tree::fanout);
+                    open.emplace(objects_ >> child.bits < objects_a_range ? list : children, child);
+                }
+            }
+            // The lists are empty, so each node names all its objects in these subtrees.
+            for (const codec::merkle_reply* const each : {&ours, &theirs}) {
+                names_.insert(each->names.begin(), each->names.end());
+                for (const std::uint64_t prefix : each->overflowed) {
+                    open.emplace(children, key_range{request.bits, prefix});
+                }
+            }
+        }
+    }
+
+    [[nodiscard]] net::task<> fetch() {
+        std::get<0>(copies_).clear();
+        std::get<1>(copies_).clear();
+        for (auto from = names_.begin(); from != names_.end();) {
+            source::names next;
+            for (; from != names_.end() && next.size() < source::names_a_request; ++from) {
+                next.insert(next.end(), *from);
+            }
+            auto fetched = co_await net::when_all(first_.fetch(&next), second_.fetch(&next));
+            std::get<0>(copies_).merge(std::get<0>(fetched));
+            std::get<1>(copies_).merge(std::get<1>(fetched));
+        }
+        std::erase_if(names_, [&](std::uint64_t name) {
+            return first_copies().at(name).hash == second_copies().at(name).hash;
+        });
+    }
+
+    [[nodiscard]] const source::objects& first_copies() const noexcept { return std::get<0>(copies_); }
+
+    [[nodiscard]] const source::objects& second_copies() const noexcept { return std::get<1>(copies_); }
+
+    [[nodiscard]] differing_object judge(const object_state& first, const object_state& second) const {
+        const object_state& known = first.type != 0 ? first : second;
+        differing_object found{known.key, {}, differing_object::lag::unknown, first.state, second.state};
+        const object_type* const type = types_.find(known.type);
+        if (type == nullptr || type->id() != known.type) {
+            return found;
+        }
+        found.type = type->name();
+        const auto lacks_part = [&](const object_state& one, const object_state& other) {
+            const std::unique_ptr<stored_object> joined = type->create(known.key);
+            if (!one.state.empty()) {
+                joined->join(one.state, nullptr);
+            }
+            return !other.state.empty() && joined->join_if_new(other.state, nullptr);
+        };
+        const bool is_first_behind = lacks_part(first, second);
+        const bool is_second_behind = lacks_part(second, first);
+        found.behind = is_first_behind && is_second_behind ? differing_object::lag::both
+                       : is_first_behind                   ? differing_object::lag::first
+                       : is_second_behind                  ? differing_object::lag::second
+                                                           : differing_object::lag::neither;
+        return found;
+    }
+
+    source first_;
+    source second_;
+    const type_registry& types_;
+    std::uint64_t objects_ = 0;
+    source::names names_;
+    std::tuple<source::objects, source::objects> copies_;
+};
+
+} // namespace
+
+net::task<comparison> compare_nodes(visitor* first, visitor* second, const type_registry* types) {
+    if (first->node() == second->node()) {
+        throw_error(errc::invalid_options, "comparing two nodes: expected two different nodes, found node " +
+                                               std::to_string(first->node().node) + " at both addresses");
+    }
+    comparer both(*first, *second, *types);
+    comparison found = co_await both.run();
+    found.first.node = first->node();
+    found.second.node = second->node();
+    co_return found;
+}
+
+} // namespace phoenix::replication

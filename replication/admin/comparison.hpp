@@ -1,0 +1,66 @@
+// Finds the objects that differ between two running nodes, and tells for each object which node is behind.
+//
+//   visitor first(loop, options), second(loop, options);     // both connected
+//   const comparison found = co_await compare_nodes(&first, &second, &types);
+//   for (const differing_object& each : found.differing) { ... }
+//
+// Nothing is repaired. The nodes keep running, so changes in flight can look like differences. Objects that differ are
+// therefore fetched again after a second, and reported only if they still differ.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/core/sha256.hpp>
+#include <phoenix/replication/shard/store/type_registry.hpp>
+#include <phoenix/replication/admin/admin_client.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication {
+
+struct differing_object {
+    enum class lag : std::uint8_t {
+        first,   ///< the first node is behind: it lacks changes that the second has
+        second,  ///< the second node is behind
+        both,    ///< each node lacks changes that the other has
+        neither, ///< both have the same changes, but different values: one of the copies is damaged
+        unknown, ///< the type is not registered here
+    };
+
+    std::string key;
+    /// The name of the type; empty if it is not registered here.
+    std::string type;
+    lag behind = lag::unknown;
+    /// The encoded states; empty if the node has no such object.
+    std::vector<std::byte> first;
+    std::vector<std::byte> second;
+};
+
+struct compared_node {
+    crdt::replica_id node;
+    /// Number of non-empty objects.
+    std::uint64_t objects = 0;
+    /// The batches that the node has joined.
+    crdt::version_vector has;
+    /// The root of the Merkle tree of the objects, at the start of the comparison.
+    digest256 root{};
+};
+
+struct comparison {
+    compared_node first;
+    compared_node second;
+    /// Sorted by key.
+    std::vector<differing_object> differing;
+};
+
+/// The arguments must outlive the returned task. For objects whose type is not in `types`, the result does not tell
+/// which node is behind. Throws errc::unsupported_type if the nodes have different types or secrets, and
+/// errc::invalid_options if both visitors are connected to the same node. Passes on the errors of visitor::ask().
+[[nodiscard]] net::task<comparison> compare_nodes(visitor* first, visitor* second,
+                                                  const type_registry* types);
+
+} // namespace phoenix::replication

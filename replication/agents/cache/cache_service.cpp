@@ -1,0 +1,254 @@
+#include <phoenix/replication/agents/cache/cache_service.hpp>
+
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
+#include <phoenix/replication/agents/cache/detail/cache_client.hpp>
+#include <phoenix/replication/agents/exchange/member_view.hpp>
+
+#include <algorithm>
+#include <array>
+#include <iterator>
+#include <utility>
+
+namespace phoenix::replication::state {
+
+static_assert(cache_service::key_bytes_max == codec::cache_key_bytes_max);
+
+struct cache_service::parts {
+    parts(net::loop& loop, const cache_options& how) : shared(loop, how) {}
+
+    /// True if a later process with the same node id is known.
+    [[nodiscard]] bool is_replaced(const crdt::replica_id& process) const noexcept {
+        const auto& rows = others->members().rows();
+        const auto row = rows.find(process.node);
+        const known_peer* const peer = others->peers().find(process.node);
+        return (row != rows.end() && row->second.incarnation > process.incarnation) ||
+               (peer != nullptr && peer->replica.incarnation > process.incarnation);
+    }
+
+    /// Follows the node's identity, phase and member list. Call it only during calls from the node.
+    void observe_node();
+    void receive_promise(net::monotonic_time now, link_id link, const codec::cache_promise& message);
+
+    detail::cache_context shared;
+    detail::authority authority{shared};
+    detail::cache_owner owner{shared, authority};
+    detail::cache_client client{shared, owner};
+
+    const crdt::replica_id* node_self = nullptr;
+    const membership* others = nullptr;
+    member_view listed;
+    std::uint64_t view = 0;
+    net::monotonic_time next_tick = net::no_deadline;
+    std::uint64_t hits = 0;
+    std::uint64_t misses = 0;
+};
+
+cache_service::cache_service(net::loop& owner, const cache_options& how) {
+    how.validate();
+    parts_ = std::make_unique<parts>(owner, how);
+    parts_->shared.request_tick = [this] {
+        request_tick();
+    };
+}
+
+cache_service::~cache_service() = default;
+
+// --- Reads and updates.
+
+const cache_entry* cache_service::find(std::string_view key) {
+    const net::monotonic_time now = parts_->shared.now();
+    const detail::cache_store::stored* const found = parts_->shared.store.find(key, now);
+    if (found == nullptr || (found->is_own && !parts_->authority.is_held(now))) {
+        return nullptr;
+    }
+    ++parts_->hits;
+    return &found->entry;
+}
+
+net::task<std::optional<cache_entry>> cache_service::get(std::string key, net::nanoseconds timeout) {
+    if (const cache_entry* const found = find(key)) {
+        co_return *found;
+    }
+    std::optional<cache_entry> fetched = co_await parts_->client.fetch(std::move(key), timeout);
+    ++(fetched ? parts_->hits : parts_->misses);
+    co_return fetched;
+}
+
+net::task<update_result> cache_service::put(std::string key, std::vector<std::byte> value,
+                                            net::nanoseconds ttl, net::nanoseconds timeout) {
+    return parts_->client.update_unconditionally(
+        {.action = codec::cache_action::put, .key = std::move(key), .value = std::move(value), .ttl = ttl},
+        timeout);
+}
+
+net::task<std::optional<update_result>> cache_service::put_if(std::string key, std::uint64_t version,
+                                                              std::vector<std::byte> value,
+                                                              net::nanoseconds ttl,
+                                                              net::nanoseconds timeout) {
+    return parts_->client.update({.action = codec::cache_action::put_if,
+                                  .key = std::move(key),
+                                  .value = std::move(value),
+                                  .version = version,
+                                  .ttl = ttl},
+                                 timeout);
+}
+
+net::task<update_result> cache_service::invalidate(std::string key, net::nanoseconds timeout) {
+    return parts_->client.update_unconditionally(
+        {.action = codec::cache_action::invalidate, .key = std::move(key)}, timeout);
+}
+
+std::uint64_t cache_service::owner_of(std::string_view key) const noexcept {
+    return parts_->shared.owner_of(key);
+}
+
+// --- The node.
+
+std::span<const codec::frame_kind> cache_service::kinds() const noexcept {
+    using enum codec::frame_kind;
+    static constexpr std::array all{cache_request, cache_reply, cache_revocation, cache_promise};
+    return all;
+}
+
+void cache_service::attach(const crdt::replica_id& self, const membership& others) {
+    if (parts_->others != nullptr) {
+        throw_error(errc::invalid_options, "adding a cache_service: expected one that no node has used");
+    }
+    parts_->node_self = &self;
+    parts_->others = &others;
+    parts_->listed.attach(others);
+}
+
+void cache_service::parts::observe_node() {
+    if (!listed.refresh() && shared.self == *node_self) {
+        return;
+    }
+    std::vector<std::uint64_t> members = listed.all();
+    const bool is_member = others->members().is_listed(node_self->node);
+    if (!is_member) {
+        std::erase(members, node_self->node);
+    }
+    // A loading node may not know all members yet.
+    const bool takes_part =
+        is_member && others->phase() == codec::node_phase::open && !is_replaced(*node_self);
+    const std::uint64_t next_view = takes_part ? crdt::bytes_hash(members) | 1U : 0;
+    const bool has_changed = next_view != view || shared.self != *node_self;
+    shared.self = *node_self;
+    shared.members = std::move(members);
+    shared.is_stopping = others->phase() == codec::node_phase::stopping;
+    if (has_changed) {
+        authority.change_view(shared.now(), next_view);
+        view = next_view;
+    }
+}
+
+void cache_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    parts_->shared.links.try_emplace(
+        link, detail::cache_link{peer.replica, lowered(detail::any_frame, peer.abilities)});
+    parts_->shared.send(link, codec::cache_promise{codec::promise_step::hello});
+}
+
+void cache_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    // Leases and promises stay in force: the other side may not have noticed yet.
+    parts_->client.link_down(link);
+    parts_->shared.links.erase(link);
+}
+
+void cache_service::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
+    detail::cache_context& shared = parts_->shared;
+    parts_->observe_node();
+    const net::monotonic_time now = shared.now();
+    if (frame.kind() == codec::frame_kind::cache_request) {
+        auto request = codec::decode<codec::cache_request>(frame, detail::any_frame);
+        if (request.action == codec::cache_action::get) {
+            parts_->owner.read(now, link, request);
+        } else if (const auto reply = parts_->owner.update(now, link, request)) {
+            shared.send(link, *reply);
+        }
+    } else if (frame.kind() == codec::frame_kind::cache_reply) {
+        parts_->client.receive(now, link, codec::decode<codec::cache_reply>(frame, detail::any_frame));
+    } else if (frame.kind() == codec::frame_kind::cache_revocation) {
+        const auto message = codec::decode<codec::cache_revocation>(frame, detail::any_frame);
+        if (message.is_confirmation) {
+            shared.store.release(message.lease, link);
+        } else {
+            shared.store.erase(message.key);
+            shared.send(link, codec::cache_revocation{.lease = message.lease, .is_confirmation = true});
+        }
+    } else {
+        parts_->receive_promise(now, link, codec::decode<codec::cache_promise>(frame, detail::any_frame));
+    }
+}
+
+void cache_service::parts::receive_promise(net::monotonic_time now, link_id link,
+                                           const codec::cache_promise& message) {
+    detail::cache_link& from = shared.links.at(link);
+    switch (message.step) {
+    case codec::promise_step::hello:
+        from.has_cache = true;
+        break;
+    case codec::promise_step::ask:
+        authority.receive_ask(now, link, message, is_replaced(from.peer));
+        break;
+    case codec::promise_step::answer:
+        authority.receive_answer(now, link, message);
+        break;
+    }
+}
+
+void cache_service::tick(net::monotonic_time /*now*/, protocol_output& out) {
+    detail::cache_context& shared = parts_->shared;
+    parts_->observe_node();
+    const net::monotonic_time now = shared.now();
+    const net::monotonic_time next_ask = parts_->authority.tick(now);
+    for (codec::cache_reply& each : parts_->owner.tick(now)) {
+        parts_->client.receive(now, detail::own_link, std::move(each));
+    }
+    shared.store.collect(now);
+    parts_->next_tick = std::min({next_ask, parts_->owner.next_tick(), shared.store.next_collection()});
+    out.frames.reserve(out.frames.size() + shared.outbox.size());
+    std::ranges::move(shared.outbox, std::back_inserter(out.frames));
+    shared.outbox.clear();
+}
+
+net::monotonic_time cache_service::next_tick() const noexcept {
+    return parts_->next_tick;
+}
+
+bool cache_service::delays_stop() const noexcept {
+    return parts_->owner.waiting_updates() > 0 || parts_->client.has_open_updates();
+}
+
+// --- Status.
+
+cache_status cache_service::status() const {
+    cache_status found{.waiting_updates = parts_->owner.waiting_updates(),
+                       .has_authority = parts_->authority.is_held(parts_->shared.now()),
+                       .hits = parts_->hits,
+                       .misses = parts_->misses,
+                       .requests = parts_->client.requests_sent()};
+    parts_->shared.store.describe(found);
+    return found;
+}
+
+void cache_service::write_metrics(telemetry::metric_writer& out) const {
+    const cache_status now = status();
+    auto items = out.gauge("phoenix_cache_items", "Entries, copies and lease records in memory.");
+    items.add({{"kind", "own"}}, now.own_entries);
+    items.add({{"kind", "copy"}}, now.copies);
+    items.add({{"kind", "lease"}}, now.leases);
+    out.gauge("phoenix_cache_used_bytes", "Memory that these items count for.").add(now.bytes);
+    out.gauge("phoenix_cache_limit_bytes", "Limit on this memory.").add(parts_->shared.options.bytes_max);
+    out.gauge("phoenix_cache_waiting_updates", "Updates that wait for a holder.").add(now.waiting_updates);
+    auto reads = out.counter("phoenix_cache_reads_total", "Reads of this node's program.");
+    reads.add({{"outcome", "hit"}}, now.hits);
+    reads.add({{"outcome", "miss"}}, now.misses);
+    out.counter("phoenix_cache_requests_total", "Requests sent to other nodes.").add(now.requests);
+    out.counter("phoenix_cache_evictions_total", "Entries and copies dropped to meet a limit.")
+        .add(now.evictions);
+    out.counter("phoenix_cache_flushes_total", "Times that all entries were dropped.").add(now.flushes);
+}
+
+} // namespace phoenix::replication::state

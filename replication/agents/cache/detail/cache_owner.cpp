@@ -1,0 +1,109 @@
+#include <phoenix/replication/agents/cache/detail/cache_owner.hpp>
+
+#include <phoenix/config.hpp>
+
+#include <algorithm>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication::state::detail {
+
+const cache_store::stored* cache_owner::find(net::monotonic_time now, std::string_view key) noexcept {
+    const cache_store::stored* const found = authority_.is_held(now) ? shared_.store.find(key, now) : nullptr;
+    return found != nullptr && found->is_own ? found : nullptr;
+}
+
+void cache_owner::read(net::monotonic_time now, link_id from, const codec::cache_request& request) {
+    codec::cache_reply reply{.id = request.id};
+    if (const cache_store::stored* const found = find(now, request.key)) {
+        reply.version = found->entry.version;
+        reply.value = found->entry.value;
+        reply.ttl = found->expiry != net::no_deadline ? found->expiry - now : net::nanoseconds(0);
+        const net::monotonic_time end = std::min(found->expiry, authority_.back_lease(now, request.wait));
+        if (end > now && shared_.store.add_lease(request.key, from, end)) {
+            reply.lease = end - now;
+        }
+    }
+    try {
+        shared_.send(from, reply);
+    } catch (const std::system_error&) {
+        // The value does not fit into the peer's frames.
+        shared_.send(from, codec::cache_reply{.id = request.id});
+    }
+}
+
+std::optional<codec::cache_outcome> cache_owner::refusal_of(net::monotonic_time now,
+                                                            const codec::cache_request& request) {
+    if (shared_.owner_of(request.key) != shared_.self.node) {
+        return codec::cache_outcome::not_ready;
+    }
+    if (request.value.size() > shared_.options.value_bytes_max) {
+        return codec::cache_outcome::too_large;
+    }
+    authority_.request(now);
+    if (!authority_.is_held(now) || waiting_.size() >= shared_.options.requests_max) {
+        return codec::cache_outcome::not_ready;
+    }
+    if (request.action == codec::cache_action::put_if) {
+        const cache_store::stored* const found = find(now, request.key);
+        if (request.version != (found != nullptr ? found->entry.version : 0)) {
+            return codec::cache_outcome::conflict;
+        }
+    }
+    return std::nullopt;
+}
+
+std::optional<codec::cache_reply> cache_owner::update(net::monotonic_time now, link_id from,
+                                                      codec::cache_request& request) {
+    if (const std::optional<codec::cache_outcome> refusal = refusal_of(now, request)) {
+        return codec::cache_reply{.id = request.id, .outcome = *refusal};
+    }
+    if (request.action == codec::cache_action::invalidate) {
+        shared_.store.erase(request.key);
+    } else {
+        last_version_ = std::max<std::uint64_t>(last_version_ + 1, 1);
+        const net::monotonic_time expiry =
+            request.ttl > net::nanoseconds(0) ? net::later(now, request.ttl) : net::no_deadline;
+        shared_.store.insert(request.key, {{last_version_, std::move(request.value)}, expiry, true});
+    }
+    for (const auto& [number, holder] : shared_.store.revoke(request.key)) {
+        shared_.send(holder, codec::cache_revocation{.lease = number, .key = request.key});
+    }
+    waiting_update applied{request.key, shared_.store.last_lease(), from, request.id,
+                           net::later(now, request.wait)};
+    if (now >= stale_until(applied) || PHOENIX_PLANTED(cache_invalidation_not_awaited)) {
+        return codec::cache_reply{.id = request.id};
+    }
+    waiting_.push_back(std::move(applied));
+    return std::nullopt;
+}
+
+net::monotonic_time cache_owner::stale_until(const waiting_update& update) const noexcept {
+    // The sender of the update need not confirm: its revocation arrives before the reply, in the same lane.
+    return shared_.store.leased_until(update.key, update.last_lease, update.from);
+}
+
+std::vector<codec::cache_reply> cache_owner::tick(net::monotonic_time now) {
+    std::vector<codec::cache_reply> own_replies;
+    next_tick_ = net::no_deadline;
+    for (auto each = waiting_.begin(); each != waiting_.end();) {
+        const net::monotonic_time until = stale_until(*each);
+        if (const net::monotonic_time due = std::min(until, each->deadline); now < due) {
+            next_tick_ = std::min(next_tick_, due);
+            ++each;
+            continue;
+        }
+        const codec::cache_reply reply{.id = each->id,
+                                       .outcome = now >= until ? codec::cache_outcome::done
+                                                               : codec::cache_outcome::unconfirmed};
+        if (each->from == own_link) {
+            own_replies.push_back(reply);
+        } else {
+            shared_.send(each->from, reply);
+        }
+        each = waiting_.erase(each);
+    }
+    return own_replies;
+}
+
+} // namespace phoenix::replication::state::detail

@@ -1,0 +1,61 @@
+// The owner's side of the cache: answers gets, applies updates, and waits until the holders have dropped their copies.
+#pragma once
+
+#include <phoenix/replication/agents/cache/detail/authority.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::state::detail {
+
+class cache_owner {
+public:
+    cache_owner(cache_context& shared, authority& backing) noexcept
+        : shared_(shared), authority_(backing), last_version_(shared.loop.random()) {}
+
+    /// Sends the reply to a peer's get.
+    void read(net::monotonic_time now, link_id from, const codec::cache_request& request);
+
+    /// Returns nothing if the update waits for holders; tick() then produces its reply. Moves the value out of the
+    /// request only if the update is applied.
+    [[nodiscard]] std::optional<codec::cache_reply> update(net::monotonic_time now, link_id from,
+                                                           codec::cache_request& request);
+
+    /// Ends the updates that need not wait any longer. Sends the replies to peers, and returns those to this node.
+    [[nodiscard]] std::vector<codec::cache_reply> tick(net::monotonic_time now);
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept { return next_tick_; }
+
+    [[nodiscard]] std::size_t waiting_updates() const noexcept { return waiting_.size(); }
+
+private:
+    struct waiting_update {
+        std::string key;
+        /// Leases with higher numbers were granted after the update.
+        std::uint64_t last_lease;
+        link_id from;
+        std::uint64_t id;
+        net::monotonic_time deadline;
+    };
+
+    /// Returns null if this node has no entry of its own for the key.
+    [[nodiscard]] const cache_store::stored* find(net::monotonic_time now, std::string_view key) noexcept;
+    /// Returns the reason why an update must not be applied, if there is one.
+    [[nodiscard]] std::optional<codec::cache_outcome> refusal_of(net::monotonic_time now,
+                                                                 const codec::cache_request& request);
+    /// Returns the time until which a holder may serve a value from before the update.
+    [[nodiscard]] net::monotonic_time stale_until(const waiting_update& update) const noexcept;
+
+    cache_context& shared_;
+    authority& authority_;
+    /// At most cache_options::requests_max.
+    std::list<waiting_update> waiting_;
+    std::uint64_t last_version_;
+    net::monotonic_time next_tick_ = net::no_deadline;
+};
+
+} // namespace phoenix::replication::state::detail

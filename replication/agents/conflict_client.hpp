@@ -1,0 +1,54 @@
+// Lists and resolves the conflicts of a node's fields, without joining its cluster.
+//
+//   conflict_client client(loop, {.cluster = "tea", .secret = secret});
+//   co_await client.connect(address);                        // where the node listens for its peers
+//   const conflict_list found = co_await client.list();
+//   const state::field_conflict& first = found.conflicts.at(0);
+//   const state::update_result done = co_await client.resolve(first.field, first.agent, first.ticket, 1);
+//
+// The node needs a state::conflict_server. Make one call at a time, and only on the loop's thread.
+#pragma once
+
+#include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/agents/conflict.hpp>
+#include <phoenix/replication/agents/update_result.hpp>
+#include <phoenix/replication/admin/admin_client.hpp>
+
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+struct conflict_list {
+    /// Long values and reasons are shortened (state::conflict_server::text_bytes_max).
+    std::vector<state::field_conflict> conflicts;
+    /// The number of conflicts that did not fit into the reply. They move up as the listed ones are resolved.
+    std::uint64_t omitted = 0;
+};
+
+class conflict_client {
+public:
+    /// Throws errc::invalid_options.
+    conflict_client(net::loop& owner, visitor_options how) : visitor_(owner, std::move(how)) {}
+
+    /// Throws like visitor::connect(), and errc::refused if the node has no fields.
+    [[nodiscard]] net::task<> connect(net::endpoint where);
+
+    /// Throws like visitor::ask(), and errc::unavailable with the reason if the node cannot list its conflicts.
+    [[nodiscard]] net::task<conflict_list> list();
+
+    /// Keeps the write with the index `write`, and discards the conflict's other writes. The outcome is `unknown` if
+    /// the connection fails; the client must not be used again then. Throws codec::errc::limit_exceeded if the names
+    /// do not fit into a frame.
+    [[nodiscard]] net::task<state::update_result> resolve(std::string field, std::string agent,
+                                                          std::uint64_t ticket, std::uint32_t write);
+
+private:
+    visitor visitor_;
+};
+
+} // namespace phoenix::replication

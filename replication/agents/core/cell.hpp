@@ -1,0 +1,227 @@
+// The object in a node's store that holds one field of one agent: the field's state, a deadline, and a mark.
+//
+// The mark is the latest epoch that has reached the cell. It is set before the cell is copied to the tier `consensus`,
+// and together with the state that comes back from there. So each epoch's state is joined into the cell only once. A
+// field that begins in the tier `consensus` gets a marked cell with its first write, unless it has a TTL.
+//
+// A marked cell forgets nothing (crdt/gc.hpp). Otherwise, a copy outside the store could bring back removed
+// data. A node cannot forget a removal that such a copy lacks without having seen the mark: the mark was written before
+// the copying node joined the removal.
+#pragma once
+
+#include <phoenix/crdt/expiring.hpp>
+#include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/lattice.hpp>
+#include <phoenix/replication/agents/core/tier_epoch.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <span>
+#include <utility>
+
+namespace phoenix::replication::state::detail {
+
+/// Only removable states can have a deadline.
+template <class State>
+struct cell_body {
+    using type = State;
+};
+
+template <crdt::removable State>
+struct cell_body<State> {
+    using type = crdt::expiring<State>;
+};
+
+template <crdt::delta_crdt State>
+class cell {
+    using body = typename cell_body<State>::type;
+    static constexpr bool can_expire = crdt::removable<State>;
+
+public:
+    static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
+
+    /// The argument of the function that object_store::edit() calls.
+    struct editor {
+        cell& mine;
+        const crdt::replica_id& here;
+        cell& delta;
+
+        /// Calls change(state, state_delta), which changes the state and joins the change into `state_delta`. If the
+        /// cell has expired at `now`, it is cleared first. Afterwards, it expires at `deadline`.
+        template <class Change>
+        void change(std::uint64_t now, std::uint64_t deadline, Change&& change) const {
+            if constexpr (can_expire) {
+                try {
+                    mine.body_.update(here, now, delta.body_, std::forward<Change>(change));
+                } catch (...) {
+                    // The changes that were made before the exception stay.
+                    set_deadline(deadline);
+                    throw;
+                }
+                set_deadline(deadline);
+            } else {
+                std::forward<Change>(change)(mine.body_, delta.body_);
+            }
+        }
+
+        void set_deadline(std::uint64_t deadline) const
+            requires can_expire
+        {
+            if (mine.body_.deadline() != deadline) {
+                delta.body_.join(mine.body_.expire_at(here, deadline));
+            }
+        }
+
+        void raise_mark(const tier_epoch& epoch) const {
+            delta.mark_ = mine.mark_ = std::max(mine.mark_, std::optional(epoch));
+        }
+    };
+
+    [[nodiscard]] const std::optional<tier_epoch>& mark() const noexcept { return mark_; }
+
+    /// Returns the state, even if its deadline has passed.
+    [[nodiscard]] const State& state() const {
+        if constexpr (can_expire) {
+            return body_.at(0);
+        } else {
+            return body_;
+        }
+    }
+
+    [[nodiscard]] std::uint64_t deadline() const {
+        if constexpr (can_expire) {
+            return body_.deadline();
+        } else {
+            return never;
+        }
+    }
+
+    // --- The requirements of expirable, retiring and foldable. The store calls them.
+
+    cell expire_at(const crdt::replica_id& here, std::uint64_t time)
+        requires can_expire
+    {
+        return with_body(body_.expire_at(here, time));
+    }
+
+    cell remove_all(const crdt::replica_id& here)
+        requires can_expire
+    {
+        return with_body(body_.remove_all(here));
+    }
+
+    [[nodiscard]] bool is_removed() const noexcept
+        requires can_expire
+    {
+        return !mark_ && body_.is_removed();
+    }
+
+    [[nodiscard]] crdt::used_numbers start() const noexcept
+        requires can_expire
+    {
+        return body_.start();
+    }
+
+    void start_above(const crdt::used_numbers& used) noexcept
+        requires can_expire
+    {
+        body_.start_above(used);
+    }
+
+    /// Drops the mark, too: it must not arrive anywhere without the state that was joined with it.
+    void keep_only(std::span<const crdt::replica_id> writers)
+        requires can_expire
+    {
+        mark_.reset();
+        body_.keep_only(writers);
+    }
+
+    [[nodiscard]] bool has_garbage() const
+        requires crdt::forgetful<body>
+    {
+        return !mark_ && body_.has_garbage();
+    }
+
+    [[nodiscard]] bool has_writes_of(const crdt::replica_id& writer) const
+        requires crdt::attributable<body>
+    {
+        return body_.has_writes_of(writer);
+    }
+
+    void forget(const cell& stable, const crdt::replica_id& here)
+        requires crdt::forgetful<body>
+    {
+        if (!mark_) {
+            body_.forget(stable.body_, here);
+        }
+    }
+
+    cell retire(const crdt::replica_id& here, const cell& stable)
+        requires crdt::retiring<body>
+    {
+        return mark_ ? cell() : with_body(body_.retire(here, stable.body_));
+    }
+
+    cell prepare_fold(const crdt::replica_id& here)
+        requires crdt::foldable<body>
+    {
+        return mark_ ? cell() : with_body(body_.prepare_fold(here));
+    }
+
+    cell complete_fold(const crdt::replica_id& here)
+        requires crdt::foldable<body>
+    {
+        return mark_ ? cell() : with_body(body_.complete_fold(here));
+    }
+
+    // --- The requirements of delta_crdt.
+
+    void join(const cell& theirs) {
+        mark_ = std::max(mark_, theirs.mark_);
+        body_.join(theirs.body_);
+    }
+
+    [[nodiscard]] bool leq(const cell& theirs) const {
+        return mark_ <= theirs.mark_ && body_.leq(theirs.body_);
+    }
+
+    [[nodiscard]] bool is_bottom() const { return !mark_ && crdt::is_bottom(body_); }
+
+    friend bool operator==(const cell&, const cell&) = default;
+
+    void write(crdt::byte_writer& out) const {
+        crdt::write_value(out, mark_);
+        crdt::write_value(out, body_);
+    }
+
+    void write_content(crdt::byte_writer& out) const {
+        crdt::write_value(out, mark_);
+        crdt::write_content(out, body_);
+    }
+
+    [[nodiscard]] static cell read(crdt::byte_reader& in) {
+        cell made;
+        made.mark_ = crdt::read_value<std::optional<tier_epoch>>(in);
+        made.body_ = crdt::read_value<body>(in);
+        return made;
+    }
+
+    template <class Edit>
+    void edit(const crdt::replica_id& here, cell& delta, Edit&& edit) {
+        std::forward<Edit>(edit)(editor{*this, here, delta});
+    }
+
+private:
+    [[nodiscard]] static cell with_body(body delta) {
+        cell made;
+        made.body_ = std::move(delta);
+        return made;
+    }
+
+    std::optional<tier_epoch> mark_;
+    body body_;
+};
+
+} // namespace phoenix::replication::state::detail

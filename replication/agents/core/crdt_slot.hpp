@@ -1,0 +1,125 @@
+// The slot of a field whose type is a CRDT. The CRDT is its own replicated state.
+#pragma once
+
+#include <phoenix/crdt/lattice.hpp>
+#include <phoenix/replication/agents/core/field_slot.hpp>
+
+#include <concepts>
+#include <optional>
+#include <utility>
+
+namespace phoenix::replication::state::detail {
+
+template <crdt::delta_crdt T>
+class crdt_slot final : public field_slot {
+public:
+    using field_slot::field_slot;
+
+    /// An update by a function; see field::update().
+    template <class Function>
+    class operation;
+
+    /// Returns null if the field is empty.
+    [[nodiscard]] const T* value(const field_source& source) {
+        const T* found = nullptr;
+        if (source.at.where == tier::local) {
+            found = &local_;
+        } else if (source.object != nullptr) {
+            found = &cell_type_of<T>::cell_in(*source.object).state();
+        } else if (!source.at.is_empty) {
+            if (source.at != decoded_at_) {
+                decoded_ = decode_state<T>(source.bytes);
+                decoded_at_ = source.at;
+            }
+            found = &decoded_;
+        }
+        return found;
+    }
+
+private:
+    class any_operation : public field_operation {
+    public:
+        void apply_locally() final {
+            T unused;
+            change(slot_.local_, unused, slot_.local_writer());
+        }
+
+        void apply_to_cell(const cell_change& how) final {
+            how.store.edit<cell<T>>(slot_.key(), [&](const typename cell<T>::editor& target) {
+                target.change(how.now, how.deadline,
+                              [&](T& state, T& delta) { change(state, delta, target.here); });
+            });
+        }
+
+        [[nodiscard]] encoded_state apply_to_agreed(encoded_view bytes,
+                                                    const crdt::replica_id& writer) final {
+            T state = decode_state<T>(bytes);
+            T unused;
+            change(state, unused, writer);
+            // A removable type keeps no record for each removal.
+            if constexpr (crdt::forgetful<T> && !crdt::removable<T>) {
+                if (state.has_garbage() && !slot_.has_copies()) {
+                    state.forget(T(state), writer);
+                }
+            }
+            return crdt::encode(state);
+        }
+
+    protected:
+        explicit any_operation(crdt_slot& slot) noexcept : slot_(slot) {}
+
+        /// Changes `state`, and joins the change into `delta`.
+        virtual void change(T& state, T& delta, const crdt::replica_id& writer) = 0;
+
+        crdt_slot& slot_;
+    };
+
+    [[nodiscard]] encoded_state export_local() override { return crdt::encode(local_); }
+
+    void reset_local(const stored_object* object) override {
+        local_ = object != nullptr ? cell_type_of<T>::cell_in(*object).state() : T();
+    }
+
+    T local_;
+    T decoded_;
+    field_source::revision decoded_at_;
+};
+
+template <class T>
+concept has_editor = requires { typename T::editor; } || requires(T& state, const crdt::replica_id& here) {
+    state.edit(here, state, std::identity());
+};
+
+template <crdt::delta_crdt T>
+template <class Function>
+class crdt_slot<T>::operation final : public any_operation {
+public:
+    operation(crdt_slot& slot, Function function) : any_operation(slot), function_(std::move(function)) {}
+
+private:
+    void change(T& state, T& delta, const crdt::replica_id& writer) override {
+        if constexpr (has_editor<T>) {
+            crdt::edit(state, writer, delta, [&]<class Editor>(Editor editor) {
+                if constexpr (std::invocable<Function&, Editor&, crdt::timestamp>) {
+                    function_(editor, this->slot_.stamp());
+                } else if constexpr (std::invocable<Function&, Editor&>) {
+                    function_(editor);
+                } else {
+                    static_assert(std::invocable<Function&, Editor&>,
+                                  "update() of a CRDT passes an editor: declare the parameter as auto, as in "
+                                  "[](auto counter) { counter.increment(); }");
+                }
+            });
+        } else {
+            static_assert(
+                std::is_invocable_r_v<T, Function&, T&, const crdt::replica_id&>,
+                "update() of a CRDT without an editor expects a function that takes the state and the "
+                "writer, and returns the delta");
+            delta.join(function_(state, writer));
+        }
+    }
+
+    Function function_;
+};
+
+} // namespace phoenix::replication::state::detail

@@ -1,0 +1,102 @@
+// The functions of a field (field.hpp) that do not depend on its type.
+//
+//   const update_result moved = co_await state.quota.promote(tier::consensus);
+//   const field_status status = co_await state.quota.until_settled();
+#pragma once
+
+#include <phoenix/crdt/conflict/strategy.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/agents/core/field_slot.hpp>
+#include <phoenix/replication/agents/field_status.hpp>
+#include <phoenix/replication/agents/policy.hpp>
+#include <phoenix/replication/agents/update_result.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::state {
+
+inline constexpr net::nanoseconds default_timeout = std::chrono::seconds(5);
+
+namespace detail {
+struct field_access;
+}
+
+class field_base {
+public:
+    /// The policy with which the field was declared. status() has its present tier.
+    [[nodiscard]] const policy& declared() const noexcept { return declared_; }
+
+    /// Moves this agent's field to a higher tier, on all nodes. Done once the group has committed the new epoch. Until
+    /// the status is settled, other nodes may still update the field in its old tier; no such change is lost. Rejected
+    /// until the previous move has settled, for a field in the cache or with a TTL, and for more than 256 KiB in the tier
+    /// `consensus`. Needs state_node::found().
+    [[nodiscard]] net::task<update_result> promote(tier to, net::nanoseconds timeout = default_timeout) {
+        return any_slot().move(to, move_phase::promoting, timeout);
+    }
+
+    /// Like promote(), but to a lower tier. In the tier `local`, each node continues with its own copy of the value.
+    /// A promotion to `consensus` can be undone even before it has settled.
+    [[nodiscard]] net::task<update_result> demote(tier to, net::nanoseconds timeout = default_timeout) {
+        return any_slot().move(to, move_phase::demoting, timeout);
+    }
+
+    [[nodiscard]] field_status status() const { return any_slot().status(); }
+
+    /// Returns the ids of the nodes that keep the field in its present tier, ascending, as far as this node knows: this
+    /// node (`local`), the owner (`cache`), the group's members (`consensus`), or all members. They may be down or behind.
+    [[nodiscard]] std::vector<std::uint64_t> replicas() const { return any_slot().replicas(); }
+
+    /// Waits until all members have confirmed the field's tier, or until the timeout. Returns the status.
+    [[nodiscard]] net::task<field_status> until_settled(net::nanoseconds timeout = default_timeout) const {
+        return any_slot().until_settled(timeout);
+    }
+
+    /// Empties a field of the tier `cache`. Done once no node can serve the old value. Rejected in other tiers.
+    [[nodiscard]] net::task<update_result> invalidate(net::nanoseconds timeout = default_timeout) {
+        return any_slot().invalidate(timeout);
+    }
+
+protected:
+    field_base() = default;
+
+    explicit field_base(const policy& chosen, crdt::conflict::strategy<detail::encoded_value> strategy = {})
+        : declared_(chosen), strategy_(std::move(strategy)) {}
+
+    /// Throws errc::invalid_options unless the field belongs to an agent.
+    [[nodiscard]] detail::field_slot& any_slot() const {
+        if (slot_ == nullptr) [[unlikely]] {
+            throw_unbound();
+        }
+        return *slot_;
+    }
+
+private:
+    friend detail::field_access;
+
+    [[noreturn]] static void throw_unbound();
+
+    policy declared_;
+    crdt::conflict::strategy<detail::encoded_value> strategy_;
+    /// The position in the struct. Set only in the schema's own instance of the struct.
+    std::size_t position_ = 0;
+    std::shared_ptr<detail::field_slot> slot_;
+};
+
+/// The private parts of a field, for schemas, agents and snapshots.
+struct detail::field_access {
+    [[nodiscard]] static auto& slot(field_base& field) noexcept { return field.slot_; }
+
+    [[nodiscard]] static std::size_t& position(field_base& field) noexcept { return field.position_; }
+
+    [[nodiscard]] static std::size_t position(const field_base& field) noexcept { return field.position_; }
+
+    [[nodiscard]] static const auto& strategy(const field_base& field) noexcept { return field.strategy_; }
+};
+
+} // namespace phoenix::replication::state

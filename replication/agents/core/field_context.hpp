@@ -1,0 +1,53 @@
+// The parts of a node that all of its fields share. field_service owns them.
+#pragma once
+
+#include <phoenix/net/loop.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/agents/cache/cache_service.hpp>
+#include <phoenix/replication/agents/core/raft_fields.hpp>
+#include <phoenix/replication/agents/core/field_host.hpp>
+#include <phoenix/replication/agents/exchange/commit_exchange.hpp>
+#include <phoenix/replication/agents/exchange/schema_exchange.hpp>
+#include <phoenix/replication/agents/update_result.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+namespace phoenix::replication::state::detail {
+
+class field_slot;
+
+struct field_context {
+    static constexpr std::size_t tiers = 5;
+    static constexpr std::size_t outcomes = 4;
+
+    net::loop& loop;
+    field_host& host;
+    const agreed_fields& agreed;
+    raft::group group;
+    cache_service& cache;
+    const schema_exchange& schema;
+    commit_exchange& commits;
+    bool has_disk = false;
+    /// Null until the node exists.
+    object_store* store = nullptr;
+
+    /// The open fields, by key. A slot removes itself when it is destroyed.
+    std::map<std::string, std::weak_ptr<field_slot>, std::less<>> slots = {};
+    /// Reused for encoding values.
+    crdt::byte_writer buffer = {};
+    /// The numbers of updates, by tier and by outcome.
+    std::array<std::array<std::uint64_t, outcomes>, tiers> updates = {};
+
+    void count(tier where, update_outcome outcome) noexcept {
+        ++updates[static_cast<std::size_t>(where)][static_cast<std::size_t>(outcome)];
+    }
+};
+
+} // namespace phoenix::replication::state::detail

@@ -1,0 +1,265 @@
+#include <phoenix/replication/agents/core/field_service.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <system_error>
+#include <tuple>
+#include <utility>
+
+namespace phoenix::replication::state::detail {
+
+namespace {
+
+constexpr std::string_view fields_component = "fields";
+/// The interval at which the leader looks for former members, and at which a failed confirmation is repeated.
+constexpr std::chrono::milliseconds upkeep_interval(200);
+constexpr std::chrono::seconds upkeep_timeout(2);
+constexpr std::size_t cells_per_turn = 256;
+
+[[nodiscard]] std::vector<field_description> describe(const schema& declared) {
+    std::vector<field_description> all;
+    for (const auto& each : declared.fields()) {
+        std::string rules = to_text(each->declared);
+        if (each->declared.conflicts() == conflict_strategy::custom) {
+            rules += ", strategy " + each->values.strategy.name;
+        }
+        all.push_back(
+            {each->name, each->type, std::move(rules), each->declared.consistency() == tier::local});
+    }
+    return all;
+}
+
+[[nodiscard]] std::size_t highest_factor(const schema& declared) noexcept {
+    std::size_t highest = 1;
+    for (const auto& each : declared.fields()) {
+        highest = std::max(highest, each->declared.factor());
+    }
+    return highest;
+}
+
+} // namespace
+
+field_service::field_service(net::loop& owner, field_host& host, raft::raft_service& agreement,
+                             schema declared, const cache_options& cache, bool has_disk)
+    : schema_(std::move(declared)), agreed_([this](std::string_view key) { note_move(key); }),
+      group_(agreement.open("phoenix.fields", agreed_)), cache_(owner, cache),
+      announcements_(describe(schema_), true, has_disk), commits_(owner, group_), conflict_server_(*this),
+      context_{owner, host, agreed_, group_, cache_, announcements_, commits_, has_disk} {
+    const std::size_t voters = group_.follows_members() ? agreement.options().voters_max : 0;
+    group_.follow_members(std::max(voters, highest_factor(schema_)));
+}
+
+field_service::~field_service() {
+    PHOENIX_ASSERT(context_.slots.empty(), "agents are destroyed before their node", context_.slots.size());
+}
+
+void field_service::start(net::scope& children) {
+    children.spawn(watch_members());
+    children.spawn(confirm_moves());
+    children.spawn(conflict_server_.run());
+}
+
+// --- Slots.
+
+std::shared_ptr<field_slot> field_service::open(const field_definition& field, std::string_view agent) {
+    std::string key = field_slot::key_of(field.name, agent);
+    if (const auto found = context_.slots.find(key); found != context_.slots.end()) {
+        return found->second.lock();
+    }
+    const auto close = [](field_slot* slot) {
+        const std::unique_ptr<field_slot> owner(slot);
+        owner->close();
+    };
+    std::shared_ptr<field_slot> made(field.make_slot(context_, field, agent).release(), close);
+    context_.slots.emplace(std::move(key), made);
+    return made;
+}
+
+const field_definition* field_service::find_field(std::string_view name) const noexcept {
+    const auto all = schema_.fields();
+    const auto found = std::ranges::find_if(all, [&](const auto& each) { return each->name == name; });
+    return found != all.end() ? found->get() : nullptr;
+}
+
+std::shared_ptr<field_slot> field_service::open_key(std::string_view key) {
+    const std::size_t slash = key.find('/');
+    const field_definition* const field = slash != key.npos ? find_field(key.substr(0, slash)) : nullptr;
+    return field != nullptr ? open(*field, key.substr(slash + 1)) : nullptr;
+}
+
+// --- Moves.
+
+net::task<> field_service::watch_members() {
+    for (;;) {
+        co_await net::sleep_for(upkeep_interval);
+        if (group_.core() != nullptr && group_.core()->role() == raft::role::leader) {
+            co_await excuse_former_members();
+        }
+    }
+}
+
+net::task<> field_service::excuse_former_members() {
+    if (agreed_.moving().empty() || !announcements_.knows_members()) {
+        co_return;
+    }
+    const std::vector<std::uint64_t> members = announcements_.members();
+    std::vector<std::vector<std::byte>> commands;
+    for (const std::string& key : agreed_.moving()) {
+        const agreed_field& field = *agreed_.find(key);
+        for (const std::uint64_t node : field.awaited) {
+            if (!std::ranges::binary_search(members, node)) {
+                commands.push_back(agreed_fields::encode(confirm_command{key, field.epoch.number, node}));
+            }
+        }
+    }
+    for (std::vector<std::byte>& each : commands) {
+        const raft::outcome sent = co_await group_.propose_if_leading(std::move(each), upkeep_timeout);
+        if (!sent.is_committed()) {
+            break;
+        }
+    }
+}
+
+void field_service::note_move(std::string_view key) {
+    if (context_.slots.contains(key)) {
+        moved_slots_.emplace(key);
+    }
+    has_moved_.set();
+}
+
+net::task<bool> field_service::hand_over_stranded_changes() {
+    // A restarted node may have updated a local field before it learnt of a promotion that had settled long ago.
+    bool are_handed_over = true;
+    std::size_t visited = 0;
+    const std::set<std::string> keys = std::exchange(moved_slots_, {});
+    for (const std::string& key : keys) {
+        const std::shared_ptr<field_slot> slot = open_key(key);
+        try {
+            if (slot->has_stranded_changes()) {
+                co_await slot->until_held(net::later(context_.loop.now(), upkeep_timeout));
+            }
+        } catch (const std::system_error& e) {
+            if (net::is_canceled(e.code())) {
+                throw;
+            }
+            moved_slots_.insert(key);
+            are_handed_over = false;
+        }
+        if (++visited % cells_per_turn == 0) {
+            co_await net::yield();
+        }
+    }
+    co_return are_handed_over;
+}
+
+net::task<> field_service::confirm_moves() {
+    for (;;) {
+        co_await has_moved_.wait();
+        has_moved_.reset();
+        const std::vector<std::string> keys(agreed_.moving().begin(), agreed_.moving().end());
+        bool are_confirmed = co_await hand_over_stranded_changes();
+        for (const std::string& key : keys) {
+            const bool is_confirmed = co_await confirm_move(key);
+            are_confirmed = are_confirmed && is_confirmed;
+        }
+        if (!are_confirmed) {
+            co_await net::sleep_for(upkeep_interval);
+            has_moved_.set();
+        }
+    }
+}
+
+net::task<bool> field_service::confirm_move(std::string key) {
+    const agreed_field* const found = agreed_.find(key);
+    if (found == nullptr || !std::ranges::binary_search(found->awaited, context_.store->self().node)) {
+        co_return true;
+    }
+    // Without the field in its schema, this node has no changes of it, but cannot follow the move either.
+    const std::shared_ptr<field_slot> slot = open_key(key);
+    if (slot == nullptr) {
+        co_return true;
+    }
+    try {
+        co_return co_await slot->confirm_epoch(upkeep_timeout);
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        context_.loop.log(net::log_level::error, fields_component, "field_move_failed",
+                          "this node cannot follow the move of " + key + ": " + e.what(),
+                          {{"field", key}, {"reason", e.what()}});
+    }
+    co_return false;
+}
+
+// --- Conflicts.
+
+bool field_service::may_have_conflict(const stored_object& object) const {
+    if (&object.type() != context_.store->types().find<cell<value_register>>()) {
+        return false;
+    }
+    // The group's state of a marked cell may have writes that the cell lacks.
+    const cell<value_register>& found = cell_type_of<value_register>::cell_in(object);
+    return found.mark() || found.state().size() > 1;
+}
+
+net::task<std::vector<field_conflict>> field_service::conflicts() {
+    co_await net::with_deadline(context_.host.caught_up(), default_timeout);
+    std::vector<field_conflict> all;
+    for (std::size_t place = 0; place < context_.store->places(); ++place) {
+        if (place % cells_per_turn == cells_per_turn - 1) {
+            co_await net::yield();
+        }
+        const stored_object* const object = context_.store->table().find_at(place);
+        const std::shared_ptr<field_slot> slot =
+            object != nullptr && may_have_conflict(*object) ? open_key(object->key()) : nullptr;
+        if (slot == nullptr) {
+            continue;
+        }
+        co_await slot->until_held(net::later(context_.loop.now(), default_timeout));
+        const std::optional<field_source> source = slot->held();
+        if (std::optional<field_conflict> found = source ? slot->conflict(*source) : std::nullopt) {
+            all.push_back(*std::move(found));
+        }
+    }
+    std::ranges::sort(all, {}, [](const field_conflict& each) { return std::tie(each.field, each.agent); });
+    co_return all;
+}
+
+net::task<update_result> field_service::resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                                std::size_t write) {
+    const field_definition* const found = find_field(field);
+    if (found == nullptr) {
+        co_return update_result::rejected("expected a field such as kind.member, found \"" + field +
+                                          "\", which this node does not have");
+    }
+    const std::shared_ptr<field_slot> slot = open(*found, agent);
+    co_return co_await slot->keep(ticket, write, default_timeout);
+}
+
+// --- Metrics.
+
+void field_service::write_metrics(telemetry::metric_writer& out) const {
+    constexpr std::array<const char*, field_context::outcomes> outcomes{"done", "unconfirmed", "rejected",
+                                                                        "unknown"};
+    auto updates = out.counter("phoenix_field_updates_total", "Updates of fields on this node.");
+    for (std::size_t where = 0; where < field_context::tiers; ++where) {
+        for (std::size_t outcome = 0; outcome < outcomes.size(); ++outcome) {
+            updates.add(
+                {{"tier", std::string(to_text(static_cast<tier>(where)))}, {"outcome", outcomes[outcome]}},
+                context_.updates[where][outcome]);
+        }
+    }
+    out.gauge("phoenix_fields_open", "Fields of the agents that are open on this node.")
+        .add(context_.slots.size());
+    out.gauge("phoenix_fields_moving", "Fields whose promotion or demotion awaits a confirmation.")
+        .add(agreed_.moving().size());
+}
+
+} // namespace phoenix::replication::state::detail

@@ -1,0 +1,314 @@
+#include <phoenix/replication/agents/core/raft_fields.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/number_max.hpp>
+
+#include <algorithm>
+#include <tuple>
+#include <variant>
+
+namespace phoenix::replication::state::detail {
+
+namespace {
+
+enum class field_command : std::uint8_t { write = 1, move = 2, confirm = 3 };
+
+/// An upper bound for the size of a write command without its key and its state.
+constexpr std::size_t write_overhead = 80;
+
+void write_blob(crdt::byte_writer& out, std::span<const std::byte> bytes) {
+    out.write_varint(bytes.size());
+    out.write_raw(bytes);
+}
+
+[[nodiscard]] std::span<const std::byte> read_blob(crdt::byte_reader& in) {
+    return in.read_raw(in.read_count(1, "bytes of a state"));
+}
+
+[[nodiscard]] std::uint64_t microseconds_of(std::chrono::microseconds time) noexcept {
+    return static_cast<std::uint64_t>(time.count());
+}
+
+void end_turn(agreed_field& field, std::chrono::microseconds now) {
+    field.turns.erase(field.turns.begin());
+    field.turn_ends = microseconds_of(now + agreed_fields::turn_length);
+}
+
+void queue_for_turn(agreed_field& field, std::uint64_t node, std::chrono::microseconds now) {
+    if (field.turns.empty()) {
+        field.turn_ends = microseconds_of(now + agreed_fields::turn_length);
+    }
+    if (std::ranges::find(field.turns, node) == field.turns.end()) {
+        field.turns.push_back(node);
+    }
+}
+
+using any_field_command = std::variant<write_command, move_command, confirm_command>;
+
+[[nodiscard]] any_field_command read_field_command(crdt::byte_reader& in) {
+    const auto kind = crdt::read_value<field_command>(in);
+    const std::string_view key = in.read_string();
+    // The elements of a braced list are evaluated in order.
+    switch (kind) {
+    case field_command::write:
+        return write_command{key,
+                             in.read_varint(),
+                             tier_epoch::read(in),
+                             in.read_varint(),
+                             in.read_varint(number_max, "a TTL"),
+                             in.read_fixed64(),
+                             read_blob(in),
+                             crdt::timestamp::read(in),
+                             crdt::read_value<bool>(in)};
+    case field_command::move:
+        return move_command{
+            key, tier_epoch::read(in),
+            static_cast<tier>(in.read_varint(static_cast<std::uint64_t>(tier::consensus), "a tier")),
+            crdt::read_value<std::vector<std::uint64_t>>(in)};
+    case field_command::confirm:
+        return confirm_command{key, in.read_varint(), in.read_varint()};
+    }
+    in.fail("a write, a move or a confirmation of field " + std::string(key));
+}
+
+/// The result points into `data`. Throws crdt::decode_error.
+[[nodiscard]] any_field_command decode_field_command(std::span<const std::byte> data) {
+    crdt::byte_reader in(data);
+    any_field_command command = read_field_command(in);
+    if (const auto* const write = std::get_if<write_command>(&command);
+        write != nullptr && std::max(write->epoch.number, write->stamp.wall_us) > number_max) {
+        in.fail("an epoch and a timestamp of at most 2^62 for field " + std::string(write->key));
+    }
+    if (const auto* const move = std::get_if<move_command>(&command);
+        move != nullptr && (move->from.number >= number_max || !std::ranges::is_sorted(move->members))) {
+        in.fail("an epoch below 2^62 and ascending members for field " + std::string(move->key));
+    }
+    return command;
+}
+
+} // namespace
+
+// --- Encoding.
+
+void agreed_field::write(crdt::byte_writer& out) const {
+    epoch.write(out);
+    crdt::write_value(out, previous);
+    crdt::write_value(out, awaited);
+    out.write_varint(version);
+    out.write_fixed64(type);
+    write_blob(out, state);
+    out.write_varint(deadline);
+    crdt::write_value(out, turns);
+    out.write_varint(turn_ends);
+    stamp.write(out);
+    crdt::write_value(out, has_copies);
+}
+
+agreed_field agreed_field::read(crdt::byte_reader& in) {
+    agreed_field made;
+    made.epoch = tier_epoch::read(in);
+    made.previous = crdt::read_value<tier>(in);
+    made.awaited = crdt::read_value<std::vector<std::uint64_t>>(in);
+    made.version = in.read_varint();
+    made.type = in.read_fixed64();
+    const std::span<const std::byte> state = read_blob(in);
+    made.state.assign(state.begin(), state.end());
+    made.deadline = in.read_varint();
+    made.turns = crdt::read_value<std::vector<std::uint64_t>>(in);
+    made.turn_ends = in.read_varint();
+    made.stamp = crdt::timestamp::read(in);
+    made.has_copies = crdt::read_value<bool>(in);
+    return made;
+}
+
+std::vector<std::byte> agreed_fields::encode(const write_command& command) {
+    crdt::byte_writer out;
+    out.reserve(write_overhead + command.key.size() + command.state.size());
+    crdt::write_value(out, field_command::write);
+    out.write_string(command.key);
+    out.write_varint(command.node);
+    command.epoch.write(out);
+    out.write_varint(command.version);
+    out.write_varint(command.ttl);
+    out.write_fixed64(command.type);
+    write_blob(out, command.state);
+    command.stamp.write(out);
+    crdt::write_value(out, command.has_copies);
+    return out.take();
+}
+
+std::vector<std::byte> agreed_fields::encode(const move_command& command) {
+    crdt::byte_writer out;
+    crdt::write_value(out, field_command::move);
+    out.write_string(command.key);
+    command.from.write(out);
+    crdt::write_value(out, command.to);
+    crdt::write_value(out, command.members);
+    return out.take();
+}
+
+std::vector<std::byte> agreed_fields::encode(const confirm_command& command) {
+    crdt::byte_writer out;
+    crdt::write_value(out, field_command::confirm);
+    out.write_string(command.key);
+    out.write_varint(command.epoch);
+    out.write_varint(command.node);
+    return out.take();
+}
+
+verdict agreed_fields::verdict_of(const raft::outcome& result) noexcept {
+    return result.result.empty() ? verdict::accepted : static_cast<verdict>(result.result.front());
+}
+
+// --- Commands.
+
+std::vector<std::byte> agreed_fields::apply(const raft::command& next) {
+    verdict found = verdict::invalid;
+    try {
+        found = execute(next);
+    } catch (const crdt::decode_error&) { // NOLINT(bugprone-empty-catch): the verdict reports it
+    }
+    return found == verdict::accepted ? std::vector<std::byte>() : std::vector{static_cast<std::byte>(found)};
+}
+
+void agreed_fields::validate(std::span<const std::byte> data) const {
+    std::ignore = decode_field_command(data);
+}
+
+verdict agreed_fields::execute(const raft::command& next) {
+    const any_field_command command = decode_field_command(next.data);
+    if (const auto* const written = std::get_if<write_command>(&command)) {
+        return write(*written, next);
+    }
+    if (const auto* const moved = std::get_if<move_command>(&command)) {
+        return move(*moved, next);
+    }
+    return confirm(std::get<confirm_command>(command));
+}
+
+verdict agreed_fields::write(const write_command& command, const raft::command& entry) {
+    if (command.version != 0 && find(command.key) == nullptr) {
+        return verdict::outdated;
+    }
+    agreed_field& field = fields_.edit(command.key);
+    if (field.epoch > command.epoch) {
+        return verdict::outdated;
+    }
+    if (!field.turns.empty() && microseconds_of(entry.time) >= field.turn_ends) {
+        end_turn(field, entry.time);
+    }
+    const bool is_its_turn = field.turns.empty() || field.turns.front() == command.node;
+    if (!is_its_turn || (field.version != command.version && !PHOENIX_PLANTED(agreed_version_ignored))) {
+        queue_for_turn(field, command.node, entry.time);
+        return is_its_turn ? verdict::outdated : verdict::busy;
+    }
+    if (!field.turns.empty()) {
+        end_turn(field, entry.time);
+    }
+    if (field.epoch != command.epoch) {
+        // This is the field's first write, or the group has lost its data and the writer knows the epoch from its cell.
+        field.epoch = command.epoch;
+        ++moves_;
+    }
+    field.version = entry.index.value;
+    field.type = command.type;
+    field.stamp = command.stamp;
+    field.has_copies = command.has_copies;
+    field.state.assign(command.state.begin(), command.state.end());
+    set_deadline(command.key, field, command.ttl == 0 ? 0 : microseconds_of(entry.time) + command.ttl);
+    return verdict::accepted;
+}
+
+verdict agreed_fields::move(const move_command& command, const raft::command& entry) {
+    agreed_field& field = fields_.edit(command.key);
+    if (field.epoch > command.from) {
+        return verdict::outdated;
+    }
+    // A promotion to `consensus` can be undone at any time, since the cells keep their changes. Any other move drops the
+    // state of an earlier demotion, which members may still need.
+    if (command.from.where != tier::consensus) {
+        if (std::ranges::find_first_of(field.awaited, command.members) != field.awaited.end()) {
+            return verdict::busy;
+        }
+        field.state = {};
+    }
+    field.previous = command.from.where;
+    field.epoch = {command.from.number + 1, command.to};
+    field.awaited = command.members;
+    field.version = entry.index.value;
+    field.turns.clear();
+    set_deadline(command.key, field, 0);
+    moving_.emplace(command.key);
+    note_move(command.key);
+    return verdict::accepted;
+}
+
+verdict agreed_fields::confirm(const confirm_command& command) {
+    const agreed_field* const found = find(command.key);
+    if (found == nullptr || found->epoch.number != command.epoch) {
+        return verdict::outdated;
+    }
+    agreed_field& field = fields_.edit(command.key);
+    std::erase(field.awaited, command.node);
+    if (field.awaited.empty()) {
+        moving_.erase(std::string(command.key));
+        if (field.epoch.where != tier::consensus) {
+            field.state = {};
+        }
+    }
+    return verdict::accepted;
+}
+
+void agreed_fields::note_move(std::string_view key) {
+    ++moves_;
+    on_move_(key);
+}
+
+// --- Expiry.
+
+void agreed_fields::set_deadline(std::string_view key, agreed_field& field, std::uint64_t deadline) {
+    if (field.deadline != 0) {
+        deadlines_.erase({field.deadline, std::string(key)});
+    }
+    field.deadline = deadline;
+    if (deadline != 0) {
+        deadlines_.emplace(deadline, key);
+    }
+}
+
+void agreed_fields::pass_time(std::chrono::microseconds now) {
+    while (!deadlines_.empty() && deadlines_.begin()->first <= microseconds_of(now)) {
+        const auto expired = deadlines_.extract(deadlines_.begin());
+        moving_.erase(expired.value().second);
+        fields_.erase(expired.value().second);
+    }
+}
+
+std::optional<std::chrono::microseconds> agreed_fields::next_deadline() const {
+    if (deadlines_.empty()) {
+        return std::nullopt;
+    }
+    return std::chrono::microseconds(deadlines_.begin()->first);
+}
+
+// --- Snapshots.
+
+void agreed_fields::restore(crdt::byte_reader& /*in*/) {
+    fields_.clear();
+    moving_.clear();
+    deadlines_.clear();
+}
+
+void agreed_fields::restore_part(crdt::byte_reader& in) {
+    for (const auto& [key, field] : fields_.restore_part(in)) {
+        if (!field.awaited.empty()) {
+            moving_.insert(key);
+        }
+        if (field.deadline != 0) {
+            deadlines_.emplace(field.deadline, key);
+        }
+        note_move(key);
+    }
+}
+
+} // namespace phoenix::replication::state::detail

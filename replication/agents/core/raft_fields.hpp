@@ -1,0 +1,153 @@
+// The state of the Raft group of all fields: the values of the tier `consensus`, and the epoch of each field that has
+// moved.
+//
+//   const raft::outcome sent = co_await group.propose(agreed_fields::encode(write_command{...}));
+//   if (sent.is_committed() && agreed_fields::verdict_of(sent) == verdict::accepted) { ... }
+//
+// The group does not know the types of the fields. A writer computes the new state itself, and the group stores it if
+// the field has not changed meanwhile (compare-and-swap). The leader would win every such race, since its proposals
+// arrive first. So a node that loses a race gets a turn: for a short time, only that node may write the field.
+#pragma once
+
+#include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/replication/raft/group/outcome.hpp>
+#include <phoenix/replication/raft/group/snapshot_map.hpp>
+#include <phoenix/replication/raft/group/state_machine.hpp>
+#include <phoenix/replication/agents/core/tier_epoch.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::state::detail {
+
+struct agreed_field {
+    tier_epoch epoch;
+    /// The tier of the previous epoch.
+    tier previous = tier::local;
+    /// The members that have not confirmed the epoch yet, ascending.
+    std::vector<std::uint64_t> awaited;
+    /// The log index of the last write or move.
+    std::uint64_t version = 0;
+    /// A hash of the name of the state's type.
+    std::uint64_t type = 0;
+    /// The encoded state; empty for bottom. After a demotion, it is kept until all members have confirmed.
+    std::vector<std::byte> state;
+    /// The group's time at which the field expires, in microseconds; 0 for never.
+    std::uint64_t deadline = 0;
+    /// The nodes that have lost a race, in the order of their turns, and the group's time at which the first turn ends.
+    std::vector<std::uint64_t> turns;
+    std::uint64_t turn_ends = 0;
+    /// The latest timestamp that a writer has used for the field.
+    crdt::timestamp stamp;
+    /// True once a writer has had data of the field in its cell. From then on, the state keeps its tombstones.
+    bool has_copies = false;
+
+    void write(crdt::byte_writer& out) const;
+    [[nodiscard]] static agreed_field read(crdt::byte_reader& in);
+};
+
+struct write_command {
+    std::string_view key;
+    std::uint64_t node = 0;
+    tier_epoch epoch;
+    /// The version from which `state` was computed; 0 if the field did not exist.
+    std::uint64_t version = 0;
+    /// In microseconds; 0 for none.
+    std::uint64_t ttl = 0;
+    std::uint64_t type = 0;
+    std::span<const std::byte> state;
+    crdt::timestamp stamp;
+    bool has_copies = false;
+};
+
+struct move_command {
+    std::string_view key;
+    tier_epoch from;
+    tier to = tier::local;
+    /// The members that must confirm the new epoch, ascending.
+    std::vector<std::uint64_t> members;
+};
+
+struct confirm_command {
+    std::string_view key;
+    std::uint64_t epoch = 0;
+    std::uint64_t node = 0;
+};
+
+enum class verdict : std::uint8_t {
+    accepted,
+    outdated, ///< the field has another version or epoch
+    busy,     ///< it is the turn of another node, or a member has not confirmed the previous move
+    invalid,  ///< this release cannot read the command
+};
+
+class agreed_fields final : public raft::state_machine {
+public:
+    static constexpr std::chrono::microseconds turn_length = std::chrono::milliseconds(200);
+
+    /// `on_move` is called with the key of a field whose epoch may have changed. It must not use this object.
+    explicit agreed_fields(std::function<void(std::string_view)> on_move) : on_move_(std::move(on_move)) {}
+
+    [[nodiscard]] static std::vector<std::byte> encode(const write_command& command);
+    [[nodiscard]] static std::vector<std::byte> encode(const move_command& command);
+    [[nodiscard]] static std::vector<std::byte> encode(const confirm_command& command);
+
+    /// Precondition: the command was committed.
+    [[nodiscard]] static verdict verdict_of(const raft::outcome& result) noexcept;
+
+    /// Returns null if the field has neither a value nor an epoch here. Valid until the caller is suspended.
+    [[nodiscard]] const agreed_field* find(std::string_view key) const { return fields_.find(key); }
+
+    /// Like find(), but also returns null for a field that will expire. Such a field must not decide a slot's tier, since
+    /// a slot that is opened later would not see it.
+    [[nodiscard]] const agreed_field* find_lasting(std::string_view key) const {
+        const agreed_field* const found = find(key);
+        return found != nullptr && found->deadline == 0 ? found : nullptr;
+    }
+
+    /// A number that changes whenever an epoch may have begun.
+    [[nodiscard]] std::uint64_t moves() const noexcept { return moves_; }
+
+    /// The keys of the fields that await a confirmation.
+    [[nodiscard]] const std::set<std::string, std::less<>>& moving() const noexcept { return moving_; }
+
+    [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override;
+    void validate(std::span<const std::byte> data) const override;
+    void pass_time(std::chrono::microseconds now) override;
+    [[nodiscard]] std::optional<std::chrono::microseconds> next_deadline() const override;
+
+    void snapshot(crdt::byte_writer& /*out*/) const override {}
+
+    [[nodiscard]] std::unique_ptr<raft::snapshot_parts> stream_parts() override {
+        return fields_.stream_parts();
+    }
+
+    void restore(crdt::byte_reader& in) override;
+    void restore_part(crdt::byte_reader& in) override;
+
+private:
+    [[nodiscard]] verdict execute(const raft::command& next);
+    [[nodiscard]] verdict write(const write_command& command, const raft::command& entry);
+    [[nodiscard]] verdict move(const move_command& command, const raft::command& entry);
+    [[nodiscard]] verdict confirm(const confirm_command& command);
+    void set_deadline(std::string_view key, agreed_field& field, std::uint64_t deadline);
+    void note_move(std::string_view key);
+
+    raft::snapshot_map<std::string, agreed_field> fields_;
+    /// Indexes of `fields_`: the fields with `awaited` members, and those with a deadline.
+    std::set<std::string, std::less<>> moving_;
+    std::set<std::pair<std::uint64_t, std::string>> deadlines_;
+    std::uint64_t moves_ = 1;
+    std::function<void(std::string_view)> on_move_;
+};
+
+} // namespace phoenix::replication::state::detail

@@ -1,0 +1,161 @@
+// The replicated form of a plain value: a register that keeps concurrent writes, which a strategy combines on reading.
+//
+//   const resolved_value now = resolve(stored, rules, key);
+//   stored.edit(here, delta, [&](auto target) { target.set(next_write(stored, rules, now, node, bytes), time); });
+//
+// Values are held as bytes, so that all plain types share one object type, and so that a value of a wrong type is an
+// error of one field only. A resolution is not written back: equal writes give equal values on all nodes.
+//
+// Some strategies need the value from which the concurrent writes were derived. For these, each write carries the
+// latest value that it has seen from each other node, and the latest combination of concurrent writes. After a
+// partition into two sides, the last value that both sides shared is among these: the side that does not contain that
+// value's writer cannot have replaced it.
+#pragma once
+
+#include <phoenix/crdt/conflict/strategy.hpp>
+#include <phoenix/crdt/register.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/agents/conflict.hpp>
+#include <phoenix/replication/agents/policy.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication::state::detail {
+
+/// A value in the form of crdt::write_value().
+using encoded_value = std::string;
+
+struct value_version {
+    /// The node that wrote the value; 0 for a combination of concurrent writes.
+    std::uint64_t writer = 0;
+    /// Counts the writes of each node that led to the value.
+    crdt::version_vector clock;
+    encoded_value bytes;
+
+    friend bool operator==(const value_version&, const value_version&) = default;
+
+    void write(crdt::byte_writer& out) const;
+    [[nodiscard]] static value_version read(crdt::byte_reader& in);
+};
+
+/// The past of a write, for strategies that need a common ancestor.
+struct write_history {
+    static constexpr std::size_t ancestors_max = 8;
+
+    /// Counts the writes of each node that led to the value, including this one.
+    crdt::version_vector clock;
+    std::vector<value_version> ancestors;
+
+    friend bool operator==(const write_history&, const write_history&) = default;
+};
+
+struct written_value {
+    /// A hash of the name of the value's type.
+    std::uint64_t type = 0;
+    std::uint64_t writer = 0;
+    encoded_value bytes;
+    /// Null if the strategy needs no ancestor. Copies share it.
+    std::shared_ptr<const write_history> past;
+
+    /// Returns an empty history if `past` is null.
+    [[nodiscard]] const write_history& history() const noexcept;
+
+    friend bool operator==(const written_value& one, const written_value& other);
+
+    void write(crdt::byte_writer& out) const;
+    [[nodiscard]] static written_value read(crdt::byte_reader& in);
+};
+
+using value_register = crdt::causal_register<written_value>;
+
+/// The type and the strategy of a field, in terms of bytes.
+struct value_rules {
+    std::uint64_t type = 0;
+    conflict_strategy kind = conflict_strategy::last_writer;
+    /// True if the type is crdt::conflict::value.
+    bool has_semantics = false;
+    /// Used for all kinds but `last_writer`, `first_writer` and `manual`.
+    crdt::conflict::strategy<encoded_value> strategy;
+    /// The default value of the type.
+    encoded_value initial;
+    /// Returns a value as readable text.
+    std::function<std::string(const encoded_value&)> show;
+
+    [[nodiscard]] bool needs_ancestor() const noexcept { return static_cast<bool>(strategy.decide); }
+};
+
+struct resolved_value {
+    /// Empty if the register is. While a conflict is unresolved, the latest write.
+    std::optional<encoded_value> bytes;
+    /// The reason why the strategy found no value; empty if there is no unresolved conflict.
+    std::string conflict;
+    /// False if the value was written with another type.
+    bool has_expected_type = true;
+};
+
+/// `object` is the name that the strategy sees.
+[[nodiscard]] resolved_value resolve(const value_register& stored, const value_rules& rules,
+                                     std::string_view object);
+
+/// Returns the write that replaces the contents of `stored`. `before` is the result of resolve() for `stored`.
+[[nodiscard]] written_value next_write(const value_register& stored, const value_rules& rules,
+                                       const resolved_value& before, std::uint64_t node,
+                                       std::string_view bytes);
+
+/// Returns a number that identifies the writes in a register.
+[[nodiscard]] std::uint64_t ticket_of(const value_register& stored);
+
+[[nodiscard]] std::vector<field_conflict::write> writes_of(const value_register& stored,
+                                                           const value_rules& rules);
+
+/// Writes a value into a buffer that is reused. The result is valid until the buffer changes.
+template <crdt::byte_value T>
+[[nodiscard]] std::string_view to_bytes(const T& value, crdt::byte_writer& buffer) {
+    buffer.clear();
+    crdt::write_value(buffer, value);
+    return {reinterpret_cast<const char*>(buffer.bytes().data()), buffer.size()};
+}
+
+template <crdt::byte_value T>
+[[nodiscard]] encoded_value to_bytes(const T& value) {
+    crdt::byte_writer buffer;
+    return encoded_value(to_bytes(value, buffer));
+}
+
+/// Throws crdt::decode_error.
+template <crdt::byte_value T>
+[[nodiscard]] T from_bytes(std::string_view bytes) {
+    crdt::byte_reader in(std::as_bytes(std::span(bytes)));
+    T value = crdt::read_value<T>(in);
+    in.expect_end();
+    return value;
+}
+
+/// Adapts a strategy for values to their bytes.
+template <crdt::byte_value T>
+[[nodiscard]] crdt::conflict::strategy<encoded_value> on_bytes(crdt::conflict::strategy<T> typed) {
+    namespace conflict = crdt::conflict;
+    std::string name = typed.name;
+    return {std::move(name), [typed = std::move(typed)](const conflict::context<encoded_value>& about) {
+                std::vector<conflict::sibling<T>> siblings;
+                for (const auto& each : about.siblings) {
+                    siblings.push_back({each.by, each.time, each.clock, from_bytes<T>(each.value)});
+                }
+                conflict::context<T> decoded{.object = about.object, .siblings = std::move(siblings)};
+                decoded.ancestor = decoded.current = from_bytes<T>(about.ancestor.value());
+                const conflict::outcome<T> found = conflict::decide(typed, decoded);
+                using result = conflict::outcome<encoded_value>;
+                return found ? result::resolved(to_bytes(found.result()), found.why())
+                             : result::unresolved(found.why());
+            }};
+}
+
+} // namespace phoenix::replication::state::detail

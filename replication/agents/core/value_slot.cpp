@@ -1,0 +1,249 @@
+#include <phoenix/replication/agents/core/value_slot.hpp>
+
+#include <phoenix/crdt/conflict/semantic.hpp>
+#include <phoenix/crdt/conflict/vector_clock.hpp>
+
+#include <algorithm>
+#include <cstring>
+#include <iterator>
+
+namespace phoenix::replication::state::detail {
+
+namespace {
+
+using value_cells = cell_type_of<value_register>;
+
+/// Calls `use` with the register of a source in the store or in the group.
+template <class Use>
+auto with_register(const field_source& source, Use&& use) {
+    if (source.object != nullptr) {
+        return use(value_cells::cell_in(*source.object).state());
+    }
+    return use(decode_state<value_register>(source.bytes));
+}
+
+/// A cache entry is the hash of the type's name, followed by the value. Returns nothing for another type.
+[[nodiscard]] std::optional<std::string_view> cached_value(encoded_view entry, std::uint64_t type) {
+    if (entry.size() < sizeof(type) || crdt::byte_reader(entry).read_fixed64() != type) {
+        return std::nullopt;
+    }
+    return std::string_view(reinterpret_cast<const char*>(entry.data()), entry.size()).substr(sizeof(type));
+}
+
+[[nodiscard]] const char* data_type_for(crdt::conflict::value::kind what) noexcept {
+    using kind = crdt::conflict::value::kind;
+    switch (what) {
+    case kind::integer:
+    case kind::real:
+        return "counter";
+    case kind::set:
+        return "set";
+    case kind::list:
+        return "list";
+    case kind::map:
+        return "map";
+    default:
+        return "register";
+    }
+}
+
+/// The strategy `semantic`, with the data type that the kind of the values implies.
+[[nodiscard]] crdt::conflict::strategy<crdt::conflict::value> semantic_by_kind() {
+    return {"semantic", [](crdt::conflict::context<crdt::conflict::value> about) {
+                about.data_type = data_type_for(about.siblings.begin()->value.what());
+                return crdt::conflict::decide_semantic(about);
+            }};
+}
+
+} // namespace
+
+void any_value_slot::define(field_definition& field) {
+    namespace conflict = crdt::conflict;
+    value_rules& rules = field.values;
+    field.cells = std::make_unique<value_cells>();
+    rules.type = crdt::bytes_hash(field.type);
+    rules.kind = field.declared.conflicts();
+    rules.show = [show = std::move(rules.show)](const encoded_value& bytes) {
+        try {
+            return show(bytes);
+        } catch (const crdt::decode_error&) {
+            return "(" + std::to_string(bytes.size()) + " unreadable bytes)";
+        }
+    };
+    if (rules.kind == conflict_strategy::semantic) {
+        rules.strategy = on_bytes(semantic_by_kind());
+    } else if (rules.kind == conflict_strategy::vector_clock && rules.has_semantics) {
+        rules.strategy = on_bytes(conflict::vector_clock(semantic_by_kind()));
+    } else if (rules.kind == conflict_strategy::vector_clock) {
+        // The register keeps only the causally latest writes. For this type, `semantic` picks the last of them.
+        rules.kind = conflict_strategy::last_writer;
+    }
+}
+
+// --- Updates.
+
+void any_value_slot::any_operation::check(const value_register& /*stored*/, const resolved_value& before) {
+    if (!before.conflict.empty()) {
+        throw refusal("the field has concurrent values: call resolve() first (" + before.conflict + ")");
+    }
+    if (!before.has_expected_type && !is_blind()) {
+        throw refusal(std::string(wrong_type_advice) + "; set() replaces the value");
+    }
+}
+
+written_value any_value_slot::any_operation::replace(const value_register& stored) {
+    const value_rules& rules = slot_.definition().values;
+    if (is_blind() && stored.size() <= 1 && !rules.needs_ancestor()) {
+        return {rules.type, slot_.node(), encoded_value(rewrite(std::nullopt)), nullptr};
+    }
+    const resolved_value before = resolve(stored, rules, slot_.key());
+    check(stored, before);
+    return next_write(stored, rules, before, slot_.node(), rewrite(before.bytes));
+}
+
+void any_value_slot::any_operation::apply_to_cell(const cell_change& how) {
+    // The user's function runs first, so that an exception leaves the cell as it was.
+    const cell<value_register>* const found =
+        how.before != nullptr ? &value_cells::cell_in(*how.before) : nullptr;
+    written_value next =
+        found != nullptr && how.now < found->deadline() ? replace(found->state()) : replace(value_register());
+    const crdt::timestamp time = how.store.stamp();
+    how.store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
+        target.change(how.now, how.deadline, [&](value_register& state, value_register& delta) {
+            state.edit(target.here, delta, [&](auto stored) { stored.set(std::move(next), time); });
+        });
+    });
+}
+
+encoded_state any_value_slot::any_operation::apply_to_agreed(encoded_view bytes,
+                                                             const crdt::replica_id& writer) {
+    auto stored = decode_state<value_register>(bytes);
+    (void)stored.set(writer, replace(stored), slot_.stamp());
+    crdt::byte_writer& out = slot_.buffer();
+    out.clear();
+    crdt::encode(out, stored);
+    return {out.bytes().begin(), out.bytes().end()};
+}
+
+encoded_state any_value_slot::any_operation::apply_to_cached(encoded_view entry) {
+    const std::uint64_t type = slot_.definition().values.type;
+    const std::string_view value = rewrite(cached_value(entry, type));
+    encoded_state made(sizeof(type) + value.size());
+    std::memcpy(made.data(), &type, sizeof(type));
+    std::ranges::copy(std::as_bytes(std::span(value)), made.begin() + sizeof(type));
+    return made;
+}
+
+// --- Reads.
+
+std::optional<encoded_value> any_value_slot::bytes_at(const field_source& source) const {
+    const value_rules& rules = definition().values;
+    if (source.at.where == tier::cache) {
+        const std::optional<std::string_view> found = cached_value(source.bytes, rules.type);
+        return found ? std::optional(encoded_value(*found)) : std::nullopt;
+    }
+    resolved_value found =
+        with_register(source, [&](const auto& stored) { return resolve(stored, rules, key()); });
+    if (!found.has_expected_type) {
+        throw_wrong_type();
+    }
+    return std::move(found.bytes);
+}
+
+// --- Conflicts.
+
+std::optional<field_conflict> any_value_slot::conflict(const field_source& source) {
+    if (source.at.where == tier::local || source.at.where == tier::cache) {
+        return std::nullopt;
+    }
+    const value_rules& rules = definition().values;
+    return with_register(source, [&](const value_register& stored) -> std::optional<field_conflict> {
+        resolved_value found = resolve(stored, rules, key());
+        if (found.conflict.empty()) {
+            return std::nullopt;
+        }
+        return field_conflict{definition().name, std::string(agent()), ticket_of(stored),
+                              std::move(found.conflict), writes_of(stored, rules)};
+    });
+}
+
+std::vector<encoded_value> any_value_slot::siblings_at(const field_source& source) const {
+    return with_register(source, [](const value_register& stored) {
+        std::vector<encoded_value> all;
+        for (const auto& each : stored.siblings()) {
+            all.push_back(each.value.bytes);
+        }
+        return all;
+    });
+}
+
+/// Replaces the writes that a ticket names, by a new value or else by the write with an index.
+class any_value_slot::decision final : public any_operation {
+public:
+    decision(any_value_slot& slot, std::uint64_t ticket, std::optional<encoded_value> chosen,
+             std::size_t write)
+        : any_operation(slot), ticket_(ticket), chosen_(std::move(chosen)), write_(write) {}
+
+private:
+    static constexpr const char* no_conflict = "the field has no conflict: it may have been resolved already";
+
+    void apply_locally() override { throw refusal(no_conflict); }
+
+    void check(const value_register& stored, const resolved_value& before) override {
+        if (before.conflict.empty()) {
+            throw refusal(no_conflict);
+        }
+        if (ticket_of(stored) != ticket_) {
+            throw refusal("the conflict has changed since the ticket was issued: list it again");
+        }
+        if (write_ >= stored.size()) {
+            throw refusal("expected one of the conflict's " + std::to_string(stored.size()) + " writes");
+        }
+        const auto writes = stored.siblings();
+        kept_ = chosen_ ? *chosen_
+                        : (*std::next(writes.begin(), static_cast<std::ptrdiff_t>(write_))).value.bytes;
+    }
+
+    [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
+        if (!kept_) {
+            throw refusal(no_conflict);
+        }
+        return *kept_;
+    }
+
+    std::uint64_t ticket_;
+    std::optional<encoded_value> chosen_;
+    std::size_t write_;
+    /// Set by check(), which the cache does not call.
+    std::optional<encoded_value> kept_;
+};
+
+net::task<update_result> any_value_slot::keep(std::uint64_t ticket, std::size_t write,
+                                              net::nanoseconds timeout) {
+    return update(std::make_unique<decision>(*this, ticket, std::nullopt, write), level::local, timeout);
+}
+
+net::task<update_result> any_value_slot::decide(std::uint64_t ticket, encoded_value chosen,
+                                                net::nanoseconds timeout) {
+    return update(std::make_unique<decision>(*this, ticket, std::move(chosen), 0), level::local, timeout);
+}
+
+// --- The tier `local`.
+
+encoded_state any_value_slot::export_local() {
+    auto stored = decode_state<value_register>(local_origin_);
+    if (const std::optional<encoded_value> bytes = local_bytes()) {
+        const value_rules& rules = definition().values;
+        const resolved_value before = resolve(stored, rules, key());
+        (void)stored.set(local_writer(), next_write(stored, rules, before, node(), *bytes),
+                         last_local_change());
+    }
+    return crdt::encode(stored);
+}
+
+void any_value_slot::reset_local(const stored_object* object) {
+    local_origin_ = object != nullptr ? crdt::encode(value_cells::cell_in(*object).state()) : encoded_state();
+    set_local_bytes(bytes_at({{tier::crdt}, object}));
+}
+
+} // namespace phoenix::replication::state::detail

@@ -1,0 +1,162 @@
+// The slot of a field that holds a plain value. Its replicated state is a value_register.
+#pragma once
+
+#include <phoenix/replication/agents/core/field_slot.hpp>
+#include <phoenix/replication/agents/core/value_register.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::state::detail {
+
+/// The part that works on encoded values.
+class any_value_slot : public field_slot {
+public:
+    using field_slot::field_slot;
+
+    /// Completes a definition whose type, policy and `values.strategy` are set.
+    static void define(field_definition& field);
+
+    [[nodiscard]] std::optional<field_conflict> conflict(const field_source& source) override;
+    [[nodiscard]] net::task<update_result> keep(std::uint64_t ticket, std::size_t write,
+                                                net::nanoseconds timeout) override;
+
+    /// Resolves a conflict in favour of a new value.
+    [[nodiscard]] net::task<update_result> decide(std::uint64_t ticket, encoded_value chosen,
+                                                  net::nanoseconds timeout);
+
+protected:
+    class any_operation : public field_operation {
+    public:
+        void apply_to_cell(const cell_change& how) final;
+        [[nodiscard]] encoded_state apply_to_agreed(encoded_view bytes, const crdt::replica_id& writer) final;
+        [[nodiscard]] encoded_state apply_to_cached(encoded_view entry) final;
+
+    protected:
+        explicit any_operation(any_value_slot& slot) noexcept : slot_(slot) {}
+
+        /// Returns the new value, which is valid until the next operation. `before` is empty if the field is, or if the operation is blind.
+        [[nodiscard]] virtual std::string_view rewrite(std::optional<std::string_view> before) = 0;
+
+        /// Throws `refusal` if the operation may not replace the contents of `stored`.
+        virtual void check(const value_register& stored, const resolved_value& before);
+
+        any_value_slot& slot_;
+
+    private:
+        [[nodiscard]] written_value replace(const value_register& stored);
+    };
+
+    /// Returns the value of a source of any tier but `local`; nothing if the field is empty.
+    [[nodiscard]] std::optional<encoded_value> bytes_at(const field_source& source) const;
+
+    /// Returns the values of all concurrent writes, in the order of conflict().
+    [[nodiscard]] std::vector<encoded_value> siblings_at(const field_source& source) const;
+
+    [[nodiscard]] virtual std::optional<encoded_value> local_bytes() const = 0;
+    virtual void set_local_bytes(const std::optional<encoded_value>& bytes) = 0;
+
+private:
+    class decision;
+
+    [[nodiscard]] encoded_state export_local() final;
+    void reset_local(const stored_object* object) final;
+
+    /// The register from which the local value was taken at a demotion. A later promotion replaces only these writes.
+    encoded_state local_origin_;
+};
+
+template <crdt::byte_value T>
+class value_slot final : public any_value_slot {
+public:
+    using any_value_slot::any_value_slot;
+
+    /// An update by a function that takes a T&.
+    template <class Function>
+    class operation final : public any_operation {
+    public:
+        operation(value_slot& slot, Function function)
+            : any_operation(slot), function_(std::move(function)) {}
+
+    private:
+        void apply_locally() override {
+            std::optional<T>& local = static_cast<value_slot&>(slot_).local_;
+            function_(local ? *local : local.emplace());
+        }
+
+        [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> before) override {
+            T value = before ? static_cast<value_slot&>(slot_).decode(*before) : T();
+            function_(value);
+            return to_bytes(value, slot_.buffer());
+        }
+
+        Function function_;
+    };
+
+    class assignment final : public any_operation {
+    public:
+        template <class Value>
+        assignment(value_slot& slot, Value&& value)
+            : any_operation(slot), value_(std::forward<Value>(value)) {}
+
+    private:
+        void apply_locally() override { static_cast<value_slot&>(slot_).local_ = std::move(value_); }
+
+        [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
+            return to_bytes(value_, slot_.buffer());
+        }
+
+        [[nodiscard]] bool is_blind() const noexcept override { return true; }
+
+        T value_;
+    };
+
+    /// Returns null if the field is empty.
+    [[nodiscard]] const T* value(const field_source& source) {
+        if (source.at.where == tier::local) {
+            return local_ ? &*local_ : nullptr;
+        }
+        if (source.at != decoded_at_) {
+            const std::optional<encoded_value> bytes = bytes_at(source);
+            decoded_ = bytes ? std::optional<T>(decode(*bytes)) : std::nullopt;
+            decoded_at_ = source.at;
+        }
+        return decoded_ ? &*decoded_ : nullptr;
+    }
+
+    [[nodiscard]] std::vector<T> siblings(const field_source& source) const {
+        std::vector<T> all;
+        for (const encoded_value& each : siblings_at(source)) {
+            all.push_back(decode(each));
+        }
+        return all;
+    }
+
+private:
+    [[nodiscard]] T decode(std::string_view bytes) const {
+        try {
+            return from_bytes<T>(bytes);
+        } catch (const crdt::decode_error&) {
+            throw_wrong_type();
+        }
+    }
+
+    [[nodiscard]] std::optional<encoded_value> local_bytes() const override {
+        return local_ ? std::optional(to_bytes(*local_)) : std::nullopt;
+    }
+
+    void set_local_bytes(const std::optional<encoded_value>& bytes) override {
+        local_ = bytes ? std::optional<T>(decode(*bytes)) : std::nullopt;
+    }
+
+    std::optional<T> local_;
+    std::optional<T> decoded_;
+    field_source::revision decoded_at_;
+};
+
+} // namespace phoenix::replication::state::detail

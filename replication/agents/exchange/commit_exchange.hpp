@@ -1,0 +1,88 @@
+// Lets a writer wait until enough members of the cluster have applied an entry of a Raft group.
+//
+//   commit_exchange commits(loop, group);
+//   self.add(commits);                              // on every member, before run()
+//   const raft::outcome done = co_await group.propose(command);
+//   const acknowledgements applied = co_await commits.until_applied(done.index, level::all.durable(), 1s);
+//
+// Raft itself only promises that a majority of the voters has stored an entry. Here, the writer asks its linked peers,
+// and each of them answers once it has applied the entry. Nothing is sent while nobody waits, and all waiting writers
+// share one question to each peer. Use the exchange only on the loop's thread.
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/cluster/membership_client.hpp>
+#include <phoenix/replication/raft/core/ids.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/agents/exchange/member_view.hpp>
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <span>
+#include <string_view>
+
+namespace phoenix::replication::state {
+
+class commit_exchange final : public protocol, public membership_client {
+public:
+    /// All nodes must pass the same group. A node without a group never counts. The exchange must outlive its node and
+    /// its tasks, and the group's service must outlive the node and these tasks, too.
+    commit_exchange(net::loop& owner, std::optional<raft::group> group) : loop_(owner), group_(group) {}
+
+    /// Waits until the members that have applied the entry `index` meet the level, or until the timeout. A peer counts
+    /// only while it is linked to this node. For a durable level, a node counts only if it has the entry on disk, so
+    /// its raft_service needs a directory. Can be cancelled. Precondition: the exchange was added to a node.
+    [[nodiscard]] net::task<acknowledgements> until_applied(raft::log_index index, level wanted,
+                                                            net::nanoseconds timeout);
+
+private:
+    struct peer_progress {
+        crdt::replica_id replica;
+        /// The peer's last answer.
+        raft::log_index applied = {};
+        bool is_durable = false;
+        /// The index in this node's unanswered question. It is above `applied`.
+        std::optional<raft::log_index> asked = {};
+        /// The index in the peer's unanswered question.
+        std::optional<raft::log_index> owed = {};
+    };
+
+    [[nodiscard]] std::string_view name() const noexcept override { return "commits"; }
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    void attach(const crdt::replica_id& self, const membership& others) override;
+    void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
+    void link_down(net::monotonic_time now, link_id link) noexcept override;
+    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+    void tick(net::monotonic_time now, protocol_output& out) override;
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
+
+    [[nodiscard]] raft::log_index applied_here() const noexcept;
+    /// Returns the link to the node's latest incarnation; null if the node is not linked.
+    [[nodiscard]] const peer_progress* find_latest(std::uint64_t node) const noexcept;
+    [[nodiscard]] acknowledgements count(raft::log_index index, level wanted) const;
+    /// Waits for the next wake_writers(), but not beyond the deadline.
+    [[nodiscard]] net::task<> until_changed(net::monotonic_time deadline);
+    void wake_writers() noexcept;
+
+    net::loop& loop_;
+    const std::optional<raft::group> group_;
+    member_view members_;
+    std::map<link_id, peer_progress> peers_;
+    /// One element for each call of until_applied() that waits.
+    std::multiset<raft::log_index> awaited_;
+    /// The value of applied_here() in the last tick.
+    raft::log_index applied_at_tick_;
+    /// True if a peer may have an unanswered question.
+    bool owes_answers_ = false;
+    net::event changed_;
+};
+
+} // namespace phoenix::replication::state

@@ -1,0 +1,36 @@
+#include <phoenix/replication/agents/exchange/member_view.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
+
+#include <algorithm>
+
+namespace phoenix::replication::state {
+
+void member_view::attach(const membership& others) {
+    *this = {};
+    others_ = &others;
+    self_ = others.members().self();
+    refresh();
+}
+
+bool member_view::refresh() {
+    PHOENIX_ASSERT(others_ != nullptr, "a protocol is attached before its node calls it");
+    const member_list& list = others_->members();
+    const version now{list.changes().count(), list.number(), others_->peers().all().size(), others_->phase(),
+                      others_->knows_members()};
+    if (now == copied_ && !all_.empty()) {
+        return false;
+    }
+    all_ = other_members(others_->peers(), list);
+    all_.insert(std::ranges::lower_bound(all_, self_), self_);
+    copied_ = now;
+    return true;
+}
+
+bool member_view::contains(std::uint64_t node) const noexcept {
+    return std::ranges::binary_search(all_, node);
+}
+
+} // namespace phoenix::replication::state

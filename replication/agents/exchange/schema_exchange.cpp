@@ -1,0 +1,252 @@
+#include <phoenix/replication/agents/exchange/schema_exchange.hpp>
+
+#include <phoenix/codec/state_messages.hpp>
+#include <phoenix/replication/core/error.hpp>
+
+#include <algorithm>
+#include <array>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication::state {
+
+namespace {
+
+[[nodiscard]] codec::frame encode_schema(std::span<const field_description> fields, bool has_group,
+                                         bool has_disk) {
+    codec::field_schema message{.has_group = has_group, .has_disk = has_disk};
+    for (const field_description& each : fields) {
+        message.fields.push_back({each.name, each.type, each.policy, each.is_local});
+    }
+    std::ranges::sort(message.fields, {}, &codec::declared_field::name);
+    const auto twice = std::ranges::adjacent_find(message.fields, {}, &codec::declared_field::name);
+    if (twice != message.fields.end()) {
+        throw_error(errc::invalid_options,
+                    "declaring fields: expected different names, found " + twice->name + " twice");
+    }
+    try {
+        return codec::encode(message);
+    } catch (const std::system_error& e) {
+        throw_error(errc::limit_exceeded,
+                    std::string("declaring fields: there are too many to announce to a peer: ") + e.what());
+    }
+}
+
+/// The declarations of one field on two nodes. A pointer is null if that node lacks the field.
+struct declaration_pair {
+    const field_description* own = nullptr;
+    const codec::declared_field* other = nullptr;
+
+    [[nodiscard]] bool is_local() const noexcept {
+        return (own == nullptr || own->is_local) && (other == nullptr || other->is_local);
+    }
+
+    [[nodiscard]] bool differs() const noexcept {
+        return own == nullptr || other == nullptr || own->is_local != other->is_local ||
+               own->type != other->type || own->policy != other->policy;
+    }
+};
+
+template <class Field>
+[[nodiscard]] std::string describe_declaration(std::uint64_t node, const Field* field) {
+    return "node " + std::to_string(node) +
+           (field != nullptr ? " declares it as " + field->type + " (" + field->policy + ")"
+                             : " does not declare it");
+}
+
+/// Returns the reason of each difference between two nodes, by the name of the field. Compares either the fields that
+/// are local wherever they exist, or all others.
+[[nodiscard]] std::map<std::string, std::string>
+compare_schemas(std::uint64_t self, std::span<const field_description> own, std::uint64_t peer,
+                std::span<const codec::declared_field> other, bool are_local) {
+    std::map<std::string_view, declaration_pair> pairs;
+    for (const field_description& each : own) {
+        pairs[each.name].own = &each;
+    }
+    for (const codec::declared_field& each : other) {
+        pairs[each.name].other = &each;
+    }
+    std::map<std::string, std::string> reasons;
+    for (const auto& [name, pair] : pairs) {
+        if (pair.is_local() == are_local && pair.differs()) {
+            reasons.emplace(name, "field " + std::string(name) +
+                                      " is disputed: " + describe_declaration(self, pair.own) + ", but " +
+                                      describe_declaration(peer, pair.other) +
+                                      ". Give both nodes the same declaration and restart the one that you "
+                                      "change, or remove one of them from the members");
+        }
+    }
+    return reasons;
+}
+
+} // namespace
+
+schema_exchange::schema_exchange(std::vector<field_description> fields, bool has_group, bool has_disk)
+    : fields_(std::move(fields)), own_announcement_(encode_schema(fields_, has_group, has_disk)),
+      is_disputed_(fields_.size()) {}
+
+// --- Queries.
+
+const schema_exchange::reason_map& schema_exchange::disputes_with(const announcement& peer) const noexcept {
+    static const reason_map none;
+    return members_.contains(peer.from.node) ? peer.differences : none;
+}
+
+std::string schema_exchange::why_disputed(std::size_t field) const {
+    for (const auto& [node, peer] : announcements_) {
+        const reason_map& reasons = disputes_with(peer);
+        if (const auto found = reasons.find(fields_.at(field).name); found != reasons.end()) {
+            return found->second;
+        }
+    }
+    return {};
+}
+
+std::string schema_exchange::why_unshareable(std::size_t field) const {
+    for (const auto& [node, peer] : announcements_) {
+        const auto found = peer.local_differences.find(fields_.at(field).name);
+        if (found != peer.local_differences.end() && members_.contains(node)) {
+            return found->second;
+        }
+    }
+    return why_disputed(field);
+}
+
+std::vector<dispute> schema_exchange::disputes() const {
+    std::vector<dispute> all;
+    for (const auto& [node, peer] : announcements_) {
+        for (const auto& [field, reason] : disputes_with(peer)) {
+            all.push_back({field, node, reason});
+        }
+    }
+    return all;
+}
+
+std::vector<schema_exchange::participant> schema_exchange::linked() const {
+    std::vector<participant> all;
+    for (const auto& [node, peer] : announcements_) {
+        if (links_.contains(peer.link)) {
+            all.push_back(peer.from);
+        }
+    }
+    return all;
+}
+
+void schema_exchange::write_metrics(telemetry::metric_writer& out) const {
+    std::size_t count = 0;
+    for (const auto& [node, peer] : announcements_) {
+        count += disputes_with(peer).size();
+    }
+    out.gauge("phoenix_state_disputes",
+              "Fields that another member declares differently, once for each member.")
+        .add(count);
+}
+
+// --- The node.
+
+std::span<const codec::frame_kind> schema_exchange::kinds() const noexcept {
+    static constexpr std::array all{codec::frame_kind::field_schema};
+    return all;
+}
+
+void schema_exchange::attach(const crdt::replica_id& /*self*/, const membership& others) {
+    members_.attach(others);
+}
+
+void schema_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    links_.emplace(link, peer.replica);
+    new_links_.push_back(link);
+}
+
+void schema_exchange::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    links_.erase(link);
+    std::erase(new_links_, link);
+    has_changed_ = true;
+}
+
+void schema_exchange::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
+    const auto message = codec::decode<codec::field_schema>(frame, {});
+    const crdt::replica_id& sender = links_.at(link);
+    announcement& peer = announcements_[sender.node];
+    if (sender.incarnation < peer.incarnation) {
+        // The sender was overtaken, so it no longer speaks for its node.
+        return;
+    }
+    peer.from = {sender.node, message.has_group, message.has_disk};
+    peer.incarnation = sender.incarnation;
+    peer.link = link;
+    peer.differences = compare_schemas(members_.self(), fields_, sender.node, message.fields, false);
+    peer.local_differences = compare_schemas(members_.self(), fields_, sender.node, message.fields, true);
+    has_changed_ = true;
+    members_.refresh();
+    mark_disputed_fields();
+}
+
+void schema_exchange::tick(net::monotonic_time /*now*/, protocol_output& out) {
+    for (const link_id link : new_links_) {
+        out.send(link, own_announcement_);
+    }
+    new_links_.clear();
+    has_changed_ = members_.refresh() || has_changed_;
+    if (!has_changed_) {
+        return;
+    }
+    mark_disputed_fields();
+    for (auto& [node, peer] : announcements_) {
+        log_changes(peer, out);
+    }
+    std::erase_if(announcements_, [this](const auto& each) {
+        return !members_.contains(each.first) && !links_.contains(each.second.link);
+    });
+    has_changed_ = false;
+}
+
+void schema_exchange::mark_disputed_fields() {
+    std::ranges::fill(is_disputed_, 0);
+    for (const auto& [node, peer] : announcements_) {
+        const reason_map& reasons = disputes_with(peer);
+        for (std::size_t field = 0; field < fields_.size() && !reasons.empty(); ++field) {
+            if (reasons.contains(fields_[field].name)) {
+                is_disputed_[field] = 1;
+            }
+        }
+    }
+}
+
+void schema_exchange::log_changes(announcement& peer, protocol_output& out) const {
+    const reason_map& present = disputes_with(peer);
+    if (present == peer.logged) {
+        return;
+    }
+    const std::uint64_t node = peer.from.node;
+    const std::string with_node = " with node " + std::to_string(node);
+    std::size_t begun = 0;
+    for (const auto& [field, reason] : present) {
+        const auto before = peer.logged.find(field);
+        if ((before == peer.logged.end() || before->second != reason) && ++begun <= logged_max) {
+            out.log(net::log_level::error, "field_disputed", reason, {{"peer", node}, {"field", field}});
+        }
+    }
+    if (begun > logged_max) {
+        out.log(net::log_level::error, "more_fields_disputed",
+                "further fields in dispute" + with_node + ": " + std::to_string(begun - logged_max),
+                {{"peer", node}});
+    }
+    std::size_t ended = 0;
+    for (const auto& [field, reason] : peer.logged) {
+        if (!present.contains(field) && ++ended <= logged_max) {
+            std::string text = "the dispute" + with_node;
+            text.append(" about field ").append(field).append(" has ended");
+            out.log(net::log_level::info, "dispute_ended", std::move(text),
+                    {{"peer", node}, {"field", field}});
+        }
+    }
+    if (ended > logged_max) {
+        out.log(net::log_level::info, "more_disputes_ended",
+                "further disputes" + with_node + " that have ended: " + std::to_string(ended - logged_max),
+                {{"peer", node}});
+    }
+    peer.logged = present;
+}
+
+} // namespace phoenix::replication::state

@@ -1,0 +1,247 @@
+// A member of an agent's state: a value with a policy.
+//
+//   struct worker_state {
+//       field<pn_counter> request_count{policy::request_count};
+//       field<std::string> region{policy::configuration};
+//   };
+//   const auto increment = [](auto counter) { counter.increment(); };
+//   const update_result counted = co_await state.request_count.update(increment);
+//   const update_result agreed = co_await state.region.set("north");
+//   const std::string region = co_await state.region.read();
+//
+// T is a CRDT (crdt/lattice.hpp), or a plain value that can be serialized (crdt/bytes.hpp, crdt/memberwise.hpp). A
+// field is empty, and reads as T(), until its first update and after its TTL.
+//
+// Each call completes when the field's tier has kept its promise (README.md). A `level` asks for more than that, never
+// for less. Nothing happens until the task is awaited. A cancelled update has the outcome `unknown`. Use a field only
+// on its node's thread. Its agent must outlive its tasks.
+#pragma once
+
+#include <phoenix/crdt/conflict/strategy.hpp>
+#include <phoenix/crdt/memberwise.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/agents/computed.hpp>
+#include <phoenix/replication/agents/core/field_base.hpp>
+#include <phoenix/replication/agents/core/slot_of.hpp>
+
+#include <concepts>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::state {
+
+/// A conflict, with the values of its writes.
+template <class T>
+struct conflict_of : field_conflict {
+    /// In the order of `writes`.
+    std::vector<T> values;
+};
+
+template <class T>
+class field : public field_base {
+    static_assert(std::semiregular<T>, "a field's type must be default-constructible and copyable");
+    static_assert(
+        crdt::byte_value<T> || !std::semiregular<T>,
+        "a field's type must be serializable: add `static constexpr bool is_memberwise = true;` to a "
+        "struct (crdt/memberwise.hpp), or write() and read() to a class (crdt/bytes.hpp)");
+    static_assert(!detail::mergeable<T> || crdt::lattice<T>,
+                  "a type with join() is a CRDT: give it == and `bool leq(const T& theirs) const`, too "
+                  "(crdt/lattice.hpp)");
+
+public:
+    using value_type = T;
+
+    /// A field with the default policy.
+    field() = default;
+
+    /// An impossible policy is a compile error. Wrap a policy that is not a constant in runtime_policy().
+    field(detail::constant_or_runtime_policy<T, false> given) : field_base(given.value) {}
+
+    /// A field whose concurrent writes are combined by a function, such as those of crdt/conflict/strategy.hpp. In the
+    /// function's context, `ancestor` and `current` are the last value that all of the writers had seen.
+    template <std::same_as<T> Value>
+    field(detail::constant_or_runtime_policy<T, true> given, crdt::conflict::strategy<Value> strategy)
+        : field_base(given.value, detail::on_bytes(std::move(strategy))) {}
+
+    // --- Updates.
+
+    /// Changes the value. For a plain value, `change` takes a T&. For a CRDT, it takes an editor, and optionally a
+    /// crdt::timestamp; or, if T has no editor, the state and the writer's crdt::replica_id, and returns the delta.
+    ///
+    /// In the tiers `consensus` and `cache`, the update is atomic, and `change` is called again if another node was
+    /// faster. So it should have no other effects. Its exceptions propagate. A local field or a CRDT keeps the changes
+    /// that were made before the exception.
+    template <class Change>
+    net::task<update_result> update(Change&& change, const level& wanted = level::local,
+                                    net::nanoseconds timeout = default_timeout) {
+        detail::check_argument<Change>();
+        using operation = typename slot_type::template operation<std::decay_t<Change>>;
+        return apply<operation>(std::forward<Change>(change), wanted, timeout);
+    }
+
+    template <class Change>
+    net::task<update_result> update(Change&& change, net::nanoseconds timeout) {
+        return update(std::forward<Change>(change), level::local, timeout);
+    }
+
+    /// Replaces a plain value.
+    template <class Value>
+    net::task<update_result> set(Value&& value, const level& wanted = level::local,
+                                 net::nanoseconds timeout = default_timeout) {
+        detail::check_argument<Value>();
+        return apply<typename slot_type::assignment>(std::forward<Value>(value), wanted, timeout);
+    }
+
+    template <class Value>
+    net::task<update_result> set(Value&& value, net::nanoseconds timeout) {
+        return set(std::forward<Value>(value), level::local, timeout);
+    }
+
+    // --- Reads. They throw errc::unavailable with the reason if the tier or the level cannot answer in time, and
+    // errc::unknown_type if the stored value has another type. A cache that cannot answer reads as empty.
+
+    /// Returns a copy of the value.
+    [[nodiscard]] net::task<T> read(const level& wanted = level::local,
+                                    net::nanoseconds timeout = default_timeout) const {
+        return detail::visit(&slot(), detail::copy_or_default<T>(), wanted, timeout);
+    }
+
+    [[nodiscard]] net::task<T> read(net::nanoseconds timeout) const { return read(level::local, timeout); }
+
+    /// Returns the result of `inspect(value)`, and so saves the copy of a large value.
+    template <std::invocable<const T&> Inspect>
+    [[nodiscard]] auto read(Inspect&& inspect, const level& wanted = level::local,
+                            net::nanoseconds timeout = default_timeout) const {
+        detail::check_argument<Inspect>();
+        auto call = [inspect = std::forward<Inspect>(inspect)](const T* value) mutable {
+            return value != nullptr ? std::invoke(inspect, *value) : std::invoke(inspect, T());
+        };
+        return detail::visit(&slot(), std::move(call), wanted, timeout);
+    }
+
+    /// Like read(), but returns nothing for an empty plain value, such as a miss of the cache.
+    [[nodiscard]] net::task<std::optional<T>> find(const level& wanted = level::local,
+                                                   net::nanoseconds timeout = default_timeout) const
+        requires(!detail::mergeable<T>)
+    {
+        const auto copy = [](const T* value) {
+            return value != nullptr ? std::optional<T>(*value) : std::nullopt;
+        };
+        return detail::visit(&slot(), copy, wanted, timeout);
+    }
+
+    /// Returns a value that is derived from this field by `compute(value)`, and cached until the field changes.
+    template <std::invocable<const T&> Compute>
+    [[nodiscard]] auto computed(Compute compute) const {
+        using result = std::decay_t<std::invoke_result_t<Compute&, const T&>>;
+        return state::computed<T, result>(slot(), std::move(compute));
+    }
+
+    /// Like computed(), but the result counts towards the limits of `cache`, with `size_of(result)` bytes.
+    template <std::invocable<const T&> Compute, class Size = estimated_size>
+    [[nodiscard]] auto computed(Compute compute, computed_cache& cache, Size size_of = {}) const {
+        using result = std::decay_t<std::invoke_result_t<Compute&, const T&>>;
+        return state::computed<T, result>(slot(), std::move(compute), &cache, std::move(size_of));
+    }
+
+    // --- Conflicts. While one is unresolved, reads return the latest write, and updates are rejected.
+
+    /// Returns the conflict that the field's strategy has left unresolved, if there is one. Throws like read().
+    [[nodiscard]] net::task<std::optional<conflict_of<T>>>
+    conflict(net::nanoseconds timeout = default_timeout) const
+        requires(!detail::mergeable<T>)
+    {
+        return find_conflict(&slot(), timeout);
+    }
+
+    /// Replaces the writes of a conflict by a value. Rejected if the conflict has changed or ended meanwhile.
+    [[nodiscard]] net::task<update_result> resolve(const field_conflict& found, const T& value,
+                                                   net::nanoseconds timeout = default_timeout)
+        requires(!detail::mergeable<T>)
+    {
+        return slot().decide(found.ticket, detail::to_bytes(value), timeout);
+    }
+
+    /// A copy is a handle on the same field.
+    field(const field&) = default;
+    field(field&&) noexcept = default;
+
+    // --- Frequent mistakes. Each of these functions is a compile error with advice.
+
+    field(const T& /*initial*/) {
+        static_assert(net::detail::never<T>, "a field takes a policy, and has no initial value: write "
+                                             "field<T> name{policy::crdt}, and set() it later");
+    }
+
+    field& operator=(const field& /*other*/) {
+        detail::refuse_assignment<T>();
+        return *this;
+    }
+
+    template <class Value>
+    field& operator=(const Value& /*value*/) {
+        detail::refuse_assignment<T>();
+        return *this;
+    }
+
+    template <std::same_as<T> Value>
+    operator Value() const {
+        static_assert(net::detail::never<T>, "a field is not its value: write co_await field.read()");
+        return T();
+    }
+
+    template <class Change>
+        requires(!detail::change_of<std::decay_t<Change>, T>)
+    net::task<update_result> update(Change&&, const level& = level::local, net::nanoseconds = {}) {
+        detail::refuse_change<T, std::decay_t<Change>>();
+        co_return update_result();
+    }
+
+    template <class Value>
+        requires(detail::mergeable<T> || !std::convertible_to<Value, T>)
+    net::task<update_result> set(Value&&, const level& = level::local, net::nanoseconds = {}) {
+        static_assert(!detail::mergeable<T>, "a CRDT cannot be assigned: change it with update(), as in "
+                                             "update([](auto counter) { counter.increment(); })");
+        static_assert(
+            detail::mergeable<T> || std::convertible_to<Value, T>,
+            "set() expects a value of the field's type: convert the value, or use update() for a function");
+        co_return update_result();
+    }
+
+private:
+    using slot_type = detail::slot_of<T>;
+
+    [[nodiscard]] slot_type& slot() const { return static_cast<slot_type&>(any_slot()); }
+
+    template <class Operation, class Argument>
+    [[nodiscard]] net::task<update_result> apply(Argument&& argument, const level& wanted,
+                                                 net::nanoseconds timeout) {
+        slot_type& target = slot();
+        std::unique_ptr<detail::field_operation> change(
+            new Operation(target, std::forward<Argument>(argument)));
+        return target.update(std::move(change), wanted, timeout);
+    }
+
+    [[nodiscard]] static net::task<std::optional<conflict_of<T>>> find_conflict(slot_type* slot,
+                                                                                net::nanoseconds timeout) {
+        const detail::field_source source = co_await slot->locate(level::local, timeout);
+        std::optional<field_conflict> found = slot->conflict(source);
+        if (!found) {
+            co_return std::nullopt;
+        }
+        co_return conflict_of<T>{*std::move(found), slot->siblings(source)};
+    }
+};
+
+namespace detail {
+template <class Member>
+concept valid_field = std::derived_from<Member, field_base> && field_value<typename Member::value_type>;
+}
+
+} // namespace phoenix::replication::state

@@ -1,0 +1,18 @@
+#include <phoenix/replication/agents/field_status.hpp>
+
+namespace phoenix::replication::state {
+
+std::string to_text(const field_status& status) {
+    std::string text(to_text(status.current));
+    if (!status.is_settled()) {
+        text.insert(0, status.phase == move_phase::promoting ? "promoting to " : "demoting to ");
+    }
+    const char* separator = ", waiting for ";
+    for (const std::uint64_t node : status.awaited) {
+        text += separator + std::to_string(node);
+        separator = ", ";
+    }
+    return text;
+}
+
+} // namespace phoenix::replication::state

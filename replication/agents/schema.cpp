@@ -1,0 +1,87 @@
+#include <phoenix/replication/agents/schema.hpp>
+
+#include <phoenix/replication/core/error.hpp>
+
+#include <algorithm>
+#include <string_view>
+
+namespace phoenix::replication::state {
+
+namespace {
+
+constexpr std::size_t kind_bytes_max = 64;
+
+/// Returns the name under which the cells of a field are registered with the node.
+[[nodiscard]] std::string cell_type_name(const detail::field_definition& field, bool is_crdt) {
+    constexpr std::size_t shown_max = 160;
+    if (!is_crdt) {
+        return "field";
+    }
+    if (field.type.size() <= shown_max) {
+        return "field:" + field.type;
+    }
+    return "field:" + field.type.substr(0, shown_max) + "#" + std::to_string(crdt::bytes_hash(field.type));
+}
+
+} // namespace
+
+void field_base::throw_unbound() {
+    throw_error(errc::invalid_options,
+                "this field belongs to no agent: get the struct from state_node::open()");
+}
+
+void schema::check_kind(const std::string& name, std::type_index type) const {
+    constexpr std::string_view allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
+    if (name.empty() || name.size() > kind_bytes_max ||
+        name.find_first_not_of(allowed) != std::string::npos) {
+        throw_error(
+            errc::invalid_options,
+            "adding a kind of agent: expected a name of 1 to 64 letters, digits, '_' and '-', found \"" +
+                name + "\"");
+    }
+    for (const kind& each : kinds_) {
+        if (each.name == name || each.type == type) {
+            throw_error(errc::invalid_options, "adding the kind " + name +
+                                                   ": expected a new name and a new struct, found those of " +
+                                                   each.name +
+                                                   ": add each kind once, and open() it for each agent");
+        }
+    }
+}
+
+const schema::kind& schema::kind_of(std::type_index type) const {
+    const auto found = std::ranges::find(kinds_, type, &kind::type);
+    if (found == kinds_.end()) {
+        throw_error(errc::unknown_type,
+                    "opening an agent: its struct is not in the node's schema: call schema::add first");
+    }
+    return *found;
+}
+
+void schema::insert(std::string name, const field_base& member, detail::field_traits traits,
+                    void (*define)(detail::field_definition&)) {
+    auto made = std::make_shared<detail::field_definition>();
+    made->name = std::move(name);
+    made->index = fields_.size();
+    made->declared = member.declared();
+    made->values.strategy = detail::field_access::strategy(member);
+    traits.has_strategy = static_cast<bool>(made->values.strategy.decide);
+    if (const char* const advice = detail::find_violation(made->declared, traits)) {
+        throw_error(errc::invalid_options, "the field " + made->name + " has the policy \"" +
+                                               to_text(made->declared) + "\": " + advice);
+    }
+    if (traits.has_strategy) {
+        made->declared = made->declared.with_conflicts(conflict_strategy::custom);
+    }
+    define(*made);
+    try {
+        made->stored = &made->cells->register_in(types_, cell_type_name(*made, traits.is_crdt));
+    } catch (const std::system_error&) {
+        throw_error(errc::invalid_options,
+                    "the field " + made->name + ": another type has the name " + made->type +
+                        ", too: give one of them a `static constexpr std::string_view type_name`");
+    }
+    fields_.push_back(std::move(made));
+}
+
+} // namespace phoenix::replication::state

@@ -1,0 +1,92 @@
+// The kinds of agents that a node knows, each with its fields.
+//
+//   schema kinds;
+//   kinds.add<worker_state>("worker");
+//   state_node self(loop, std::move(kinds), how);
+//
+// Nodes identify a field by the kind and the member's name, such as "worker.settings", and a type by its unqualified
+// name. So members can be added and reordered. A renamed member is a new, empty field. A renamed type keeps its data if
+// it declares `static constexpr std::string_view type_name` with the old name. A memberwise struct becomes another type
+// when the types of its members change. To extend a value in place, give it a write() and a read() that know versions.
+#pragma once
+
+#include <phoenix/replication/agents/field.hpp>
+#include <phoenix/replication/shard/store/type_registry.hpp>
+
+#include <boost/pfr/core.hpp>
+
+#include <concepts>
+#include <cstddef>
+#include <memory>
+#include <span>
+#include <string>
+#include <type_traits>
+#include <typeindex>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::state {
+
+class schema {
+public:
+    struct kind {
+        std::string name;
+        std::type_index type;
+        /// The position of the kind's first field in fields().
+        std::size_t first_field = 0;
+        /// An instance of the struct, whose fields belong to no agent.
+        std::shared_ptr<const void> layout;
+    };
+
+    /// `own_types` are the types of further objects, which the program opens with node::open().
+    explicit schema(type_registry own_types = {}) : types_(std::move(own_types)) {}
+
+    /// Adds a struct of fields. `name` consists of 1 to 64 letters, digits, '_' and '-'. Throws errc::invalid_options
+    /// if the name is invalid, if the name or the struct was added before, or if a runtime_policy is impossible.
+    template <class State>
+    schema& add(const std::string& name) {
+        static_assert(std::is_aggregate_v<State>,
+                      "a state must be a plain struct of fields, without constructors or private members");
+        check_kind(name, typeid(State));
+        // With `new State{}`, g++ 14 and newer would report an impossible policy without its advice.
+        const std::shared_ptr<State> layout(new State(State{}));
+        const std::size_t first = fields_.size();
+        [&]<std::size_t... Index>(std::index_sequence<Index...>) {
+            (add_field<State, Index>(name, boost::pfr::get<Index>(*layout)), ...);
+        }(std::make_index_sequence<detail::member_count<State>()>());
+        kinds_.push_back({name, typeid(State), first, layout});
+        return *this;
+    }
+
+    /// Throws errc::unknown_type if the struct was not added.
+    [[nodiscard]] const kind& kind_of(std::type_index type) const;
+
+    [[nodiscard]] std::span<const std::shared_ptr<const detail::field_definition>> fields() const noexcept {
+        return fields_;
+    }
+
+    [[nodiscard]] const type_registry& types() const noexcept { return types_; }
+
+private:
+    template <class State, std::size_t Index, class Member>
+    void add_field(const std::string& kind_name, Member& member) {
+        static_assert(std::derived_from<Member, field_base>,
+                      "each member of a state must be a field: write field<T> name{policy::local}");
+        if constexpr (detail::valid_field<Member>) {
+            using value = typename Member::value_type;
+            detail::field_access::position(member) = Index;
+            insert(kind_name + "." + detail::member_name<State, Index>(), member,
+                   detail::traits_of<value>(false), &detail::define<value>);
+        }
+    }
+
+    void check_kind(const std::string& name, std::type_index type) const;
+    void insert(std::string name, const field_base& member, detail::field_traits traits,
+                void (*define)(detail::field_definition&));
+
+    type_registry types_;
+    std::vector<kind> kinds_;
+    std::vector<std::shared_ptr<const detail::field_definition>> fields_;
+};
+
+} // namespace phoenix::replication::state

@@ -1,0 +1,454 @@
+#include <phoenix/replication/cluster/clock_exchange.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <string>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+using codec::clock_standing;
+
+constexpr net::nanoseconds clock_question_interval = std::chrono::seconds(5);
+constexpr net::nanoseconds clock_verdict_interval = std::chrono::seconds(1);
+/// News is collected for this long before it is judged or relayed.
+constexpr net::nanoseconds clock_news_delay = std::chrono::milliseconds(20);
+constexpr net::nanoseconds clock_reading_lifetime = std::chrono::seconds(12);
+constexpr net::nanoseconds clock_dispute_time = std::chrono::seconds(15);
+static_assert(clock_dispute_time > clock_reading_lifetime, "a single frame must not win a dispute");
+
+constexpr net::nanoseconds clock_record_interval = std::chrono::seconds(10);
+constexpr net::nanoseconds clock_record_error_max = std::chrono::milliseconds(500);
+constexpr net::nanoseconds first_clock_warning = std::chrono::seconds(30);
+constexpr net::nanoseconds clock_warning_interval = std::chrono::minutes(10);
+/// corrected_start() ignores smaller errors.
+constexpr std::chrono::microseconds start_error_min = std::chrono::seconds(30);
+
+[[nodiscard]] std::chrono::microseconds lead_of(std::uint64_t time_us, std::uint64_t over_us) noexcept {
+    return std::chrono::microseconds(static_cast<std::int64_t>(time_us - over_us));
+}
+
+[[nodiscard]] std::chrono::microseconds whole_microseconds(net::nanoseconds time) noexcept {
+    return std::chrono::floor<std::chrono::microseconds>(time);
+}
+
+[[nodiscard]] codec::clock_reading to_reading(std::uint64_t node, const clock_vote& vote,
+                                              std::uint64_t now_us) noexcept {
+    const auto absolute = [now_us](std::chrono::microseconds ahead) {
+        return static_cast<std::uint64_t>(std::clamp<std::int64_t>(
+            static_cast<std::int64_t>(now_us) + ahead.count(), 1, codec::clock_reading::time_us_max));
+    };
+    return {node,
+            absolute(vote.ahead),
+            vote.restored ? absolute(*vote.restored) : 0,
+            static_cast<std::uint32_t>(vote.error.count()),
+            static_cast<std::uint16_t>(vote.hops),
+            vote.standing};
+}
+
+} // namespace
+
+clock_exchange::clock_exchange(object_store& objects, report_exchange& reports, const codec::limits& frames,
+                               net::monotonic_time now, surroundings around)
+    : objects_(objects), reports_(reports), frames_(frames), around_(std::move(around)),
+      clock_(now, around_.wall_us()), started_(now), started_wall_us_(at(now)), watched_at_(now),
+      watched_wall_us_(at(now)), warning_due_(net::later(now, first_clock_warning)) {
+    objects_.deadlines().set_trust(time_trust::provisional);
+}
+
+// --- The clocks of this machine.
+
+void clock_exchange::restore(net::monotonic_time now, const saved_clock& saved) {
+    PHOENIX_ASSERT(is_provisional() && links_.empty(), "the disk is read before clocks are compared",
+                   links_.size());
+    record_ = saved;
+    offset_ = saved.offset();
+    floor_.emplace(now, saved.time_us);
+    step(now, own_vote(now).ahead);
+    update_store(now, {});
+}
+
+void clock_exchange::renew_record(net::monotonic_time now) {
+    if (!is_provisional()) {
+        record_ = {at(now), around_.wall_us()};
+        request_tick();
+    }
+}
+
+void clock_exchange::watch_wall_clock(net::monotonic_time now) {
+    const std::uint64_t wall_us = around_.wall_us();
+    const microseconds jump = lead_of(wall_us, watched_wall_us_) - whole_microseconds(now - watched_at_);
+    watched_at_ = now;
+    watched_wall_us_ = wall_us;
+    if (std::chrono::abs(jump) <= clock_tolerance) {
+        return;
+    }
+    if (!is_provisional()) {
+        gain_ = std::max(gain_ + jump, microseconds(0));
+        may_lag_ = gain_ > clock_tolerance;
+    } else if (std::chrono::abs(offset_ - jump) <= clock_tolerance) {
+        // The offset made up for the error that was just corrected.
+        offset_ -= jump;
+    }
+    if (jump > microseconds(0)) {
+        // If the machine was suspended, the readings are older than they seem.
+        for (auto& [id, link] : links_) {
+            link.readings.clear();
+            link.question = 0;
+        }
+    }
+    announce(now, objects_.self().node);
+    judge_due_ = now;
+}
+
+clock_vote clock_exchange::own_vote(net::monotonic_time now) const {
+    clock_vote vote = standing_ == clock_standing::borrowed ? dissent_ : clock_vote();
+    vote.standing = standing_;
+    vote.hops = 0;
+    if (is_provisional()) {
+        const microseconds own = lead_of(around_.wall_us(), at(now)) + offset_;
+        vote.ahead = floor_ ? std::max(own, lead_of(floor_->at(now), at(now))) : own;
+        // A clock below the floor is known to be wrong.
+        if (floor_ && vote.ahead - own <= clock_tolerance) {
+            vote.restored = vote.ahead;
+        }
+    }
+    return vote;
+}
+
+std::optional<std::uint64_t> clock_exchange::corrected_start(net::monotonic_time now) const {
+    const microseconds gained =
+        lead_of(around_.wall_us(), started_wall_us_) - whole_microseconds(now - started_);
+    const microseconds error = std::max(gained, late_steps_);
+    return error > start_error_min
+               ? std::optional(started_wall_us_ + static_cast<std::uint64_t>(error.count()))
+               : std::nullopt;
+}
+
+// --- Verdicts.
+
+clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) const {
+    std::set<std::uint64_t> first_hand{objects_.self().node};
+    for (const auto& [id, link] : links_) {
+        first_hand.insert(link.peer.node);
+    }
+    const member_list& members = reports_.members();
+    vote_map votes;
+    for (const auto& [id, link] : links_) {
+        if (now - link.read_at > clock_reading_lifetime) {
+            continue;
+        }
+        const microseconds age = whole_microseconds(now - link.read_at);
+        for (const codec::clock_reading& each : link.readings) {
+            const bool is_direct = each.node == link.peer.node;
+            clock_vote vote{lead_of(each.time_us, at(now)) + age, each.standing};
+            vote.error = microseconds(each.error_us) + link.error;
+            vote.hops = is_direct ? 1 : std::max<std::size_t>(each.hops, 1) + 1;
+            if (each.restored_us != 0 && each.standing != clock_standing::agreed) {
+                vote.restored = lead_of(each.restored_us, at(now)) + age;
+            }
+            // The reading of a departed node circulates until its path is longer than any path without a cycle.
+            const bool is_relayed_member = !first_hand.contains(each.node) && members.is_listed(each.node) &&
+                                           members.rows().contains(each.node) &&
+                                           vote.hops < members.rows().size();
+            if ((is_direct || is_relayed_member) && vote.error <= clock_tolerance) {
+                clock_vote& best = votes.try_emplace(each.node, vote).first->second;
+                best = vote.hops <= best.hops ? vote : best;
+            }
+        }
+    }
+    if (!members.configured().empty()) {
+        std::erase_if(votes, [&](const auto& each) { return !members.is_listed(each.first); });
+    }
+    return votes;
+}
+
+clock_poll clock_exchange::make_poll(net::monotonic_time now, const vote_map& votes) const {
+    clock_poll poll{.own = own_vote(now),
+                    .may_decide = !is_provisional() || (reports_.has_opened() && reports_.knows_members()),
+                    .gain = gain_,
+                    .is_urgent = around_.is_urgent && around_.is_urgent()};
+    for (const auto& [node, vote] : votes) {
+        poll.others.push_back(vote);
+        poll.members += std::ranges::binary_search(quorum_, node) ? 0 : 1;
+    }
+    poll.members += quorum_.size();
+    poll.expected = poll.members;
+    if (floor_) {
+        poll.floor = lead_of(floor_->at(now), at(now));
+    } else if (standing_ != clock_standing::agreed && reports_.members().configured().empty()) {
+        poll.expected = std::max(poll.members, 1 + around_.named_nodes());
+    }
+    return poll;
+}
+
+void clock_exchange::update_quorum() {
+    const member_list& members = reports_.members();
+    const std::array<std::uint64_t, 3> revision{members.changes().count(), members.number(),
+                                                reports_.peers().all().size()};
+    if (revision != quorum_revision_) {
+        quorum_ = quorum_members(reports_.peers(), members);
+        quorum_revision_ = revision;
+    }
+}
+
+void clock_exchange::judge(net::monotonic_time now) {
+    update_quorum();
+    watch_wall_clock(now);
+    judge_due_ = net::later(now, clock_verdict_interval);
+    const vote_map votes = collect_votes(now);
+    for (const auto& [node, vote] : votes) {
+        const auto [known, is_new] = announced_.try_emplace(node, vote.standing);
+        if (std::exchange(known->second, vote.standing) != vote.standing || is_new) {
+            announce(net::later(now, clock_news_delay), node);
+        }
+    }
+    const clock_poll poll = make_poll(now, PHOENIX_PLANTED(other_clocks_ignored) ? vote_map() : votes);
+    apply(now, poll, judge_clocks(poll));
+    was_open_ = reports_.has_opened();
+    if (!record_ ||
+        std::chrono::abs(lead_of(at(now), record_->time_us)) >= whole_microseconds(clock_record_interval) ||
+        std::chrono::abs(lead_of(at(now), watched_wall_us_) - record_->offset()) >
+            whole_microseconds(clock_record_error_max)) {
+        renew_record(now);
+    }
+    update_store(now, poll);
+    warn_if_provisional(now, poll);
+}
+
+void clock_exchange::apply(net::monotonic_time now, const clock_poll& poll, const clock_verdict& verdict) {
+    if (verdict.move == clock_move::step_if_lasting) {
+        disputed_since_ = disputed_since_.value_or(now);
+        if (now - *disputed_since_ < clock_dispute_time) {
+            return;
+        }
+    }
+    disputed_since_.reset();
+    if (is_provisional()) {
+        dissent_ = poll.own;
+    }
+    if (verdict.move == clock_move::slew) {
+        clock_.slew(now, verdict.ahead);
+    } else {
+        step(now, verdict.ahead);
+    }
+    if (verdict.standing != standing_) {
+        if (is_provisional()) {
+            warn_of_adoption(verdict.ahead - poll.own.ahead);
+        }
+        standing_ = verdict.standing;
+        announce(now, objects_.self().node);
+    }
+}
+
+void clock_exchange::step(net::monotonic_time now, microseconds amount) {
+    clock_.step(now, amount);
+    objects_.deadlines().time_stepped(amount);
+    if (amount < microseconds(0)) {
+        reports_.time_stepped_back();
+    }
+    dissent_.ahead -= amount;
+    if (dissent_.restored) {
+        *dissent_.restored -= amount;
+    }
+    if (!is_provisional()) {
+        gain_ = {};
+        may_lag_ = false;
+        warn_of_adoption(amount);
+        announce(now, objects_.self().node);
+    } else if (was_open_) {
+        late_steps_ += amount;
+    }
+}
+
+void clock_exchange::update_store(net::monotonic_time now, const clock_poll& poll) {
+    const auto agreeing = 1 + std::ranges::count_if(poll.others, [](const clock_vote& each) {
+                              return std::chrono::abs(each.ahead) <= clock_tolerance;
+                          });
+    may_lag_ = may_lag_ && std::cmp_less_equal(2 * agreeing, poll.members);
+    if (std::cmp_equal(agreeing, poll.members)) {
+        gain_ = {};
+    }
+    const time_trust trust = may_lag_ ? time_trust::may_lag : time_trust::confirmed;
+    objects_.deadlines().set_trust(is_provisional() || disputed_since_ ? time_trust::provisional : trust);
+    // A stamp from the future would win against later writes of other nodes. Those accept stamps up to this limit.
+    const microseconds margin = objects_.timestamps().options().future_max / 2;
+    objects_.limit_stamps(is_provisional() && floor_
+                              ? std::optional(floor_->at(now) + static_cast<std::uint64_t>(margin.count()))
+                              : std::nullopt);
+    // A node that loads again may not have the objects yet.
+    if (reports_.has_opened() && objects_.deadlines().correct()) {
+        judge_due_ = now;
+    }
+}
+
+void clock_exchange::warn_of_adoption(microseconds amount) {
+    if (std::chrono::abs(amount) <= clock_tolerance) {
+        return;
+    }
+    const auto seconds = static_cast<std::uint64_t>(
+        std::chrono::round<std::chrono::seconds>(std::chrono::abs(amount)).count());
+    warnings_.push_back(
+        {net::log_level::warning,
+         "time_adopted",
+         "this node's clock was " + std::to_string(seconds) +
+             (amount.count() < 0 ? " s ahead of" : " s behind") +
+             " the cluster time, which the node has adopted: check the clocks of the machines",
+         {{"seconds", seconds}}});
+}
+
+void clock_exchange::warn_if_provisional(net::monotonic_time now, const clock_poll& poll) {
+    if (!is_provisional() || !reports_.has_opened() || now < warning_due_) {
+        return;
+    }
+    warning_due_ = net::later(now, clock_warning_interval);
+    const std::uint64_t compared = poll.others.size() + 1;
+    warnings_.push_back(
+        {net::log_level::warning,
+         "time_provisional",
+         "the cluster time is provisional, so no expired object is deleted: expected a majority of " +
+             std::to_string(poll.expected) + " clocks to agree, found no such majority among the " +
+             std::to_string(compared) + " within reach: start the missing nodes, or set the clocks",
+         {{"compared", compared}, {"members", std::uint64_t{poll.expected}}}});
+}
+
+// --- Links.
+
+std::span<const codec::frame_kind> clock_exchange::kinds() const noexcept {
+    static constexpr std::array all{codec::frame_kind::clock_readings};
+    return all;
+}
+
+void clock_exchange::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
+    links_.emplace(link, link_state{.peer = peer.replica});
+    send_due_ = now;
+}
+
+void clock_exchange::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    links_.erase(link);
+}
+
+bool clock_exchange::awaits_answer() const noexcept {
+    return is_provisional() &&
+           std::ranges::any_of(links_, [](const auto& each) { return !each.second.has_answered; });
+}
+
+void clock_exchange::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+    const auto found = links_.find(link);
+    if (found == links_.end()) {
+        return;
+    }
+    link_state& from = found->second;
+    auto message = codec::decode<codec::clock_readings>(frame.payload(), frames_);
+    watch_wall_clock(now);
+    send_due_ = now;
+    if (message.asks != 0) {
+        from.peer_question = message.asks;
+        if (message.answers == 0 && from.question == 0) {
+            from.due = now;
+        }
+    }
+    if (message.answers == 0 || message.answers != from.question) {
+        return;
+    }
+    from.question = 0;
+    const auto error = std::chrono::ceil<microseconds>((now - from.asked_at) / 2);
+    if (error > clock_tolerance) {
+        from.due = now;
+        return;
+    }
+    from.readings = std::move(message.rows);
+    from.read_at = now - error;
+    from.error = error;
+    judge_due_ = std::min(judge_due_, net::later(now, clock_news_delay));
+    if (!std::exchange(from.has_answered, true)) {
+        // The frames that follow have stamps, which are checked against the time.
+        judge(now);
+    }
+}
+
+bool clock_exchange::needs_reading(const link_state& link, std::uint64_t node) const noexcept {
+    const known_peer* const known = reports_.peers().find(link.peer);
+    return node == objects_.self().node ||
+           (node != link.peer.node && (known == nullptr || !known->is_neighbour(node)));
+}
+
+void clock_exchange::announce(net::monotonic_time due, std::uint64_t node) noexcept {
+    for (auto& [id, link] : links_) {
+        if (needs_reading(link, node)) {
+            link.due = std::min(link.due, due);
+            send_due_ = std::min(send_due_, due);
+        }
+    }
+}
+
+std::vector<codec::clock_reading>
+clock_exchange::readings_for(net::monotonic_time now, const link_state& link, const vote_map& votes) const {
+    clock_vote own = own_vote(now);
+    own.ahead = is_provisional() ? own.ahead : microseconds(0);
+    std::vector readings{to_reading(objects_.self().node, own, at(now))};
+    const std::size_t rows_max = codec::clock_readings::rows_max(
+        reports_.members().limits_for(link.peer.node, frames_).frame_bytes_max);
+    for (const auto& [node, vote] : votes) {
+        const auto theirs = std::ranges::lower_bound(link.readings, node, {}, &codec::clock_reading::node);
+        const bool is_peer_closer =
+            theirs != link.readings.end() && theirs->node == node && theirs->hops < vote.hops;
+        if (needs_reading(link, node) && !is_peer_closer && readings.size() < rows_max) {
+            readings.push_back(to_reading(node, vote, at(now)));
+        }
+    }
+    std::ranges::sort(readings, {}, &codec::clock_reading::node);
+    return readings;
+}
+
+void clock_exchange::send_due_frames(net::monotonic_time now, protocol_output& out) {
+    // An unanswered question is replaced only when its answer would come too late.
+    const auto next_question = [](const link_state& link) {
+        return link.question != 0 ? net::later(link.asked_at, clock_question_interval) : link.due;
+    };
+    std::optional<vote_map> votes;
+    net::monotonic_time next = net::no_deadline;
+    for (auto& [id, link] : links_) {
+        codec::clock_readings message{.answers = std::exchange(link.peer_question, 0)};
+        if (message.answers != 0) {
+            if (!votes) {
+                votes = collect_votes(now);
+            }
+            message.rows = readings_for(now, link, *votes);
+        }
+        if (next_question(link) <= now) {
+            message.asks = link.question = ++questions_;
+            link.asked_at = now;
+            link.due = net::later(now, clock_question_interval);
+        }
+        if (message.asks != 0 || message.answers != 0) {
+            out.send(id, codec::encode(message, frames_));
+        }
+        next = std::min(next, next_question(link));
+    }
+    send_due_ = next;
+}
+
+void clock_exchange::tick(net::monotonic_time now, protocol_output& out) {
+    if (now - watched_at_ >= clock_news_delay) {
+        watch_wall_clock(now);
+    }
+    if (judge_due_ <= now) {
+        judge(now);
+    }
+    if (send_due_ <= now) {
+        send_due_frames(now, out);
+    }
+    for (protocol_output::log_record& each : warnings_) {
+        out.records.push_back(std::move(each));
+    }
+    warnings_.clear();
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,154 @@
+#include <phoenix/replication/cluster/list_rules.hpp>
+
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/net/connect.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/number_max.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
+
+#include <algorithm>
+#include <optional>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication {
+
+const codec::list_row* find_row(const codec::agreed_list& in, std::uint64_t node) noexcept {
+    const auto found = std::ranges::lower_bound(in.rows, node, {}, &codec::list_row::node);
+    return found != in.rows.end() && found->node == node ? &*found : nullptr;
+}
+
+bool has_member(const codec::agreed_list& in, std::uint64_t node) noexcept {
+    const codec::list_row* const row = find_row(in, node);
+    return row != nullptr && row->is_member();
+}
+
+std::size_t count_members(const codec::agreed_list& in) noexcept {
+    return static_cast<std::size_t>(std::ranges::count_if(in.rows, &codec::list_row::is_member));
+}
+
+bool has_other_voter(const codec::agreed_list& in, std::uint64_t node) noexcept {
+    return std::ranges::any_of(in.rows, [node](const codec::list_row& each) {
+        return each.is_member() && each.can_vote && each.node != node;
+    });
+}
+
+bool has_room_for(const codec::agreed_list& in, std::uint64_t node) noexcept {
+    return has_member(in, node) || (count_members(in) < list_members_max &&
+                                    (find_row(in, node) != nullptr || in.rows.size() < list_rows_max));
+}
+
+std::vector<std::uint64_t> other_members_with_data(const codec::agreed_list& in, std::uint64_t node) {
+    std::vector<std::uint64_t> found;
+    for (const codec::list_row& each : in.rows) {
+        if (each.is_member() && each.keeps_data && each.node != node) {
+            found.push_back(each.node);
+        }
+    }
+    return found;
+}
+
+std::uint64_t hash_other_disks(const codec::agreed_list& in, std::uint64_t node) {
+    return crdt::bytes_hash(other_members_with_data(in, node));
+}
+
+codec::list_row joining_row(const codec::agreed_list& in, codec::list_row wanted) {
+    const codec::list_row* const present = find_row(in, wanted.node);
+    wanted.revision = present != nullptr ? present->revision + 1 : 1;
+    wanted.listing = present != nullptr ? present->listing + present->listing % 2 : 0;
+    return wanted;
+}
+
+codec::list_row removing_row(const codec::list_row& present, departure how) {
+    return {.node = present.node,
+            .revision = present.revision + 1,
+            .listing = present.listing | 1,
+            .is_dismissed = how == departure::for_good};
+}
+
+bool is_applicable(const codec::agreed_list& to, const codec::list_row& request) {
+    if (!request.is_member() && request.keeps_data && request.disks != hash_other_disks(to, request.node)) {
+        return false;
+    }
+    const codec::list_row* const present = find_row(to, request.node);
+    return request.revision == (present != nullptr ? present->revision : 0) + 1 &&
+           request.listing - (present != nullptr ? present->listing : 0) <= 1 &&
+           (request.is_member() ? has_room_for(to, request.node) : present != nullptr);
+}
+
+void put_row(codec::agreed_list& into, codec::list_row row) {
+    row.keeps_data = row.keeps_data && row.is_member();
+    row.disks = 0;
+    const auto place = std::ranges::lower_bound(into.rows, row.node, {}, &codec::list_row::node);
+    if (place != into.rows.end() && place->node == row.node) {
+        *place = std::move(row);
+    } else {
+        into.rows.insert(place, std::move(row));
+    }
+}
+
+codec::agreed_list first_list(const membership& known) {
+    const member_list& members = known.members();
+    codec::agreed_list first;
+    for (const auto& [node, row] : members.rows()) {
+        if (row.listing % 2 != 0 || members.is_listed(node)) {
+            first.rows.push_back(
+                {.node = node, .revision = 1, .listing = row.listing, .is_dismissed = row.is_dismissed});
+        }
+    }
+    for (const std::uint64_t node : other_members(known.peers(), members)) {
+        if (!has_member(first, node)) {
+            put_row(first, joining_row(first, {.node = node}));
+        }
+    }
+    return first;
+}
+
+bool is_member_address(const std::string& address) {
+    if (address.empty() || address.size() > codec::limits().name_bytes_max) {
+        return address.empty();
+    }
+    if (const std::optional<net::endpoint> numeric = net::endpoint::try_parse(address)) {
+        return numeric->is_unix() ||
+               (numeric->port() != 0 && *numeric != net::endpoint::any_v4(numeric->port()) &&
+                *numeric != net::endpoint::any_v6(numeric->port()));
+    }
+    try {
+        return net::host_and_port::parse(address).port != 0;
+    } catch (const std::system_error&) {
+        return false;
+    }
+}
+
+void check_row(const codec::list_row& row) {
+    const std::string action =
+        "reading the row of node " + std::to_string(row.node) + " in the member list: ";
+    if (std::max(row.revision, row.listing) > number_max) {
+        throw_error(errc::protocol_violation, action + "expected numbers of at most " +
+                                                  std::to_string(number_max) + ", found " +
+                                                  std::to_string(std::max(row.revision, row.listing)));
+    }
+    if (!is_member_address(row.address) || (!row.is_member() && !row.address.empty())) {
+        throw_error(errc::protocol_violation,
+                    action + "expected HOST:PORT for a member, or no address, found " + row.address);
+    }
+}
+
+void check_list(const codec::agreed_list& list) {
+    std::ranges::for_each(list.rows, check_row);
+    if (list.founding == 0 || list.number > number_max || count_members(list) == 0 ||
+        count_members(list) > list_members_max) {
+        throw_error(errc::protocol_violation,
+                    "reading a member list: expected a founding id, a number of at most " +
+                        std::to_string(number_max) + " and 1 to " + std::to_string(list_members_max) +
+                        " members, found " + std::to_string(list.founding) + ", " +
+                        std::to_string(list.number) + " and " + std::to_string(count_members(list)));
+    }
+    if (const std::uint32_t expected = codec::checksum_of(list); list.checksum != expected) {
+        throw_error(errc::protocol_violation, "reading member list " + std::to_string(list.number) +
+                                                  ": expected the checksum " + std::to_string(expected) +
+                                                  ", found " + std::to_string(list.checksum));
+    }
+}
+
+} // namespace phoenix::replication

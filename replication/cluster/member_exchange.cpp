@@ -1,0 +1,232 @@
+#include <phoenix/replication/cluster/member_exchange.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/number_max.hpp>
+#include <phoenix/replication/shard/progress/ack_guard.hpp>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Maximum size of a frame with several rows, in words of eight bytes.
+constexpr std::size_t page_words = 64;
+/// One row raises a node's `listing` or `exclusion` by about this much at most, so that no mistake can exhaust them.
+constexpr std::uint64_t listing_step_max = 1U << 16U;
+
+[[nodiscard]] std::size_t size_of(const codec::member& row) noexcept {
+    return 8 + row.types.size() + row.skipped.size() + 3 * row.uncovered.size();
+}
+
+/// Returns the limits that a row specifies. A limit of 0 is replaced by its default.
+[[nodiscard]] codec::limits limits_of(const codec::member& row) noexcept {
+    codec::limits all;
+    all.object_bytes_max = row.object_bytes_max != 0 ? row.object_bytes_max : all.object_bytes_max;
+    all.frame_bytes_max = row.frame_bytes_max != 0 ? row.frame_bytes_max : all.frame_bytes_max;
+    all.entries_max = row.entries_max != 0 ? row.entries_max : all.entries_max;
+    all.key_bytes_max = row.key_bytes_max != 0 ? row.key_bytes_max : all.key_bytes_max;
+    return all;
+}
+
+/// Returns the size of the union of two ascending lists.
+[[nodiscard]] std::size_t joined_size(const std::vector<std::uint64_t>& a,
+                                      const std::vector<std::uint64_t>& b) {
+    return a.size() + static_cast<std::size_t>(std::ranges::count_if(
+                          b, [&](std::uint64_t each) { return !std::ranges::binary_search(a, each); }));
+}
+
+} // namespace
+
+member_exchange::member_exchange(member_list& members, const codec::limits& frames, std::size_t nodes_max,
+                                 std::function<void()> changed)
+    : members_(members), frames_(frames), nodes_max_(nodes_max), changed_(std::move(changed)) {}
+
+std::span<const codec::frame_kind> member_exchange::kinds() const noexcept {
+    static constexpr codec::frame_kind all[] = {codec::frame_kind::members};
+    return all;
+}
+
+bool member_exchange::forget(std::uint64_t node, bool is_reported, bool is_for_good) {
+    const bool is_linked =
+        std::ranges::any_of(links_, [&](const auto& each) { return each.second.node == node; });
+    if (!is_linked && is_reported && !members_.rows().contains(node)) {
+        members_.merge({.node = node});
+    }
+    if (is_linked || !members_.forget(node, is_for_good)) {
+        return false;
+    }
+    changed_();
+    request_tick();
+    return true;
+}
+
+void member_exchange::exclude(std::uint64_t node) {
+    members_.exclude(node);
+    changed_();
+    request_tick();
+}
+
+void member_exchange::check_rows(std::span<const codec::member> rows) const {
+    std::size_t nodes = members_.rows().size();
+    for (const codec::member& each : rows) {
+        limits_of(each).validate();
+        if (each.incarnation > number_max || each.listing > number_max) {
+            throw_error(errc::protocol_violation, "adding node " + std::to_string(each.node) +
+                                                      " to the members: expected numbers of at most " +
+                                                      std::to_string(number_max) + ", found incarnation " +
+                                                      std::to_string(each.incarnation) + " and listing " +
+                                                      std::to_string(each.listing));
+        }
+        if (!each.uncovered.empty() && each.uncovered.back().origin.incarnation > number_max) {
+            throw_error(errc::protocol_violation,
+                        "adding uncovered batches of node " + std::to_string(each.node) +
+                            ": expected incarnations of at most " + std::to_string(number_max));
+        }
+        const auto known = members_.rows().find(each.node);
+        nodes += known == members_.rows().end() ? 1 : 0;
+        if (known != members_.rows().end() && known->second.incarnation == each.incarnation &&
+            std::max(joined_size(known->second.types, each.types),
+                     joined_size(known->second.skipped, each.skipped)) > frames_.types_max) {
+            throw_error(errc::limit_exceeded, "adding types of node " + std::to_string(each.node) +
+                                                  ": expected at most " + std::to_string(frames_.types_max) +
+                                                  " (frames.types_max)");
+        }
+    }
+    if (nodes > members_.rows().size() && nodes > nodes_max_ + 1) {
+        throw_error(errc::limit_exceeded, "adding nodes to the members: expected at most " +
+                                              std::to_string(nodes_max_) + " others (nodes_max), found " +
+                                              std::to_string(nodes - 1));
+    }
+}
+
+void member_exchange::apply(std::span<const codec::member> rows) {
+    const std::uint64_t before = members_.changes().count();
+    for (const codec::member& each : rows) {
+        members_.merge(each);
+    }
+    // A row may have removed or excluded a node that is still linked to this one. That is undone.
+    for (const auto& [id, link] : links_) {
+        members_.restore(link.node);
+    }
+    if (members_.changes().count() != before) {
+        changed_();
+        request_tick();
+    }
+    check();
+}
+
+void member_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    if (guard_ != nullptr) {
+        guard_->check_incarnation(peer.replica, peer.replica);
+    }
+    check_rows({&peer.abilities, 1});
+    links_[link] = {peer.replica.node, 0, peer.replica.incarnation};
+    merge(peer.abilities);
+}
+
+void member_exchange::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    links_.erase(link);
+}
+
+void member_exchange::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
+    auto message = codec::decode<codec::members>(frame.payload(), frames_);
+    check_rows(message.rows);
+    link_state& from = links_.at(link);
+    for (codec::member& each : message.rows) {
+        if (guard_ != nullptr) {
+            guard_->check_incarnation({from.node, from.incarnation}, {each.node, each.incarnation});
+        }
+        discount(from, each);
+    }
+    apply(message.rows);
+}
+
+void member_exchange::discount(link_state& from, codec::member& row) const {
+    const auto known = members_.rows().find(row.node);
+    const std::uint64_t listing = known != members_.rows().end() ? known->second.listing : 0;
+    if (row.listing > listing + listing_step_max) {
+        row.listing = listing / 2 * 2 + listing_step_max + row.listing % 2;
+    } else if (row.listing >= listing_step_max && row.listing < listing && members_.number() == 0) {
+        // The peer has limited its step, and needs the row again.
+        from.changes_sent = 0;
+    }
+    const std::uint32_t exclusion = known != members_.rows().end() ? known->second.exclusion : 0;
+    if (row.exclusion > exclusion + listing_step_max) {
+        row.exclusion = static_cast<std::uint32_t>(exclusion / 2 * 2 + listing_step_max + row.exclusion % 2);
+    }
+    const auto is_described = [&](const auto& each) {
+        return each.second.node == row.node && each.second.incarnation == row.incarnation;
+    };
+    if (known != members_.rows().end() && known->second.incarnation == row.incarnation &&
+        (row.node == members_.self() || std::ranges::any_of(links_, is_described))) {
+        // The process has announced its types and limits itself.
+        row.types.clear();
+        row.object_bytes_max = row.frame_bytes_max = row.entries_max = row.key_bytes_max = 0;
+        if (row.node != from.node) {
+            row.skipped.clear();
+        }
+    }
+}
+
+void member_exchange::restore(const codec::member& row) {
+    limits_of(row).validate();
+    // The clock may be wrong at a start, so the limit for incarnations is the highest of any time.
+    if (row.incarnation > incarnation_max_at(number_max) || row.listing > number_max / 2) {
+        throw_error(errc::protocol_violation, "expected numbers that a node can reach, found incarnation " +
+                                                  std::to_string(row.incarnation) + " and listing " +
+                                                  std::to_string(row.listing));
+    }
+    merge(row);
+}
+
+void member_exchange::tick(net::monotonic_time /*now*/, protocol_output& out) {
+    for (auto& [id, link] : links_) {
+        if (link.changes_sent != members_.changes().count()) {
+            send_changes(id, link, out);
+        }
+    }
+}
+
+void member_exchange::send_changes(link_id link, link_state& to, protocol_output& out) {
+    codec::members page;
+    std::size_t used = 0;
+    const auto flush = [&] {
+        out.send(link, codec::encode(page, frames_));
+        page.rows.clear();
+        used = 0;
+    };
+    const auto add = [&](const codec::member& row) {
+        if (used > 0 && used + size_of(row) > page_words) {
+            flush();
+        }
+        used += size_of(row);
+        page.rows.push_back(row);
+    };
+    const auto add_changed = [&](std::uint64_t node) {
+        add(members_.rows().at(node));
+    };
+    if (!members_.changes().visit_since(to.changes_sent, add_changed)) {
+        for (const auto& [node, row] : members_.rows()) {
+            add(row);
+        }
+    }
+    if (!page.rows.empty()) {
+        flush();
+    }
+    to.changes_sent = members_.changes().count();
+}
+
+void member_exchange::check() const noexcept {
+    for (const auto& [id, link] : links_) {
+        const auto row = members_.rows().find(link.node);
+        PHOENIX_ASSERT(members_.number() != 0 || row == members_.rows().end() || row->second.listing % 2 == 0,
+                       "a linked node is listed", link.node);
+    }
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,78 @@
+// Exchanges the member list with all peers.
+//
+//   member_exchange exchange(members, limits, nodes_max, [] { ... });     // called when the list has changed
+//   self.add(exchange);
+//
+// Each peer receives the whole list first, and then the changes. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/limits.hpp>
+#include <phoenix/codec/session_messages.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/cluster/member_list.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <span>
+
+namespace phoenix::replication {
+
+class report_guard;
+
+class member_exchange final : public protocol {
+public:
+    /// `changed` is called after the list has changed. At most `nodes_max` other nodes are accepted.
+    member_exchange(member_list& members, const codec::limits& frames, std::size_t nodes_max,
+                    std::function<void()> changed);
+
+    [[nodiscard]] std::string_view name() const noexcept override { return "membership"; }
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
+    void link_down(net::monotonic_time now, link_id link) noexcept override;
+    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+    void tick(net::monotonic_time now, protocol_output& out) override;
+
+    /// Makes `guard` check the incarnations in the rows of peers. It must outlive the exchange.
+    void set_guard(const report_guard& guard) noexcept { guard_ = &guard; }
+
+    void merge(const codec::member& row) { apply({&row, 1}); }
+
+    /// Merges a row from this node's disk. Throws std::system_error if no peer could have sent it.
+    void restore(const codec::member& row);
+
+    /// Like member_list::forget(), but also returns false if the node is linked to this one. Set `is_reported` if the
+    /// node appears in a peer's report. The node can then be forgotten even if its row has not arrived.
+    bool forget(std::uint64_t node, bool is_reported = false, bool is_for_good = false);
+
+    /// Like member_list::exclude(). Precondition: the node is not linked to this one.
+    void exclude(std::uint64_t node);
+
+private:
+    struct link_state {
+        std::uint64_t node = 0;
+        std::uint64_t changes_sent = 0;
+        std::uint64_t incarnation = 0;
+    };
+
+    void send_changes(link_id link, link_state& to, protocol_output& out);
+    /// Checks rows from a peer. A wrong limit could stop all writes, since all members write within the lowest limits.
+    /// Throws std::system_error.
+    void check_rows(std::span<const codec::member> rows) const;
+    /// Removes the claims of a received row that this node knows better, or does not accept at once.
+    void discount(link_state& from, codec::member& row) const;
+    /// Merges rows into the list, and calls `changed_` if the list has changed.
+    void apply(std::span<const codec::member> rows);
+    void check() const noexcept;
+
+    member_list& members_;
+    const report_guard* guard_ = nullptr;
+    codec::limits frames_;
+    std::size_t nodes_max_;
+    std::function<void()> changed_;
+    std::map<link_id, link_state> links_;
+};
+
+} // namespace phoenix::replication

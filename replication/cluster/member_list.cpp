@@ -1,0 +1,305 @@
+#include <phoenix/replication/cluster/member_list.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/identity.hpp>
+
+#include <algorithm>
+#include <iterator>
+#include <tuple>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+[[nodiscard]] constexpr bool is_forgotten(const codec::member& row) noexcept {
+    return row.listing % 2 != 0;
+}
+
+void merge_into(std::vector<std::uint64_t>& list, const std::vector<std::uint64_t>& more) {
+    std::vector<std::uint64_t> both;
+    std::ranges::set_union(list, more, std::back_inserter(both));
+    list = std::move(both);
+}
+
+/// Joins two values of codec::member::uncovered.
+[[nodiscard]] std::vector<codec::vector_entry> join_uncovered(const std::vector<codec::vector_entry>& a,
+                                                              const std::vector<codec::vector_entry>& b) {
+    crdt::version_vector both = from_wire(a);
+    both.merge(from_wire(b));
+    std::vector<codec::vector_entry> latest = to_wire(both);
+    const auto kept = static_cast<std::ptrdiff_t>(std::min(latest.size(), codec::member::uncovered_max));
+    latest.erase(latest.begin(), latest.end() - kept);
+    return latest;
+}
+
+/// Joins two rows of one node. A later incarnation replaces only the types and the limits.
+void join(codec::member& known, const codec::member& row) {
+    const auto listing =
+        std::max(std::pair(known.listing, known.is_dismissed), std::pair(row.listing, row.is_dismissed));
+    std::vector<codec::vector_entry> uncovered = join_uncovered(known.uncovered, row.uncovered);
+    const bool is_named = known.is_named || row.is_named;
+    const std::uint32_t exclusion = std::max(known.exclusion, row.exclusion);
+    if (row.incarnation > known.incarnation) {
+        known = row;
+    } else if (row.incarnation == known.incarnation) {
+        merge_into(known.types, row.types);
+        merge_into(known.skipped, row.skipped);
+        // Known limits of one process differ only by a relay's mistake. One that is too low would stop writes.
+        known.object_bytes_max = std::max(known.object_bytes_max, row.object_bytes_max);
+        known.frame_bytes_max = std::max(known.frame_bytes_max, row.frame_bytes_max);
+        known.entries_max = std::max(known.entries_max, row.entries_max);
+        known.key_bytes_max = std::max(known.key_bytes_max, row.key_bytes_max);
+    }
+    std::tie(known.listing, known.is_dismissed) = listing;
+    known.uncovered = std::move(uncovered);
+    known.is_named = is_named;
+    known.exclusion = exclusion;
+}
+
+template <class Limit>
+void lower(Limit& limit, Limit other) noexcept {
+    limit = other != 0 ? std::min(limit, other) : limit;
+}
+
+} // namespace
+
+codec::limits lowered(codec::limits own, const codec::member& to) noexcept {
+    lower(own.object_bytes_max, to.object_bytes_max);
+    lower(own.frame_bytes_max, to.frame_bytes_max);
+    lower(own.entries_max, to.entries_max);
+    lower(own.key_bytes_max, to.key_bytes_max);
+    return own;
+}
+
+member_list::member_list(std::uint64_t self, std::vector<std::uint64_t> configured)
+    : self_(self), configured_(std::move(configured)) {
+    std::ranges::sort(configured_);
+}
+
+bool member_list::merge(const codec::member& row) {
+    const auto [place, is_new] = rows_.try_emplace(row.node, row);
+    codec::member& known = place->second;
+    const codec::member before = known;
+    join(known, row);
+    if (number_ != 0) {
+        known.listing = is_new ? 0 : before.listing;
+        known.is_dismissed = !is_new && before.is_dismissed;
+    }
+    const bool has_changed = is_new || known != before;
+    arrivals_ += is_new || known.incarnation != before.incarnation || known.listing != before.listing ||
+                         known.exclusion != before.exclusion
+                     ? 1
+                     : 0;
+    if (has_changed) {
+        changes_.note(row.node);
+    }
+    if (row.node == self_) {
+        restore(self_);
+    }
+    check();
+    return has_changed;
+}
+
+void member_list::add_uncovered(const crdt::replica_id& origin, std::uint64_t number) {
+    // A row for an unknown node would make that node a member.
+    if (rows_.contains(origin.node)) {
+        merge({.node = origin.node, .uncovered = {{to_wire(origin), number}}});
+    }
+}
+
+bool member_list::forget(std::uint64_t node, bool is_for_good) {
+    const auto found = rows_.find(node);
+    if (!configured_.empty() || node == self_ || found == rows_.end()) {
+        return false;
+    }
+    codec::member& row = found->second;
+    if (is_forgotten(row) && (row.is_dismissed || !is_for_good)) {
+        return false;
+    }
+    row.listing |= 1;
+    row.is_dismissed = is_for_good;
+    ++arrivals_;
+    changes_.note(node);
+    check();
+    return true;
+}
+
+void member_list::exclude(std::uint64_t node) {
+    const auto found = rows_.find(node);
+    const std::uint32_t before = found != rows_.end() ? found->second.exclusion : 0;
+    merge({.node = node, .exclusion = std::min(before | 1, codec::member::exclusion_max)});
+}
+
+void member_list::restore(std::uint64_t node) {
+    const auto found = rows_.find(node);
+    if (found != rows_.end() && found->second.exclusion % 2 != 0) {
+        ++found->second.exclusion;
+        ++arrivals_;
+        changes_.note(node);
+    }
+    if (number_ == 0 && found != rows_.end() && is_forgotten(found->second)) {
+        ++found->second.listing;
+        found->second.is_dismissed = false;
+        ++arrivals_;
+        changes_.note(node);
+    }
+}
+
+void member_list::adopt(const codec::agreed_list& list) {
+    PHOENIX_ASSERT(list.number >= number_ && list.number != 0, "the number of the list never decreases",
+                   list.number, number_);
+    number_ = list.number;
+    configured_.clear();
+    for (auto& [node, row] : rows_) {
+        row.listing = 0;
+        row.is_dismissed = false;
+    }
+    for (const codec::list_row& each : list.rows) {
+        codec::member& row = rows_[each.node];
+        row.node = each.node;
+        row.listing = each.listing;
+        row.is_dismissed = each.is_dismissed;
+        if (each.is_member()) {
+            configured_.push_back(each.node);
+        }
+    }
+    for (const auto& [node, row] : rows_) {
+        changes_.note(node);
+    }
+    ++arrivals_;
+    check();
+}
+
+bool member_list::is_listed(std::uint64_t node) const noexcept {
+    if (!configured_.empty()) {
+        return std::ranges::binary_search(configured_, node);
+    }
+    const auto found = rows_.find(node);
+    return found == rows_.end() || !is_forgotten(found->second);
+}
+
+bool member_list::is_awaited(std::uint64_t node) const {
+    return is_listed(node) && !std::ranges::binary_search(excluded(), node);
+}
+
+bool member_list::is_majority_without(std::vector<std::uint64_t> absent) const {
+    std::ranges::sort(absent);
+    merge_into(absent, excluded());
+    return derived().is_majority_without(absent);
+}
+
+bool member_list::derived_lists::is_majority_without(const std::vector<std::uint64_t>& absent) const {
+    const auto is_present = [&](std::uint64_t node) {
+        return !std::ranges::binary_search(absent, node);
+    };
+    // Each link has a dialled node at one end. So if only two were dialled, no group of linked nodes can lack both.
+    return 2 * std::ranges::count_if(electorate, is_present) > std::ssize(electorate) ||
+           (named.size() == 2 && std::ranges::all_of(named, is_present));
+}
+
+const member_list::derived_lists& member_list::derived() const {
+    if (derived_.changes == changes_.count()) {
+        return derived_;
+    }
+    derived_lists lists{changes_.count(), {}, configured_, {}};
+    for (const auto& [node, row] : rows_) {
+        if (!is_listed(node)) {
+            continue;
+        }
+        if (configured_.empty()) {
+            lists.electorate.push_back(node);
+        }
+        if (configured_.empty() && row.is_named) {
+            lists.named.push_back(node);
+        }
+        if (row.exclusion % 2 != 0) {
+            lists.excluded.push_back(node);
+        }
+    }
+    if (lists.named.size() >= 3) {
+        lists.electorate = lists.named;
+    }
+    if (!lists.is_majority_without(lists.excluded)) {
+        lists.excluded.clear();
+    }
+    return derived_ = std::move(lists);
+}
+
+std::uint64_t member_list::find_without(std::uint64_t type) const noexcept {
+    for (const auto& [node, row] : rows_) {
+        if (!row.types.empty() && is_listed(node) && !std::ranges::binary_search(row.types, type)) {
+            return node;
+        }
+    }
+    return 0;
+}
+
+std::uint64_t member_list::find_absent() const noexcept {
+    if (!excluded().empty()) {
+        return excluded().front();
+    }
+    const auto found = std::ranges::find_if(
+        rows_, [](const auto& each) { return is_forgotten(each.second) && !each.second.is_dismissed; });
+    return (configured_.empty() || number_ != 0) && found != rows_.end() ? found->first : 0;
+}
+
+std::vector<crdt::replica_id> member_list::find_uncovered(const crdt::version_vector& joined) const {
+    std::vector<crdt::replica_id> found;
+    for (const auto& [node, row] : rows_) {
+        for (const codec::vector_entry& each : row.uncovered) {
+            if (const crdt::replica_id origin = from_wire(each.origin); each.number > joined.at(origin)) {
+                found.push_back(origin);
+            }
+        }
+    }
+    return found;
+}
+
+codec::limits member_list::lowest_limits(const codec::limits& own) const noexcept {
+    codec::limits lowest = own;
+    for (const auto& [node, row] : rows_) {
+        if (is_listed(node)) {
+            lowest = lowered(lowest, row);
+        }
+    }
+    return lowest;
+}
+
+codec::limits member_list::limits_for(std::uint64_t node, const codec::limits& own) const noexcept {
+    const auto found = rows_.find(node);
+    return found != rows_.end() ? lowered(own, found->second) : own;
+}
+
+bool member_list::may_send(const crdt::replica_id& sender, std::uint64_t type) const noexcept {
+    const auto own = rows_.find(sender.node);
+    return own == rows_.end() || own->second.types.empty() || own->second.incarnation > sender.incarnation ||
+           std::ranges::any_of(rows_, [type](const auto& each) {
+               return std::ranges::binary_search(each.second.types, type) ||
+                      std::ranges::binary_search(each.second.skipped, type);
+           });
+}
+
+bool member_list::lacks_type(std::uint64_t node, std::uint64_t type) const noexcept {
+    const auto found = rows_.find(node);
+    return found != rows_.end() && !found->second.types.empty() &&
+           !std::ranges::binary_search(found->second.types, type);
+}
+
+bool member_list::has_all_for(std::uint64_t from, std::uint64_t to) const noexcept {
+    const auto source = rows_.find(from);
+    const auto target = rows_.find(to);
+    return source == rows_.end() || target == rows_.end() ||
+           std::ranges::none_of(source->second.skipped, [&](std::uint64_t type) {
+               return std::ranges::binary_search(target->second.types, type);
+           });
+}
+
+void member_list::check() const noexcept {
+    const auto own = rows_.find(self_);
+    PHOENIX_ASSERT(number_ != 0 || own == rows_.end() || !is_forgotten(own->second),
+                   "only an agreed list can lack the local node", self_, own->second.listing);
+    PHOENIX_ASSERT(number_ == 0 || !configured_.empty(), "an agreed list has a member", number_);
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,138 @@
+// The members of the cluster, and the object types and limits that each of them supports.
+//
+//   member_list members(self, {});                  // every node ever heard of, until it is forgotten
+//   members.merge(row);                             // from a peer
+//   if (const std::uint64_t node = members.find_without(type)) { ... }      // `node` does not know the type yet
+//
+// New types and higher limits are used only once every listed node supports them, whether it is linked or not. A node
+// whose types are unknown is assumed to support all types, and the same holds for limits.
+//
+// Each row describes one node. Rows form a lattice: nodes that have received the same rows, in any order, have
+// equal lists. A long absence alone never removes a node. Once an agreed list (list_exchange.hpp) is adopted, it alone
+// decides who is a member. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/limits.hpp>
+#include <phoenix/codec/list_messages.hpp>
+#include <phoenix/codec/member_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/core/change_log.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// Returns a copy of `own` whose limits for frames, entries, keys and objects do not exceed the known limits of `to`.
+[[nodiscard]] codec::limits lowered(codec::limits own, const codec::member& to) noexcept;
+
+class member_list {
+public:
+    /// `configured` contains all members' ids. If it is empty, every known node is a member until it is forgotten.
+    member_list(std::uint64_t self, std::vector<std::uint64_t> configured);
+
+    /// Joins a row. Returns true if it contained anything new.
+    bool merge(const codec::member& row);
+
+    /// Records that changes from the batches of `origin` up to `number` may have arrived without these batches.
+    void add_uncovered(const crdt::replica_id& origin, std::uint64_t number);
+
+    /// Removes a node from the list until it returns. Returns false if the members are configured or agreed, or if the
+    /// node is the local one, is unknown, or was already removed with the same `is_for_good`.
+    bool forget(std::uint64_t node, bool is_for_good = false);
+
+    /// Lets expiry and forgetting go on without a member (shard/gc/absence_monitor.hpp).
+    void exclude(std::uint64_t node);
+
+    /// Undoes forget() and exclude().
+    void restore(std::uint64_t node);
+
+    /// Replaces the members by those of an agreed list, which need not contain the local node.
+    void adopt(const codec::agreed_list& list);
+
+    /// The number of the agreed list; 0 if none was adopted.
+    [[nodiscard]] std::uint64_t number() const noexcept { return number_; }
+
+    /// The id of the local node.
+    [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
+
+    [[nodiscard]] bool is_listed(std::uint64_t node) const noexcept;
+
+    /// The ids of the excluded members, ascending. Exclusions count only while the other members are a majority.
+    [[nodiscard]] const std::vector<std::uint64_t>& excluded() const { return derived().excluded; }
+
+    /// True if expiry and forgetting wait for this node: it is listed, and not excluded.
+    [[nodiscard]] bool is_awaited(std::uint64_t node) const;
+
+    /// The ids of the members that count when majorities are computed, ascending. Configured and agreed members all
+    /// count. Otherwise, a node that no other node has dialled may only have passed through. Such nodes count only if
+    /// fewer than three nodes were dialled, since they are then needed to tell a majority from a minority.
+    [[nodiscard]] const std::vector<std::uint64_t>& electorate() const { return derived().electorate; }
+
+    /// True if a majority remains without the excluded members and those in `absent`.
+    [[nodiscard]] bool is_majority_without(std::vector<std::uint64_t> absent) const;
+
+    /// The ids of all members if they are configured or agreed, ascending; otherwise empty.
+    [[nodiscard]] const std::vector<std::uint64_t>& configured() const noexcept { return configured_; }
+
+    /// Returns a listed node that does not know a type; 0 if there is none.
+    [[nodiscard]] std::uint64_t find_without(std::uint64_t type) const noexcept;
+
+    /// Returns a node that is excluded, or that was removed, but not for good; 0 if there is none.
+    [[nodiscard]] std::uint64_t find_absent() const noexcept;
+
+    /// Returns the replicas, sorted, for which any node has called add_uncovered() with a batch beyond `joined`.
+    [[nodiscard]] std::vector<crdt::replica_id> find_uncovered(const crdt::version_vector& joined) const;
+
+    /// The number of times that a node was added, removed, excluded or restored, or got a later incarnation.
+    [[nodiscard]] std::uint64_t arrivals() const noexcept { return arrivals_; }
+
+    /// Returns `own`, lowered to the limits of all listed nodes.
+    [[nodiscard]] codec::limits lowest_limits(const codec::limits& own) const noexcept;
+
+    /// Returns `own`, lowered to the limits of one node, for frames that go only to that node.
+    [[nodiscard]] codec::limits limits_for(std::uint64_t node, const codec::limits& own) const noexcept;
+
+    /// False if the types of `sender` are known, and no node has announced or skipped this type.
+    [[nodiscard]] bool may_send(const crdt::replica_id& sender, std::uint64_t type) const noexcept;
+
+    /// True if the types of a node are known, and do not include this one.
+    [[nodiscard]] bool lacks_type(std::uint64_t node, std::uint64_t type) const noexcept;
+
+    /// False if `from` has skipped objects or changes of a type that `to` knows. A state transfer between them would
+    /// then be incomplete.
+    [[nodiscard]] bool has_all_for(std::uint64_t from, std::uint64_t to) const noexcept;
+
+    [[nodiscard]] const std::map<std::uint64_t, codec::member>& rows() const noexcept { return rows_; }
+
+    [[nodiscard]] const change_log<std::uint64_t>& changes() const noexcept { return changes_; }
+
+private:
+    /// Lists that follow from the rows, as of change number `changes`.
+    struct derived_lists {
+        std::optional<std::uint64_t> changes;
+        std::vector<std::uint64_t> named;
+        std::vector<std::uint64_t> electorate;
+        std::vector<std::uint64_t> excluded;
+
+        [[nodiscard]] bool is_majority_without(const std::vector<std::uint64_t>& absent) const;
+    };
+
+    [[nodiscard]] const derived_lists& derived() const;
+    void check() const noexcept;
+
+    std::uint64_t self_;
+    /// Ascending.
+    std::vector<std::uint64_t> configured_;
+    std::map<std::uint64_t, codec::member> rows_;
+    change_log<std::uint64_t> changes_;
+    std::uint64_t arrivals_ = 0;
+    std::uint64_t number_ = 0;
+    mutable derived_lists derived_;
+};
+
+} // namespace phoenix::replication

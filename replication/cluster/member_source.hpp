@@ -1,0 +1,80 @@
+// The interface between a node and the protocol that supplies its member list.
+//
+//   class list_exchange final : public protocol, public member_source { ... };
+//   here.add(exchange);                             // calls set_node()
+//
+// That protocol is called the source. A node with a source holds back each new link: only protocols that serve
+// outsiders (protocol::serves_outsiders) get the link until the source opens it. Links to peers without
+// codec::feature::agreed_list are open from the start; the source can refuse them in link_up(). All functions are
+// called on the loop's thread.
+#pragma once
+
+#include <phoenix/codec/list_messages.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace phoenix::replication {
+
+/// The operations of a node that only the source of its member list may use.
+class member_host {
+public:
+    virtual ~member_host() = default;
+
+    /// Replaces the members. A list with the number 0 leaves them as they are. The node is in the phase `loading` until
+    /// the first call, and whenever its list does not contain it.
+    virtual void adopt(const codec::agreed_list& list) = 0;
+
+    /// Passes a link that was held back to all protocols. If one of them throws, the link must be closed.
+    virtual void open_link(link_id link) = 0;
+
+    /// Closes a link. Calls protocol::link_down() of all protocols before it returns.
+    virtual void close_link(link_id link, const std::string& why) = 0;
+
+    /// Like node::dial() and node::stop_dialling().
+    virtual bool dial(const std::string& address) = 0;
+    virtual bool stop_dialling(std::string_view address) = 0;
+
+    /// Returns a text that names the dialled addresses without a link; empty if there are none.
+    [[nodiscard]] virtual std::string missing_peers() const = 0;
+
+    /// Refuses all further writes, and returns a vector that covers everything that the node has. Returns nothing while
+    /// some changes are too large to be sent, or cannot be put into batches yet (shard/delta/uncovered_objects.hpp). Also
+    /// returns nothing during a reload, and while the node's disk has changes that the reload has not brought back.
+    [[nodiscard]] virtual std::optional<crdt::version_vector> refuse_writes() = 0;
+
+    /// Undoes refuse_writes(), unless the node is stopping or was overtaken.
+    virtual void accept_writes() noexcept = 0;
+
+    [[nodiscard]] virtual bool is_overtaken() const noexcept = 0;
+
+    /// Like the functions of the same names in `protocol`, for all protocols of the node.
+    virtual void set_leaving(leaving_step step) = 0;
+    [[nodiscard]] virtual std::string leaving_obstacle() const = 0;
+
+    /// True if the node keeps its objects on disk.
+    [[nodiscard]] virtual bool keeps_data() const noexcept = 0;
+
+    /// True if the process `peer` is linked, and would have all of these batches after a crash.
+    [[nodiscard]] virtual bool is_durable_at(const crdt::replica_id& peer,
+                                             const crdt::version_vector& batches) const noexcept = 0;
+};
+
+class member_source {
+public:
+    virtual ~member_source() = default;
+
+    /// Called once, by node::add().
+    virtual void set_node(member_host& node) = 0;
+
+    /// True if this node is leaving, and enough members have its data.
+    [[nodiscard]] virtual bool has_handed_over() const noexcept = 0;
+
+    /// True if this node is one of those that found the list automatically.
+    [[nodiscard]] virtual bool is_founder() const noexcept = 0;
+};
+
+} // namespace phoenix::replication

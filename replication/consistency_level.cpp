@@ -1,0 +1,40 @@
+#include <phoenix/replication/consistency_level.hpp>
+
+namespace phoenix::replication {
+
+namespace {
+
+[[nodiscard]] std::string list_nodes(const std::vector<std::uint64_t>& nodes) {
+    std::string text;
+    for (const std::uint64_t node : nodes) {
+        text += (text.empty() ? "" : ", ") + std::to_string(node);
+    }
+    return text.empty() ? "none" : text;
+}
+
+} // namespace
+
+bool level::is_met_by(bool has_self, std::size_t others, std::size_t members) const noexcept {
+    const std::size_t total = others + (has_self ? 1 : 0);
+    switch (kind_) {
+    case kind::local:
+        return has_self;
+    case kind::nodes:
+        return total >= count_;
+    case kind::others:
+        return others >= count_;
+    case kind::majority:
+        return total > members / 2;
+    case kind::all:
+        return total >= members;
+    }
+    return false;
+}
+
+std::string to_text(const acknowledgements& result) {
+    return std::string(result.is_met ? "level met" : "level not met") + ": acknowledged by " +
+           list_nodes(result.nodes) + "; missing " + list_nodes(result.missing) +
+           (result.knows_members ? "" : "; this node does not know all members yet");
+}
+
+} // namespace phoenix::replication

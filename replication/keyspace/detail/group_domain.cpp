@@ -1,0 +1,97 @@
+#include <phoenix/replication/keyspace/detail/group_domain.hpp>
+
+#include <algorithm>
+#include <string>
+
+namespace phoenix::replication::placement::detail {
+
+namespace {
+
+/// A new holder should get each object once, rather than the history of its changes. So the log keeps only enough
+/// acknowledged batches for a peer that was a moment behind when its channel opened.
+constexpr std::size_t group_log_bytes_kept = 8UL * 1024;
+
+/// Returns the size limit for the frames inside an envelope.
+[[nodiscard]] std::uint32_t inner_frame_bytes(std::uint32_t outer) noexcept {
+    return outer - std::min(outer, codec::placement_envelope::overhead_bytes);
+}
+
+[[nodiscard]] bool handles(const protocol& which, codec::frame_kind kind) noexcept {
+    return std::ranges::find(which.kinds(), kind) != which.kinds().end();
+}
+
+} // namespace
+
+delta_options group_domain::options_for(delta_options node, const placement_options& how) noexcept {
+    node.frames.frame_bytes_max = inner_frame_bytes(node.frames.frame_bytes_max);
+    node.buffer_bytes_max = std::max<std::size_t>(how.log_bytes_max, node.frames.frame_bytes_max);
+    node.buffer_bytes_kept = group_log_bytes_kept;
+    return node;
+}
+
+// The domain's own member list has only this node, so its log keeps batches for linked copies alone. A copy that
+// returns gets the objects that have changed meanwhile.
+group_domain::group_domain(const service_state& shared, const crdt::replica_id& self)
+    : shared_(shared), objects_(shared.node.types, self, shared.node.store),
+      delta_(objects_, options_for(shared.node.delta, shared.options), {self.node}),
+      repair_(objects_, delta_.reports(), shared.node.repair, delta_.options().frames,
+              shared.node.repair_key) {
+    objects_.set_wall_clock(shared.node.cluster_time);
+    delta_.set_corruption_check(
+        [this](const stored_object& object) { return repair_.is_corrupt(object.place()); });
+    delta_.reports().set_phase(codec::node_phase::loading);
+    apply_members();
+}
+
+void group_domain::apply_members() {
+    objects_.select_versions([this](std::uint64_t type) { return shared_.find_without(type); });
+    objects_.limit_keys(shared_.key_bytes_max);
+}
+
+bool group_domain::is_incomplete() const noexcept {
+    return std::ranges::any_of(objects_.skipped_types(),
+                               [this](std::uint64_t type) { return shared_.member_types.contains(type); });
+}
+
+void group_domain::link_up(net::monotonic_time now, link_id link, link_peer process,
+                           std::uint64_t incarnation) {
+    process.replica.incarnation = incarnation;
+    process.abilities.frame_bytes_max = inner_frame_bytes(process.abilities.frame_bytes_max);
+    // Types that the peer has skipped in its node's own domain say nothing about this group.
+    process.abilities.skipped.clear();
+    delta_.reports().members().merge(process.abilities);
+    delta_.marks().link_up(now, link, process);
+    delta_.link_up(now, link, process);
+    repair_.link_up(now, link, process);
+}
+
+void group_domain::link_down(net::monotonic_time now, link_id link) noexcept {
+    delta_.marks().link_down(now, link);
+    delta_.link_down(now, link);
+    repair_.link_down(now, link);
+}
+
+void group_domain::receive(net::monotonic_time now, link_id link, std::span<const std::byte> frames) {
+    codec::frame_reader reader(delta_.options().frames);
+    reader.feed(frames, [&](const codec::received_frame& frame) {
+        if (handles(delta_, frame.kind())) {
+            delta_.receive(now, link, frame);
+        } else if (handles(repair_, frame.kind())) {
+            repair_.receive(now, link, frame);
+        } else if (!codec::is_optional(frame.kind())) {
+            throw_error(errc::protocol_violation, "expected a frame of a key group, found kind " +
+                                                      std::to_string(static_cast<int>(frame.kind())));
+        }
+    });
+    if (reader.buffered() > 0) {
+        throw_error(errc::protocol_violation, "expected whole frames in an envelope, found a partial one");
+    }
+}
+
+net::monotonic_time group_domain::tick(net::monotonic_time now, protocol_output& out) {
+    delta_.tick(now, out);
+    repair_.tick(now, out);
+    return std::min(delta_.next_tick(), repair_.next_tick());
+}
+
+} // namespace phoenix::replication::placement::detail

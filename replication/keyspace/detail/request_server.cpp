@@ -1,0 +1,186 @@
+#include <phoenix/replication/keyspace/detail/request_server.hpp>
+
+#include <phoenix/replication/cluster/member_list.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <limits>
+#include <string>
+#include <utility>
+
+namespace phoenix::replication::placement::detail {
+
+using codec::placement_action;
+using codec::reply_status;
+
+void request_server::accept(net::monotonic_time now, link_id from, codec::placement_request request) {
+    // The sender obeys its own limit, which may be higher than this node's.
+    if (from != local_link && ++shared_.links.at(from).serving > shared_.options.requests_max) {
+        return send(from, request.id, {.status = reply_status::elsewhere, .error = "too many requests"});
+    }
+    const net::monotonic_time deadline = net::later(now, std::chrono::microseconds(request.wait_us));
+    requests_.push_back({from, std::move(request), deadline});
+}
+
+void request_server::link_down(link_id link) noexcept {
+    std::erase_if(requests_, [link](const open_request& each) { return each.from == link; });
+}
+
+bool request_server::cancel(std::uint64_t id) noexcept {
+    return std::erase_if(requests_, [id](const open_request& each) {
+               return each.from == local_link && each.request.id == id;
+           }) > 0;
+}
+
+net::monotonic_time request_server::serve(net::monotonic_time now) {
+    // All new writes are applied before a batch is closed, so that they share it.
+    requests_.remove_if([this](open_request& each) {
+        auto failure = std::exchange(each.has_begun, true) ? std::nullopt : begin(each);
+        if (failure) {
+            send(each.from, each.request.id, *std::move(failure));
+            return true;
+        }
+        return false;
+    });
+    net::monotonic_time due = net::no_deadline;
+    requests_.remove_if([&](open_request& each) {
+        codec::placement_reply reply = count(now, each);
+        const bool is_met = reply.nodes.size() >= each.request.copies;
+        if (!is_met && each.deadline > now) {
+            due = std::min(due, each.deadline);
+            return false;
+        }
+        if (is_met && each.request.action == placement_action::read) {
+            try {
+                reply.state = read(each.request);
+            } catch (const std::exception& e) {
+                reply = {.status = reply_status::refused, .error = e.what()};
+            }
+        }
+        send(each.from, each.request.id, std::move(reply));
+        return true;
+    });
+    return due;
+}
+
+std::optional<codec::placement_reply> request_server::begin(open_request& open) {
+    const codec::placement_request& request = open.request;
+    if (!group_.serves()) {
+        return codec::placement_reply{.status = reply_status::elsewhere, .error = "the group is moving"};
+    }
+    const object_store& objects = group_.domain()->objects();
+    const std::uint64_t before = objects.changes();
+    try {
+        if (request.action == placement_action::read) {
+            static_cast<void>(type_of(request));
+        } else {
+            group_.restart_handover();
+            open.has_own_delta = write(request);
+        }
+        return std::nullopt;
+    } catch (const std::exception& e) {
+        return codec::placement_reply{.status = objects.changes() == before ? reply_status::refused
+                                                                            : reply_status::failed,
+                                      .error = e.what()};
+    }
+}
+
+bool request_server::write(const codec::placement_request& request) {
+    object_store& objects = group_.domain()->objects();
+    if (request.action == placement_action::remove) {
+        const stored_object* const found = objects.find_object(type_of(request), request.key);
+        if (found == nullptr || found->is_removed()) {
+            return false;
+        }
+        objects.remove(found->place());
+        return true;
+    }
+    const auto found = shared_.operations.find(request.target);
+    if (found == shared_.operations.end()) {
+        throw_error(errc::unknown_type,
+                    "node " + std::to_string(shared_.self.node) +
+                        " does not know the operation: expected define() on every member");
+    }
+    return found->second(objects, request.key, request.argument);
+}
+
+const object_type& request_server::type_of(const codec::placement_request& request) const {
+    const object_type* const type = shared_.node.types.find(request.target);
+    if (type == nullptr) {
+        throw_error(errc::unknown_type,
+                    "node " + std::to_string(shared_.self.node) +
+                        " does not know the type: expected it to be registered on every member");
+    }
+    return *type;
+}
+
+codec::placement_reply request_server::count(net::monotonic_time now, open_request& open) {
+    group_domain& domain = *group_.domain();
+    delta_machine& delta = domain.delta();
+    const bool is_read = open.request.action == placement_action::read;
+    const bool needs_peers = open.request.copies > (group_.counts_here() ? 1U : 0U);
+    if (needs_peers && !is_read && !open.batches) {
+        const std::uint64_t last = delta.close_batch(now);
+        // A delta leaves out any effect that the object had already, so the write also relies on earlier batches.
+        open.batches = open.has_own_delta ? delta.joined() : delta.covered();
+        // No node ever reports the highest number, so a change that cannot be sent is never acknowledged.
+        open.batches->advance(
+            delta.self(), delta.has_withheld_changes() ? std::numeric_limits<std::uint64_t>::max() : last);
+        delta.request_reports();
+    }
+    const auto has_acknowledged = [&](link_id link, const group_peer& peer) {
+        if (!needs_peers || !peer.is_loaded_holder() || !peer.channel) {
+            return false;
+        }
+        return is_read ? open.probe.has_caught_up(domain, link, peer)
+                       : open.batches && open.batches->leq(delta.reports().link(link).has);
+    };
+    codec::placement_reply reply;
+    for (const std::uint64_t node : group_.holders()) {
+        const bool counts =
+            node == shared_.self.node
+                ? group_.counts_here()
+                : std::ranges::any_of(group_.peers(), [&](const auto& each) {
+                      return each.second.node == node && has_acknowledged(each.first, each.second);
+                  });
+        (counts ? reply.nodes : reply.missing).push_back(node);
+    }
+    return reply;
+}
+
+std::vector<std::byte> request_server::read(const codec::placement_request& request) const {
+    crdt::byte_writer state;
+    if (const stored_object* const found =
+            group_.domain()->objects().find_object(type_of(request), request.key)) {
+        object_store::write_state(*found, request.target, state);
+    }
+    return {state.bytes().begin(), state.bytes().end()};
+}
+
+void request_server::send(link_id to, std::uint64_t id, codec::placement_reply reply) {
+    reply.id = id;
+    if (to == local_link) {
+        shared_.local_replies.push_back(std::move(reply));
+        return;
+    }
+    service_link& link = shared_.links.at(to);
+    --link.serving;
+    const codec::limits bounds = lowered(shared_.node.delta.frames, link.process.abilities);
+    constexpr std::size_t error_bytes_max = 256;
+    // An upper bound for the fields of fixed size.
+    constexpr std::size_t fields_bytes = 128;
+    const std::size_t bytes = reply.state.size() + fields_bytes +
+                              sizeof(std::uint64_t) * (reply.nodes.size() + reply.missing.size());
+    if (bytes > bounds.frame_bytes_max) {
+        reply = {.id = id,
+                 .status = reply_status::refused,
+                 .error = "forwarding an object: expected a reply of at most " +
+                          std::to_string(bounds.frame_bytes_max) + " bytes (frames.frame_bytes_max), found " +
+                          std::to_string(bytes)};
+    }
+    reply.error.resize(std::min({reply.error.size(), error_bytes_max, std::size_t{bounds.text_bytes_max}}));
+    shared_.out.send(to, codec::encode(reply, bounds));
+}
+
+} // namespace phoenix::replication::placement::detail

@@ -1,0 +1,62 @@
+// Carries out the reads and writes of one key group, and answers each once it has met its level or its time is up.
+//
+// A node counts towards a level if it is a holder according to this node's member list. It must also have announced
+// that it has loaded its copy and will keep it. Not thread-safe.
+#pragma once
+
+#include <phoenix/replication/keyspace/detail/shard_replica.hpp>
+
+#include <cstdint>
+#include <list>
+#include <optional>
+
+namespace phoenix::replication::placement::detail {
+
+class request_server {
+public:
+    request_server(service_state& shared, key_group& group) noexcept : shared_(shared), group_(group) {}
+
+    /// Queues a request for the next serve(). `from` may be `local_link`.
+    void accept(net::monotonic_time now, link_id from, codec::placement_request request);
+
+    void link_down(link_id link) noexcept;
+
+    /// Drops a request of this node without a reply. Returns false if the request has been answered already.
+    [[nodiscard]] bool cancel(std::uint64_t id) noexcept;
+
+    /// Returns the latest time for the next call. The group needs a tick afterwards.
+    [[nodiscard]] net::monotonic_time serve(net::monotonic_time now);
+
+    [[nodiscard]] bool empty() const noexcept { return requests_.empty(); }
+
+private:
+    struct open_request {
+        link_id from;
+        codec::placement_request request;
+        net::monotonic_time deadline;
+        bool has_begun = false;
+        /// False if a write may have changed nothing. It then relies on an earlier write, which any node may have made.
+        bool has_own_delta = false;
+        /// The batches that a holder needs to acknowledge a write; empty until the write is in a batch.
+        std::optional<crdt::version_vector> batches = {};
+        /// The questions of a read.
+        vector_probe probe = {};
+    };
+
+    /// Checks a request, and applies it if it is a write. Returns a reply if the request has failed.
+    [[nodiscard]] std::optional<codec::placement_reply> begin(open_request& open);
+    /// Returns false if the write may have changed nothing.
+    [[nodiscard]] bool write(const codec::placement_request& request);
+    [[nodiscard]] const object_type& type_of(const codec::placement_request& request) const;
+    /// Returns the holders that have acknowledged the request so far.
+    [[nodiscard]] codec::placement_reply count(net::monotonic_time now, open_request& open);
+    [[nodiscard]] std::vector<std::byte> read(const codec::placement_request& request) const;
+    void send(link_id to, std::uint64_t id, codec::placement_reply reply);
+
+    service_state& shared_;
+    key_group& group_;
+    /// In the order of arrival. The node keeps its copy of the group while any request is in progress.
+    std::list<open_request> requests_;
+};
+
+} // namespace phoenix::replication::placement::detail

@@ -1,0 +1,97 @@
+// The state that all parts of a placement_service share, and the state that the groups of one key space share.
+#pragma once
+
+#include <phoenix/codec/placement_messages.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/keyspace/domain_settings.hpp>
+#include <phoenix/replication/keyspace/placement_options.hpp>
+#include <phoenix/replication/keyspace/placement_service.hpp>
+#include <phoenix/replication/keyspace/placement_status.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::placement::detail {
+
+/// Stands for this node wherever a request or a reply needs a link.
+inline constexpr link_id local_link{~std::uint64_t{0}};
+
+struct service_link {
+    link_peer process;
+    /// The number of the peer's requests that this node has not answered yet.
+    std::size_t serving = 0;
+    /// The number of this node's requests that the peer has not answered yet, and how many of these were given up.
+    std::size_t asked = 0;
+    std::size_t overdue = 0;
+};
+
+struct service_state {
+    /// Returns a member that does not know this version of a type; 0 if there is none.
+    [[nodiscard]] std::uint64_t find_without(std::uint64_t type) const noexcept {
+        const auto found = members_without.find(type);
+        return found != members_without.end() ? found->second : 0;
+    }
+
+    /// Returns the id of the previous version of the type while a member needs it; otherwise that of the latest.
+    [[nodiscard]] std::uint64_t common_version(const object_type& type) const noexcept {
+        return type.previous_id() != 0 && find_without(type.id()) != 0 ? type.previous_id() : type.id();
+    }
+
+    placement_options options;
+    domain_settings node;
+    std::map<std::uint64_t, operation_body> operations;
+    std::function<void()> request_tick;
+    std::map<link_id, service_link> links;
+    /// Belongs to the node. The node exists as long as `links` is not empty.
+    const failure_detector* detector = nullptr;
+
+    // --- The node, as of the last tick.
+
+    crdt::replica_id self;
+    /// Ascending. This node is missing if it is not a member.
+    std::vector<std::uint64_t> members;
+    std::map<std::uint64_t, std::uint64_t> members_without;
+    /// The versions of types that at least one member knows.
+    std::set<std::uint64_t> member_types;
+    /// The longest key that all members accept.
+    std::size_t key_bytes_max = 0;
+    /// True once the node has caught up with its peers. Until then, its member list may be incomplete.
+    bool has_started = false;
+    /// True if the node is about to leave the member list. Its groups then move to other members.
+    bool is_leaving = false;
+    /// True if the node is stopping, was overtaken, or has asked to be taken off the list. It then gives up its groups.
+    bool is_retiring = false;
+
+    // --- Output, which the next tick passes on.
+
+    protocol_output out;
+    std::vector<codec::placement_reply> local_replies;
+    std::uint64_t last_offer = 0;
+};
+
+struct space_state {
+    /// The number of holders that level::majority needs.
+    [[nodiscard]] std::size_t majority() const noexcept { return options.factor / 2 + 1; }
+
+    service_state& shared;
+    const space_options options;
+    const std::uint64_t id;
+    /// The nodes among which the holders are chosen, ascending: the members, except those known to be leaving.
+    std::vector<std::uint64_t> candidates = {};
+    /// A hash of `candidates`; 0 before the first tick.
+    std::uint64_t view = 0;
+    /// The other members that have not announced the same view as this node, ascending; and the number of them that
+    /// have announced no view at all.
+    std::vector<std::uint64_t> awaited = {};
+    std::size_t unreachable = 0;
+    /// The number of groups that are receiving their first data; at most placement_options::moves_max.
+    std::size_t moves = 0;
+    space_counters counters = {};
+};
+
+} // namespace phoenix::replication::placement::detail

@@ -1,0 +1,300 @@
+#include <phoenix/replication/keyspace/detail/space_machine.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/keyspace/rendezvous.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <span>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::placement::detail {
+
+namespace {
+
+constexpr net::monotonic_time at_once{};
+
+[[nodiscard]] std::string describe_layout(std::uint32_t groups, std::uint32_t factor) {
+    return std::to_string(groups) + " groups with factor " + std::to_string(factor);
+}
+
+} // namespace
+
+space_machine::space_machine(service_state& shared, const space_options& how)
+    : space_{shared, how, space_id(how.name)} {
+    for (std::uint32_t number = 0; number < how.groups; ++number) {
+        slots_.emplace_back(space_, number);
+    }
+}
+
+// --- Input.
+
+void space_machine::reassign(net::monotonic_time now, bool was_alone) {
+    is_census_due_ = true;
+    space_.candidates = find_candidates();
+    space_.view = crdt::bytes_hash(space_.candidates) | 1U;
+    for (slot& each : slots_) {
+        each.group.reassign(now, was_alone);
+    }
+}
+
+std::vector<std::uint64_t> space_machine::find_candidates() const {
+    // A leaving node with copies is left out only while it is linked. So a new holder knows these copies, and loads them.
+    std::map<std::uint64_t, bool> is_leaving;
+    for (const auto& [node, until] : departed_) {
+        is_leaving[node] = true;
+    }
+    for (const auto& [link, peer] : links_) {
+        is_leaving[shared().links.at(link).process.replica.node] = peer.is_leaving;
+    }
+    is_leaving[shared().self.node] = shared().is_leaving;
+    std::vector<std::uint64_t> found = shared().members;
+    std::erase_if(found, [&](std::uint64_t node) { return is_leaving[node]; });
+    // If all members want to leave, one of them must wait until the others are gone.
+    if (found.empty() && !shared().members.empty()) {
+        found.push_back(shared().members.front());
+    }
+    return found;
+}
+
+void space_machine::link_up(link_id link) {
+    is_census_due_ = true;
+    links_[link] = {};
+    departed_.erase(shared().links.at(link).process.replica.node);
+    for (slot& each : slots_) {
+        each.group.link_up(link);
+    }
+}
+
+void space_machine::link_down(net::monotonic_time now, link_id link) noexcept {
+    is_census_due_ = true;
+    const auto has_freed_copy = [link](const slot& each) {
+        return each.group.peers().at(link).theirs.stage == codec::copy_stage::absent;
+    };
+    if (const auto closed = links_.find(link);
+        closed != links_.end() && closed->second.is_leaving && std::ranges::all_of(slots_, has_freed_copy)) {
+        departed_[shared().links.at(link).process.replica.node] =
+            net::later(now, shared().options.load_timeout);
+    }
+    links_.erase(link);
+    news_.erase(link);
+    for (slot& each : slots_) {
+        each.group.link_down(now, link);
+        each.requests.link_down(link);
+    }
+}
+
+void space_machine::receive(net::monotonic_time now, link_id link, const codec::placement_copies& message) {
+    space_link& from = links_.at(link);
+    if (message.groups != options().groups || message.factor != options().factor) {
+        if (!std::exchange(from.is_mismatched, true)) {
+            const std::uint64_t peer = shared().links.at(link).process.replica.node;
+            space_.shared.out.log(net::log_level::error, "space_mismatch",
+                                  "key space '" + options().name + "' is not shared with node " +
+                                      std::to_string(peer) + ": expected " +
+                                      describe_layout(options().groups, options().factor) + ", found " +
+                                      describe_layout(message.groups, message.factor) +
+                                      "; use the same space_options on all members",
+                                  {{"space", options().name}, {"peer", peer}});
+        }
+        return;
+    }
+    for (const codec::placement_copy& each : message.copies) {
+        schedule(each.group, at_once);
+        slots_[each.group].group.receive(now, link, each);
+    }
+    if (message.view != 0 && (from.view != message.view || from.is_leaving != message.is_leaving)) {
+        from.view = message.view;
+        from.is_leaving = message.is_leaving;
+        is_census_due_ = true;
+    }
+}
+
+void space_machine::receive(net::monotonic_time now, link_id link,
+                            const codec::placement_envelope& envelope) {
+    if (envelope.address.group >= slots_.size()) {
+        throw_error(errc::protocol_violation, "expected a group below " + std::to_string(slots_.size()) +
+                                                  ", found " + std::to_string(envelope.address.group));
+    }
+    const auto group = static_cast<std::uint32_t>(envelope.address.group);
+    schedule(group, at_once);
+    slots_[group].group.receive(now, link, envelope);
+}
+
+void space_machine::accept(net::monotonic_time now, link_id from, codec::placement_request request) {
+    const std::uint32_t group = group_of(request.key, options().groups);
+    schedule(group, at_once);
+    slots_[group].requests.accept(now, from, std::move(request));
+}
+
+// --- Ticks.
+
+void space_machine::schedule(std::uint32_t group, net::monotonic_time due) {
+    net::monotonic_time& scheduled = slots_[group].due;
+    if (due == scheduled) {
+        return;
+    }
+    if (due != net::no_deadline) {
+        timers_.emplace(due, group);
+    }
+    timers_.erase({std::exchange(scheduled, due), group});
+}
+
+void space_machine::take_census() {
+    space_.awaited.clear();
+    space_.unreachable = 0;
+    std::map<std::uint64_t, std::uint64_t> views;
+    for (const auto& [link, peer] : links_) {
+        // An overtaken process has the earlier link, so the view of its successor prevails.
+        if (peer.view != 0) {
+            views[shared().links.at(link).process.replica.node] = peer.view;
+        }
+    }
+    for (const std::uint64_t node : shared().members) {
+        if (node != shared().self.node && views[node] != space_.view) {
+            space_.awaited.push_back(node);
+            space_.unreachable += views[node] == 0 ? 1 : 0;
+        }
+    }
+    for (std::uint32_t group = 0; group < slots_.size(); ++group) {
+        schedule(group, at_once);
+    }
+    is_census_due_ = false;
+}
+
+void space_machine::tick(net::monotonic_time now, protocol_output& out) {
+    const bool has_changed =
+        std::erase_if(departed_, [now](const auto& each) { return each.second <= now; }) > 0 ||
+        is_census_due_;
+    if (has_changed) {
+        if (find_candidates() != space_.candidates) {
+            reassign(now, false);
+        }
+        take_census();
+    }
+    std::vector<std::uint32_t> due;
+    for (auto each = timers_.begin(); each != timers_.end() && each->first <= now; ++each) {
+        due.push_back(each->second);
+    }
+    bool has_move_ended = false;
+    for (const std::uint32_t group : due) {
+        const std::size_t moves = space_.moves;
+        tick_group(now, group);
+        has_move_ended = has_move_ended || space_.moves < moves;
+    }
+    for (std::uint32_t group = 0; has_move_ended && group < slots_.size(); ++group) {
+        if (slots_[group].group.needs_source()) {
+            schedule(group, at_once);
+        }
+    }
+    if (has_changed || !news_.empty()) {
+        send_announcements(out);
+    }
+    PHOENIX_ASSERT(space_.moves <= shared().options.moves_max, "the number of moves is bounded",
+                   space_.moves);
+}
+
+void space_machine::tick_group(net::monotonic_time now, std::uint32_t group) {
+    slot& due = slots_[group];
+    try {
+        const net::monotonic_time requests_due = due.requests.serve(now);
+        schedule(group, std::min(requests_due, due.group.tick(now, !due.requests.empty(), news_)));
+    } catch (const std::exception& e) {
+        schedule(group, net::later(now, std::chrono::seconds(1)));
+        space_.shared.out.log(net::log_level::error, "group_failed",
+                              "group " + std::to_string(group) + " of '" + options().name +
+                                  "' failed, and is tried again within a second: " + e.what(),
+                              {{"space", options().name}, {"group", std::uint64_t{group}}});
+    }
+}
+
+void space_machine::send_announcements(protocol_output& out) {
+    for (auto& [link, peer] : links_) {
+        std::span<const codec::placement_copy> rest = news_[link];
+        while (!rest.empty() || peer.told_view != space_.view || peer.told_leaving != shared().is_leaving) {
+            const auto page = rest.first(std::min(rest.size(), codec::placement_copies::page_size));
+            rest = rest.subspan(page.size());
+            peer.told_view = rest.empty() ? space_.view : 0;
+            peer.told_leaving = shared().is_leaving;
+            out.send(link, codec::encode(codec::placement_copies{id(),
+                                                                 options().groups,
+                                                                 options().factor,
+                                                                 peer.told_view,
+                                                                 {page.begin(), page.end()},
+                                                                 peer.told_leaving}));
+        }
+    }
+    news_.clear();
+}
+
+net::monotonic_time space_machine::next_tick() const noexcept {
+    if (is_census_due_) {
+        return at_once;
+    }
+    net::monotonic_time next = timers_.empty() ? net::no_deadline : timers_.begin()->first;
+    for (const auto& [node, until] : departed_) {
+        next = std::min(next, until);
+    }
+    return next;
+}
+
+// --- Status.
+
+bool space_machine::delays_stop() const noexcept {
+    return std::ranges::any_of(
+        slots_, [](const slot& each) { return each.group.is_handing_over() || !each.requests.empty(); });
+}
+
+std::string space_machine::leaving_obstacle() const {
+    for (std::uint32_t number = 0; number < slots_.size(); ++number) {
+        if (group(number).is_needed()) {
+            return "group " + std::to_string(number) + " of '" + options().name +
+                   "' has not moved to other members" + describe_holders(number);
+        }
+    }
+    return {};
+}
+
+void space_machine::expect_node() const {
+    if (shared().node.loop == nullptr) {
+        throw_error(errc::invalid_options, "using key space '" + options().name +
+                                               "': expected its service to be passed to node::add() first");
+    }
+}
+
+std::string space_machine::describe_unserved(std::uint32_t number) const {
+    return "no holder of group " + std::to_string(number) +
+           " was linked, loaded and ready for a request in time" + describe_holders(number);
+}
+
+std::string space_machine::describe_holders(std::uint32_t number) const {
+    std::string text;
+    const auto add_nodes = [&text](const char* label, const std::vector<std::uint64_t>& nodes) {
+        for (const std::uint64_t node : nodes) {
+            text += (node == nodes.front() ? label : ", ") + std::to_string(node);
+        }
+    };
+    add_nodes("; holders: ", group(number).holders());
+    add_nodes("; members that are unreachable, lack the key space or have another member list: ",
+              space_.awaited);
+    return text;
+}
+
+space_status space_machine::status() const {
+    space_status now{.name = options().name,
+                     .has_started = shared().has_started,
+                     .awaited = space_.awaited,
+                     .counters = space_.counters};
+    for (const slot& each : slots_) {
+        const group_status group = each.group.status();
+        now.loading += group.role == group_role::loading ? 1 : 0;
+        now.holding += group.role == group_role::holding ? 1 : 0;
+        now.leaving += group.role == group_role::leaving ? 1 : 0;
+        now.objects += group.objects;
+    }
+    return now;
+}
+
+} // namespace phoenix::replication::placement::detail

@@ -1,0 +1,112 @@
+// One key space on one node, as a pure state machine: it passes input to the groups, ticks those that are due, and
+// announces this node's copies to the peers. Not thread-safe.
+#pragma once
+
+#include <phoenix/replication/keyspace/detail/shard_replica.hpp>
+#include <phoenix/replication/keyspace/detail/request_server.hpp>
+#include <phoenix/replication/keyspace/detail/service_state.hpp>
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::placement::detail {
+
+class space_machine {
+public:
+    /// `shared` must outlive the machine.
+    space_machine(service_state& shared, const space_options& how);
+
+    space_machine(const space_machine&) = delete;
+    space_machine& operator=(const space_machine&) = delete;
+
+    /// Must be called when the node's condition in service_state has changed. For `was_alone`, see key_group.
+    void reassign(net::monotonic_time now, bool was_alone);
+
+    void link_up(link_id link);
+    void link_down(net::monotonic_time now, link_id link) noexcept;
+    void receive(net::monotonic_time now, link_id link, const codec::placement_copies& message);
+    void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
+    void accept(net::monotonic_time now, link_id from, codec::placement_request request);
+
+    /// See request_server::cancel().
+    [[nodiscard]] bool cancel(std::uint32_t group, std::uint64_t id) noexcept {
+        return slots_[group].requests.cancel(id);
+    }
+
+    /// Appends announcements to `out`. All other output goes to service_state::out.
+    void tick(net::monotonic_time now, protocol_output& out);
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept;
+
+    [[nodiscard]] bool delays_stop() const noexcept;
+
+    /// Names a group that this node holds, or whose holders still need its copy. Returns an empty string if there is none.
+    [[nodiscard]] std::string leaving_obstacle() const;
+
+    /// Throws errc::invalid_options unless the service was added to a node.
+    void expect_node() const;
+
+    /// Returns the reason why no node has accepted a request for a group.
+    [[nodiscard]] std::string describe_unserved(std::uint32_t number) const;
+
+    [[nodiscard]] const service_state& shared() const noexcept { return space_.shared; }
+
+    [[nodiscard]] const space_options& options() const noexcept { return space_.options; }
+
+    [[nodiscard]] std::uint64_t id() const noexcept { return space_.id; }
+
+    [[nodiscard]] space_counters& counters() noexcept { return space_.counters; }
+
+    [[nodiscard]] const key_group& group(std::uint32_t number) const { return slots_.at(number).group; }
+
+    [[nodiscard]] space_status status() const;
+
+private:
+    struct slot {
+        slot(space_state& space, std::uint32_t number)
+            : group(space, number), requests(space.shared, group) {}
+
+        key_group group;
+        request_server requests;
+        net::monotonic_time due = net::no_deadline;
+    };
+
+    struct space_link {
+        /// The last view that was announced in each direction; 0 before the first.
+        std::uint64_t view = 0;
+        std::uint64_t told_view = 0;
+        /// The last value of codec::placement_copies::is_leaving in each direction.
+        bool is_leaving = false;
+        bool told_leaving = false;
+        /// True if the peer has other options for this key space. Its announcements are then ignored.
+        bool is_mismatched = false;
+    };
+
+    void schedule(std::uint32_t group, net::monotonic_time due);
+    [[nodiscard]] std::vector<std::uint64_t> find_candidates() const;
+    /// Returns the holders of a group and the awaited members, as the end of an error message.
+    [[nodiscard]] std::string describe_holders(std::uint32_t number) const;
+    /// Recounts the awaited members, and makes all groups due.
+    void take_census();
+    void tick_group(net::monotonic_time now, std::uint32_t group);
+    void send_announcements(protocol_output& out);
+
+    space_state space_;
+    std::deque<slot> slots_;
+    /// An entry for each slot whose `due` is not net::no_deadline.
+    std::set<std::pair<net::monotonic_time, std::uint32_t>> timers_;
+    std::map<link_id, space_link> links_;
+    /// Leaving members whose link has closed after they had freed all copies, and the time until which they do not count
+    /// as candidates. Such a node closes its links a moment before this node adopts the list without it.
+    std::map<std::uint64_t, net::monotonic_time> departed_;
+    announcements news_;
+    /// True if a link, a view or the member list has changed since the last tick.
+    bool is_census_due_ = false;
+};
+
+} // namespace phoenix::replication::placement::detail

@@ -1,0 +1,46 @@
+// The settings that a node shares with a protocol that hosts further replication domains.
+//
+//   class archive final : public protocol, public domain_host {
+//       void configure(const domain_settings& node) override { ... }
+//   };
+//   here.add(own_archive);                          // calls configure()
+#pragma once
+
+#include <phoenix/replication/shard/repair/repair_options.hpp>
+#include <phoenix/replication/shard/delta/delta_options.hpp>
+#include <phoenix/replication/shard/store/store_options.hpp>
+#include <phoenix/replication/shard/store/type_registry.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <vector>
+
+namespace phoenix::net {
+class loop;
+}
+
+namespace phoenix::replication::placement {
+
+struct domain_settings {
+    net::loop* loop = nullptr;
+    type_registry types = {};
+    store_options store = {};
+    delta_options delta = {};
+    repair_options repair = {};
+    /// The key for the hashes of anti-entropy.
+    std::vector<std::byte> repair_key = {};
+    /// Both functions refer to the node. A protocol outlives its node, so use them only during calls from the node.
+    std::function<std::uint64_t()> cluster_time = {};
+    std::function<bool()> is_overtaken = {};
+};
+
+class domain_host {
+public:
+    virtual ~domain_host() = default;
+
+    /// Called once, by node::add(). If this throws, the protocol is not added.
+    virtual void configure(const domain_settings& node) = 0;
+};
+
+} // namespace phoenix::replication::placement

@@ -1,0 +1,130 @@
+#include <phoenix/replication/keyspace/keyspace.hpp>
+
+#include <phoenix/replication/keyspace/detail/request_client.hpp>
+#include <phoenix/replication/keyspace/detail/space_machine.hpp>
+#include <phoenix/replication/keyspace/rendezvous.hpp>
+
+#include <algorithm>
+
+namespace phoenix::replication::placement {
+
+namespace {
+
+/// Returns the number of holders that must acknowledge a request. It is 0 if the node that carries it out is enough.
+[[nodiscard]] std::uint32_t copies_for(level wanted, const space_options& space) {
+    const std::string expected = "using key space '" + space.name + "': expected a level ";
+    if (wanted.is_durable()) {
+        throw_error(errc::invalid_options,
+                    expected + "that is not durable, since placed objects are not on disk");
+    }
+    if (wanted.is_met_by(true, 0, space.factor) && !wanted.is_met_by(false, space.factor, space.factor)) {
+        return 0;
+    }
+    for (std::uint32_t copies = 1; copies <= space.factor; ++copies) {
+        if (wanted.is_met_by(true, copies - 1, space.factor)) {
+            return copies;
+        }
+    }
+    throw_error(errc::invalid_options, expected + "that " + std::to_string(space.factor) +
+                                           " nodes can meet (space_options::factor)");
+}
+
+[[nodiscard]] acknowledgements acknowledged_in(const codec::placement_reply& reply, std::uint32_t copies,
+                                               std::uint64_t self) {
+    const auto own = static_cast<std::size_t>(std::ranges::count(reply.nodes, self));
+    return {.is_met = reply.status == codec::reply_status::done && reply.nodes.size() >= copies,
+            .nodes = reply.nodes,
+            .missing = reply.missing,
+            .others = reply.nodes.size() - own};
+}
+
+[[nodiscard]] std::string reason_in(const codec::placement_reply& reply, const acknowledgements& found) {
+    return reply.status == codec::reply_status::done && !found.is_met ? to_text(found) : reply.error;
+}
+
+[[nodiscard]] net::task<write_result> submit_write(detail::space_machine& space,
+                                                   detail::request_client& client,
+                                                   codec::placement_request& request, level wanted,
+                                                   net::nanoseconds timeout) {
+    request.copies = copies_for(wanted, space.options());
+    const codec::placement_reply reply = co_await client.call(space, request, timeout);
+    write_result result;
+    result.acknowledged = acknowledged_in(reply, request.copies, space.shared().self.node);
+    result.reason = reason_in(reply, result.acknowledged);
+    space_counters& counted = space.counters();
+    if (reply.status == codec::reply_status::done) {
+        result.outcome = write_outcome::applied;
+        ++counted.writes_applied;
+    } else if (reply.status == codec::reply_status::failed) {
+        result.outcome = write_outcome::unknown;
+        ++counted.writes_unknown;
+    } else {
+        ++counted.writes_rejected;
+    }
+    co_return result;
+}
+
+} // namespace
+
+net::task<write_result> key_space::operate(std::uint64_t id, std::string key, bytes argument, level wanted,
+                                           net::nanoseconds timeout) {
+    codec::placement_request request{.action = codec::placement_action::operate,
+                                     .target = id,
+                                     .key = std::move(key),
+                                     .argument = std::move(argument)};
+    co_return co_await submit_write(space_, client_, request, wanted, timeout);
+}
+
+net::task<write_result> key_space::remove_object(const object_type& type, std::string key, level wanted,
+                                                 net::nanoseconds timeout) {
+    codec::placement_request request{.action = codec::placement_action::remove,
+                                     .target = space_.shared().common_version(type),
+                                     .key = std::move(key)};
+    co_return co_await submit_write(space_, client_, request, wanted, timeout);
+}
+
+net::task<read_result<key_space::bytes>> key_space::read_object(const object_type& type, std::string key,
+                                                                level wanted, net::nanoseconds timeout) {
+    codec::placement_request request{.action = codec::placement_action::read,
+                                     .target = space_.shared().common_version(type),
+                                     .key = std::move(key)};
+    request.copies = copies_for(wanted, options());
+    codec::placement_reply reply = co_await client_.call(space_, request, timeout);
+    read_result<bytes> result;
+    result.acknowledged = acknowledged_in(reply, request.copies, space_.shared().self.node);
+    result.reason = reason_in(reply, result.acknowledged);
+    if (result.acknowledged.is_met) {
+        const bool is_previous = request.target != type.id() && !reply.state.empty();
+        result.value = is_previous ? type.from_previous(reply.state) : std::move(reply.state);
+    }
+    ++(result ? space_.counters().reads_answered : space_.counters().reads_failed);
+    co_return result;
+}
+
+const type_registry& key_space::types() const {
+    space_.expect_node();
+    return space_.shared().node.types;
+}
+
+const object_store* key_space::find_store(std::uint32_t group) const {
+    const detail::group_domain* const domain = space_.group(group).domain();
+    return domain != nullptr ? &domain->objects() : nullptr;
+}
+
+const space_options& key_space::options() const noexcept {
+    return space_.options();
+}
+
+std::uint32_t key_space::group_of(std::string_view key) const noexcept {
+    return placement::group_of(key, options().groups);
+}
+
+space_status key_space::status() const {
+    return space_.status();
+}
+
+group_status key_space::status(std::uint32_t group) const {
+    return space_.group(group).status();
+}
+
+} // namespace phoenix::replication::placement

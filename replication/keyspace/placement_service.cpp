@@ -1,0 +1,250 @@
+#include <phoenix/replication/keyspace/placement_service.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
+#include <phoenix/replication/keyspace/detail/request_client.hpp>
+#include <phoenix/replication/keyspace/detail/space_machine.hpp>
+#include <phoenix/replication/keyspace/rendezvous.hpp>
+
+#include <algorithm>
+#include <array>
+#include <iterator>
+#include <map>
+#include <optional>
+#include <tuple>
+
+namespace phoenix::replication::placement {
+
+struct placement_service::parts {
+    struct hosted_space {
+        hosted_space(parts& all, const space_options& how)
+            : machine(all.shared, how), handle(machine, all.client) {}
+
+        detail::space_machine machine;
+        key_space handle;
+    };
+
+    [[nodiscard]] detail::space_machine* find(std::uint64_t space) {
+        const auto found = spaces.find(space);
+        return found != spaces.end() ? &found->second.machine : nullptr;
+    }
+
+    detail::service_state shared;
+    detail::request_client client{shared};
+    std::map<std::uint64_t, hosted_space> spaces;
+    leaving_step leaving = leaving_step::none;
+    /// The node's condition at the last observe_node(): the changes of its member list, its number of peers, its
+    /// identity, its phase, whether it was overtaken, and `leaving`.
+    std::optional<
+        std::tuple<std::uint64_t, std::size_t, crdt::replica_id, codec::node_phase, bool, leaving_step>>
+        observed;
+};
+
+placement_service::placement_service(const placement_options& how) : parts_(std::make_unique<parts>()) {
+    how.validate();
+    parts_->shared.options = how;
+    parts_->shared.request_tick = [this] {
+        request_tick();
+    };
+}
+
+placement_service::~placement_service() = default;
+
+key_space& placement_service::add_space(const space_options& how) {
+    how.validate();
+    if (parts_->observed || !parts_->shared.links.empty()) {
+        throw_error(errc::invalid_options,
+                    "adding key space '" + how.name + "': expected a node that does not run yet");
+    }
+    const auto [added, is_new] = parts_->spaces.try_emplace(space_id(how.name), *parts_, how);
+    if (!is_new) {
+        throw_error(errc::invalid_options, "adding key space '" + how.name + "': expected an unused name");
+    }
+    return added->second.handle;
+}
+
+std::uint64_t placement_service::add_operation(const std::string& name, operation_body body) {
+    const std::uint64_t id = crdt::bytes_hash(name);
+    if (!parts_->shared.operations.try_emplace(id, std::move(body)).second) {
+        throw_error(errc::invalid_options, "defining operation '" + name + "': expected an unused name");
+    }
+    return id;
+}
+
+// --- The node.
+
+std::span<const codec::frame_kind> placement_service::kinds() const noexcept {
+    using enum codec::frame_kind;
+    static constexpr std::array all{placement_copies, placement_frames, placement_request, placement_reply};
+    return all;
+}
+
+void placement_service::configure(const domain_settings& node) {
+    if (others_ != nullptr) {
+        throw_error(errc::invalid_options, "adding a placement_service: expected one that no node has used");
+    }
+    detail::group_domain::options_for(node.delta, parts_->shared.options).validate();
+    parts_->shared.node = node;
+}
+
+void placement_service::attach(const crdt::replica_id& self, const membership& others) {
+    node_self_ = &self;
+    others_ = &others;
+    parts_->shared.self = self;
+}
+
+void placement_service::attach_detector(const failure_detector& detector) {
+    parts_->shared.detector = &detector;
+}
+
+void placement_service::observe_node(net::monotonic_time now) {
+    detail::service_state& shared = parts_->shared;
+    const member_list& list = others_->members();
+    const std::tuple condition(list.changes().count(), others_->peers().all().size(), *node_self_,
+                               others_->phase(), shared.node.is_overtaken(), parts_->leaving);
+    if (parts_->observed == condition) {
+        return;
+    }
+    std::vector<std::uint64_t> members = other_members(others_->peers(), list);
+    if (list.is_listed(node_self_->node)) {
+        members.insert(std::ranges::lower_bound(members, node_self_->node), node_self_->node);
+    }
+    const bool was_alone = shared.members.size() == 1 && members.size() > 1;
+    shared.self = *node_self_;
+    shared.members = std::move(members);
+    shared.has_started = shared.has_started || others_->phase() == codec::node_phase::open;
+    shared.is_leaving = parts_->leaving != leaving_step::none;
+    shared.is_retiring = others_->phase() == codec::node_phase::stopping || shared.node.is_overtaken() ||
+                         parts_->leaving == leaving_step::done;
+    shared.key_bytes_max = list.lowest_limits(shared.node.delta.frames).key_bytes_max;
+    shared.member_types.clear();
+    for (const auto& [node, row] : list.rows()) {
+        if (list.is_listed(node) || node == list.self()) {
+            shared.member_types.insert(row.types.begin(), row.types.end());
+        }
+    }
+    shared.members_without.clear();
+    for (const std::uint64_t type : shared.node.types.ids()) {
+        shared.members_without[type] = list.find_without(type);
+    }
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.reassign(now, was_alone);
+    }
+    parts_->observed = condition;
+}
+
+// --- Links.
+
+void placement_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    parts_->shared.links.try_emplace(link, detail::service_link{peer});
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.link_up(link);
+    }
+}
+
+void placement_service::link_down(net::monotonic_time now, link_id link) noexcept {
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.link_down(now, link);
+    }
+    parts_->client.link_down(link);
+    parts_->shared.links.erase(link);
+}
+
+void placement_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+    const codec::limits& bounds = parts_->shared.node.delta.frames;
+    const auto announced = [this](std::uint64_t id) -> detail::space_machine& {
+        detail::space_machine* const space = parts_->find(id);
+        if (space == nullptr) {
+            throw_error(errc::protocol_violation,
+                        "expected a key space that this node has announced, found " + std::to_string(id));
+        }
+        return *space;
+    };
+    if (frame.kind() == codec::frame_kind::placement_copies) {
+        const auto message = codec::decode<codec::placement_copies>(frame, bounds);
+        // During a rolling upgrade, a peer may announce a key space that this node lacks.
+        if (detail::space_machine* const space = parts_->find(message.space)) {
+            space->receive(now, link, message);
+        }
+    } else if (frame.kind() == codec::frame_kind::placement_frames) {
+        const codec::placement_envelope envelope = codec::read_envelope(frame.payload(), bounds);
+        announced(envelope.address.space).receive(now, link, envelope);
+    } else if (frame.kind() == codec::frame_kind::placement_request) {
+        auto request = codec::decode<codec::placement_request>(frame, bounds);
+        detail::space_machine& space = announced(request.space);
+        space.accept(now, link, std::move(request));
+    } else {
+        parts_->client.receive(link, codec::decode<codec::placement_reply>(frame, bounds));
+    }
+}
+
+// --- Ticks.
+
+void placement_service::tick(net::monotonic_time now, protocol_output& out) {
+    detail::service_state& shared = parts_->shared;
+    observe_node(now);
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.tick(now, out);
+    }
+    // The announcements are in `out` already. They must precede the groups' frames: a peer interprets each report by
+    // the role that this node has announced last.
+    std::ranges::move(shared.out.frames, std::back_inserter(out.frames));
+    std::ranges::move(shared.out.failed, std::back_inserter(out.failed));
+    std::ranges::move(shared.out.records, std::back_inserter(out.records));
+    shared.out.clear();
+    for (codec::placement_reply& each : std::exchange(shared.local_replies, {})) {
+        parts_->client.receive(detail::local_link, std::move(each));
+    }
+}
+
+net::monotonic_time placement_service::next_tick() const noexcept {
+    net::monotonic_time next = net::no_deadline;
+    for (const auto& [id, space] : parts_->spaces) {
+        next = std::min(next, space.machine.next_tick());
+    }
+    return next;
+}
+
+std::uint64_t placement_service::bulk_window() const noexcept {
+    const detail::service_state& shared = parts_->shared;
+    const std::uint64_t channel =
+        detail::group_domain::options_for(shared.node.delta, shared.options).bulk_window();
+    // The lane holds this node's requests, and its replies to the peer's requests.
+    const std::uint64_t requests =
+        std::min<std::uint64_t>(shared.options.requests_max, std::uint64_t{1} << 32);
+    std::uint64_t bytes = 2 * requests * shared.node.delta.frames.frame_bytes_max;
+    for (const auto& [id, space] : parts_->spaces) {
+        bytes += space.machine.options().groups * channel;
+    }
+    return bytes;
+}
+
+bool placement_service::delays_stop() const noexcept {
+    return std::ranges::any_of(parts_->spaces,
+                               [](const auto& each) { return each.second.machine.delays_stop(); });
+}
+
+void placement_service::set_leaving(leaving_step step) {
+    parts_->leaving = step;
+}
+
+std::string placement_service::leaving_obstacle() const {
+    for (const auto& [id, space] : parts_->spaces) {
+        if (std::string found = space.machine.leaving_obstacle(); !found.empty()) {
+            return found;
+        }
+    }
+    return {};
+}
+
+void placement_service::write_metrics(telemetry::metric_writer& out) const {
+    std::vector<space_status> all;
+    all.reserve(parts_->spaces.size());
+    for (const auto& [id, space] : parts_->spaces) {
+        all.push_back(space.machine.status());
+    }
+    write_placement_metrics(out, all);
+}
+
+} // namespace phoenix::replication::placement

@@ -1,0 +1,55 @@
+#include <phoenix/replication/shard/consistency/quorum.hpp>
+
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
+
+#include <algorithm>
+#include <system_error>
+#include <vector>
+
+namespace phoenix::replication::detail {
+
+acknowledgements quorum::count(level wanted, bool has_self,
+                               const std::function<bool(const known_peer&)>& has_acknowledged) const {
+    acknowledgements found;
+    for (const std::uint64_t node : other_members(reports_.peers(), reports_.members())) {
+        const known_peer* const known = find_latest(node);
+        (known != nullptr && has_acknowledged(*known) ? found.nodes : found.missing).push_back(node);
+    }
+    found.others = found.nodes.size();
+
+    has_self = has_self && counts_self_;
+    const std::uint64_t self = reports_.members().self();
+    std::vector<std::uint64_t>& list = has_self ? found.nodes : found.missing;
+    list.insert(std::ranges::lower_bound(list, self), self);
+
+    found.knows_members = reports_.knows_members();
+    found.is_met = (found.knows_members || !wanted.depends_on_members()) &&
+                   wanted.is_met_by(has_self, found.others, found.nodes.size() + found.missing.size());
+    return found;
+}
+
+const known_peer* quorum::find_latest(std::uint64_t node) const {
+    // The member list is relayed at once, and reports only at intervals. So the list may be the first to show a restart.
+    const known_peer* const known = reports_.peers().find(node);
+    const auto& rows = reports_.members().rows();
+    const auto row = rows.find(node);
+    const bool is_former =
+        known != nullptr && row != rows.end() && row->second.incarnation > known->replica.incarnation;
+    return is_former ? nullptr : known;
+}
+
+net::task<bool> change_signal::wait_until(net::monotonic_time deadline) {
+    try {
+        co_await net::with_deadline(changed_.wait(), deadline);
+    } catch (const std::system_error& e) {
+        if (e.code() != net::errc::timed_out) {
+            throw;
+        }
+        co_return false;
+    }
+    co_return true;
+}
+
+} // namespace phoenix::replication::detail

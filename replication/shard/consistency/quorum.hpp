@@ -1,0 +1,67 @@
+// Counts acknowledgements over the member list, and waits for them. Writes and reads share this code.
+//
+//   const acknowledgements now = members.count(level::majority, true, [&](const known_peer& peer) { return ...; });
+//
+// Use it only on the loop's thread.
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/shard/progress/ack_exchange.hpp>
+
+#include <cstdint>
+#include <functional>
+
+namespace phoenix::replication::detail {
+
+class quorum {
+public:
+    /// `reports` must outlive this object.
+    explicit quorum(const report_exchange& reports) noexcept : reports_(reports) {}
+
+    /// A process does not count while a later one has taken over its node id.
+    void set_overtaken(bool is_overtaken) noexcept { counts_self_ = !is_overtaken; }
+
+    /// Counts this node if `has_self` is true. Counts another member if `has_acknowledged` returns true for the
+    /// member's latest incarnation.
+    [[nodiscard]] acknowledgements
+    count(level wanted, bool has_self, const std::function<bool(const known_peer&)>& has_acknowledged) const;
+
+private:
+    /// Returns null unless this node has a report of the latest incarnation of `node`.
+    [[nodiscard]] const known_peer* find_latest(std::uint64_t node) const;
+
+    const report_exchange& reports_;
+    bool counts_self_ = true;
+};
+
+/// Totals of the waits for a level or a token. A wait that is cancelled or refused is not counted.
+struct wait_totals {
+    std::uint64_t met = 0;
+    std::uint64_t timed_out = 0;
+    net::nanoseconds time{0};
+
+    void add(bool is_met, net::nanoseconds took) noexcept {
+        ++(is_met ? met : timed_out);
+        time += took;
+    }
+};
+
+/// Lets coroutines wait until something has changed. Unlike net::event, it keeps no state, and has a deadline.
+class change_signal {
+public:
+    /// Waits for the next notify(). Returns false if `deadline` comes first.
+    [[nodiscard]] net::task<bool> wait_until(net::monotonic_time deadline);
+
+    void notify() noexcept {
+        changed_.set();
+        changed_.reset();
+    }
+
+private:
+    net::event changed_;
+};
+
+} // namespace phoenix::replication::detail

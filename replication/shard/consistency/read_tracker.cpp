@@ -1,0 +1,86 @@
+#include <phoenix/replication/shard/consistency/read_tracker.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/error.hpp>
+
+#include <algorithm>
+
+namespace phoenix::replication::detail {
+
+net::task<acknowledgements> read_tracker::read_barrier(level wanted, net::nanoseconds timeout) {
+    if (wanted.is_durable()) {
+        throw_error(errc::invalid_options,
+                    "reading: expected a level without durable(), which is for writes");
+    }
+    const net::monotonic_time began = loop_.now();
+    const net::monotonic_time deadline = net::later(began, timeout);
+    poll read;
+    for (bool has_time = true;;) {
+        if (read.self != delta_.self()) {
+            read = poll();
+            read.self = delta_.self();
+        }
+        collect_answers(read);
+        const bool is_complete = !delta_.has_skipped_changes();
+        acknowledgements found =
+            members_.count(wanted, is_complete && delta_.reports().has_opened(), [&](const known_peer& peer) {
+                return is_complete && has_acknowledged(read, peer);
+            });
+        if (found.is_met || !has_time || deadline <= loop_.now()) {
+            waits_.add(found.is_met, loop_.now() - began);
+            co_return found;
+        }
+        ask(read, wanted);
+        has_time = co_await ticked_.wait_until(deadline);
+    }
+}
+
+void read_tracker::collect_answers(poll& read) const {
+    const auto& links = delta_.reports().links();
+    for (auto& [id, question] : read.questions) {
+        const auto found = links.find(id);
+        if (question != 0 && found != links.end() &&
+            (found->second.questions.is_answered(question) || PHOENIX_PLANTED(old_reports_trusted))) {
+            read.answers.try_emplace(found->second.peer, found->second.has);
+            question = 0;
+        }
+    }
+}
+
+bool read_tracker::has_acknowledged(const poll& read, const known_peer& peer) const {
+    const auto answer = read.answers.find(peer.replica);
+    if (answer != read.answers.end() && answer->second.leq(delta_.joined())) {
+        return true;
+    }
+    // A loading node answers barriers, too. But `joined_us` is set only once this node has everything that the peer had
+    // at some moment after loading.
+    return read.barrier != 0 && peer.joined_us != 0 && barriers_.answer_of(peer.replica.node) >= read.barrier;
+}
+
+void read_tracker::ask(poll& read, level wanted) {
+    report_exchange& reports = delta_.reports();
+    for (const auto& [id, link] : reports.links()) {
+        if (link.phase == codec::node_phase::open && !read.questions.contains(id)) {
+            read.questions.emplace(id, reports.ask(id));
+            work_.set();
+        }
+    }
+    if (read.barrier != 0) {
+        return;
+    }
+    // A barrier involves all nodes and their disks, so it is used only if the linked members are too few.
+    const auto is_asked = [&](const known_peer& peer) {
+        return std::ranges::any_of(reports.links(), [&](const auto& each) {
+            return each.second.peer == peer.replica && read.questions.contains(each.first);
+        });
+    };
+    const auto is_present = [](const known_peer& peer) {
+        return !peer.is_retired;
+    };
+    if (reports.has_opened() && !members_.count(wanted, true, is_asked).is_met &&
+        members_.count(wanted, true, is_present).is_met) {
+        read.barrier = barriers_.ask();
+    }
+}
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,145 @@
+#include <phoenix/replication/shard/consistency/token_tracker.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
+
+#include <algorithm>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+/// Returns the hash of the entries for the incarnations of `node` below `below`.
+[[nodiscard]] std::uint64_t hash_former(const crdt::version_vector& has, std::uint64_t node,
+                                        std::uint64_t below) {
+    crdt::byte_writer out;
+    for (const auto& [origin, number] : has) {
+        if (origin.node == node && origin.incarnation < below) {
+            out.write_varint(origin.incarnation);
+            out.write_varint(number);
+        }
+    }
+    return crdt::hash_bytes(out.bytes());
+}
+
+} // namespace
+
+token_tracker::token_tracker(net::loop& owner, delta_machine& sync, const std::string& cluster)
+    : loop_(owner), delta_(sync), cluster_(crdt::bytes_hash(cluster) | 1) {}
+
+causal_token token_tracker::issue() {
+    delta_.close_batch(loop_.now());
+    if (delta_.has_unsendable_changes()) {
+        throw_error(errc::limit_exceeded,
+                    "making a token: expected changes that all members accept, found one that is too large");
+    }
+    if (delta_.has_truncated_changes()) {
+        throw_error(
+            errc::unsupported_type,
+            "making a token: expected changes that all members can read, found one that needs a later "
+            "version of its type: upgrade all members");
+    }
+    // During a state transfer, the objects contain more than the joined batches.
+    crdt::version_vector seen = delta_.covered();
+    seen.merge(dropped_);
+    raise_agreed(seen);
+
+    causal_token token;
+    token.cluster_ = cluster_;
+    for (const auto& [origin, number] : seen) {
+        if (PHOENIX_PLANTED(token_without_reads) && origin != delta_.self()) {
+            continue;
+        }
+        const auto agreed = agreed_below_.find(origin.node);
+        if (agreed == agreed_below_.end() || origin.incarnation >= agreed->second) {
+            token.batches_.advance(origin, number);
+        }
+    }
+    for (const auto& [node, below] : agreed_below_) {
+        token.former_.push_back({node, below, hash_former(seen, node, below)});
+    }
+    ++issued_;
+    return token;
+}
+
+void token_tracker::raise_agreed(const crdt::version_vector& seen) {
+    // A node's last two incarnations keep their entries: batches of a process can still arrive after its successor's.
+    std::map<std::uint64_t, std::uint64_t> candidates;
+    crdt::replica_id last;
+    crdt::replica_id before_last;
+    for (const auto& [origin, number] : seen) {
+        if (before_last.node == origin.node) {
+            candidates[origin.node] = last.incarnation;
+        }
+        before_last = std::exchange(last, origin);
+    }
+    std::erase_if(candidates, [this](const auto& each) {
+        const auto agreed = agreed_below_.find(each.first);
+        return agreed != agreed_below_.end() && agreed->second >= each.second;
+    });
+    const report_exchange& reports = delta_.reports();
+    if (candidates.empty() || !reports.has_opened()) {
+        return;
+    }
+    // A hash matches only equal entries. A member with more batches than this node would never reach the token.
+    const std::vector<std::uint64_t> members = other_members(reports.peers(), reports.members());
+    for (const auto& each : candidates) {
+        const std::uint64_t own = hash_former(seen, each.first, each.second);
+        const auto agrees = [&](std::uint64_t member) {
+            const known_peer* const known = reports.peers().find(member);
+            return known != nullptr && hash_former(known->has.entries(), each.first, each.second) == own;
+        };
+        if (std::ranges::all_of(members, agrees)) {
+            agreed_below_[each.first] = each.second;
+        }
+    }
+}
+
+std::string token_tracker::find_missing(const causal_token& token) const {
+    if (token.cluster_ == 0) {
+        return {};
+    }
+    if (token.cluster_ != cluster_) {
+        throw_error(errc::invalid_token, "expected a token of this cluster, found one of another cluster");
+    }
+    const crdt::version_vector& joined = delta_.joined();
+    for (const auto& [origin, number] : token.batches_) {
+        if (joined.at(origin) < number) {
+            return "expected the writes of node " + to_text(origin) + " up to batch " +
+                   std::to_string(number) + ", found them up to batch " + std::to_string(joined.at(origin));
+        }
+    }
+    for (const auto& each : token.former_) {
+        if (hash_former(joined, each.node, each.below) != each.hash) {
+            return "expected the token's batches of former incarnations of node " +
+                   std::to_string(each.node) + ", found others";
+        }
+    }
+    return delta_.has_skipped_changes() ? "expected all objects, but a state transfer has left some out" : "";
+}
+
+net::task<> token_tracker::reach(causal_token token, net::nanoseconds timeout) {
+    const net::monotonic_time began = loop_.now();
+    const net::monotonic_time deadline = net::later(began, timeout);
+    for (bool has_time = true;;) {
+        const std::string missing = find_missing(token);
+        if (missing.empty()) {
+            waits_.add(true, loop_.now() - began);
+            co_return;
+        }
+        if (!has_time || deadline <= loop_.now()) {
+            waits_.add(false, loop_.now() - began);
+            throw std::system_error(net::errc::timed_out, "reaching a token: " + missing);
+        }
+        has_time = co_await ticked_.wait_until(deadline);
+    }
+}
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,71 @@
+// Marks this node's writes, and finds out which members have acknowledged them.
+//
+//   const write_mark mark = writes.mark();
+//   const acknowledgements written = co_await writes.until_acknowledged(mark, level::majority, seconds(1));
+//
+// Use it only on the loop's thread.
+#pragma once
+
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/shard/consistency/quorum.hpp>
+#include <phoenix/replication/shard/persistence/durable_vectors.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include <cstdint>
+
+namespace phoenix::replication::detail {
+
+class write_tracker {
+public:
+    /// The arguments must outlive the tracker.
+    write_tracker(net::loop& owner, delta_machine& sync, durable_vectors& on_disk,
+                  const quorum& members) noexcept
+        : loop_(owner), delta_(sync), on_disk_(on_disk), members_(members) {}
+
+    /// Puts all local writes into batches, requests immediate reports, and returns a mark for these writes. Must also
+    /// be called right before the process changes its incarnation, so that later marks cover earlier writes.
+    [[nodiscard]] write_mark mark();
+
+    /// Counts the members that have this process's writes up to `mark`, and also the batches in `received`.
+    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, level wanted,
+                                                const crdt::version_vector& received = {}) const;
+
+    [[nodiscard]] net::task<acknowledgements> until_acknowledged(write_mark mark, level wanted,
+                                                                 net::nanoseconds timeout,
+                                                                 crdt::version_vector received = {});
+
+    /// Like until_acknowledged(), but for everything that the node's objects contain. `mark` must be the latest one.
+    [[nodiscard]] net::task<acknowledgements> write_barrier(write_mark mark, level wanted,
+                                                            net::nanoseconds timeout) {
+        return until_acknowledged(mark, wanted, timeout, delta_.covered());
+    }
+
+    /// If the level is durable, asks the disks that it needs to sync at once.
+    void request_sync(const write_mark& mark, level wanted);
+
+    /// Returns a number that changes whenever the acknowledgements or the members may have changed.
+    [[nodiscard]] std::uint64_t progress() const noexcept;
+
+    [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
+
+    /// Resumes the waiting coroutines if the acknowledgements or the members may have changed.
+    void update();
+
+private:
+    net::loop& loop_;
+    delta_machine& delta_;
+    durable_vectors& on_disk_;
+    const quorum& members_;
+    /// The last batch of each incarnation of this process.
+    crdt::version_vector written_;
+    std::uint64_t changes_seen_ = 0;
+    codec::node_phase phase_seen_ = codec::node_phase::loading;
+    change_signal reported_;
+    wait_totals waits_;
+};
+
+} // namespace phoenix::replication::detail

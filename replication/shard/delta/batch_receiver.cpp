@@ -1,0 +1,330 @@
+#include <phoenix/replication/shard/delta/batch_receiver.hpp>
+
+#include <phoenix/codec/crc32c.hpp>
+#include <phoenix/codec/messages.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/delta/batch_frames.hpp>
+
+#include <string>
+#include <system_error>
+#include <utility>
+#include <variant>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Upper bound for the size of a `batch_part` frame without its key and its part of the delta.
+constexpr std::size_t part_overhead_bytes = 256;
+
+} // namespace
+
+template <class Feed>
+std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const codec::batch_head& head,
+                                                Feed feed) {
+    const crdt::replica_id origin = from_wire(head.origin);
+    batch_joiner joiner(with_.objects, with_.options.frames, with_.buffers, [&](std::uint64_t type) {
+        return origin != from_.peer && with_.reports.members().lacks_type(from_.peer.node, type);
+    });
+    const auto describe = [&](const std::string& fault) {
+        return "node " + to_text(from_.peer) + " sent batch " + std::to_string(head.first) + " of node " +
+               to_text(origin) + " with an invalid entry: " + fault;
+    };
+    // Future local writes must get higher timestamps than the entries of this batch. The clock advances before the
+    // join, because an invalid entry throws while the entries before it stay joined.
+    with_.reports.receive_timestamp({head.latest.wall_us, head.latest.logical});
+    try {
+        feed(joiner);
+    } catch (const std::system_error& e) {
+        cover_partly_joined(now, head, joiner.changed());
+        throw std::system_error(e.code(), describe(joiner.dropped().empty() ? e.what() : joiner.dropped()));
+    } catch (...) {
+        cover_partly_joined(now, head, joiner.changed());
+        throw;
+    }
+    if (joiner.dropped().empty()) [[likely]] {
+        return joiner.changed().size();
+    }
+    with_.out.log(net::log_level::warning, "entry_dropped", describe(joiner.dropped()),
+                  {{"peer", from_.peer.node}});
+    with_.joined.skip_log(origin, head.last);
+    // As after a transfer, the disk needs a snapshot.
+    ++with_.counters.transfers_joined;
+    with_.reports.schedule(now);
+    return std::nullopt;
+}
+
+// --- Whole batches.
+
+void batch_receiver::receive_batch(net::monotonic_time now, const codec::received_frame& frame) {
+    if (parts_) {
+        throw_error(errc::protocol_violation, "expected the next part of a batch, found another batch");
+    }
+    const auto batch = codec::batch_view::read(frame.payload(), with_.options.frames);
+    with_.reports.check_types(from_, batch.entries());
+    const bool is_wanted = begin_batch(now, batch.head());
+    if (group_) {
+        ++frames_received_;
+        if (is_wanted) {
+            hold(frame.share());
+        }
+        end_member(now, batch.head());
+    } else if (is_wanted) {
+        std::vector<codec::frame> frames{frame.share()};
+        if (join(now, batch.head(), [&](batch_joiner& joiner) { joiner.join(batch); })) {
+            log(now, batch.head(), batch.entries().size(), std::move(frames));
+        }
+    } else if (PHOENIX_PLANTED(echo_loop)) {
+        with_.out.send(from_.id, frame.share());
+    }
+    check();
+}
+
+bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& head) {
+    const crdt::replica_id origin = from_wire(head.origin);
+    report_guard& guard = with_.reports.guard();
+    guard.check_origin(from_.peer, origin, head.last);
+    const std::uint64_t joined = with_.joined.vector.at(origin);
+    guard.check_room(from_.peer, with_.joined.vector.entries().size(), joined == 0 ? 1 : 0);
+    if (head.first > joined + 1 && !PHOENIX_PLANTED(vector_over_gap)) {
+        throw_error(errc::protocol_violation, "joining a batch of node " + to_text(origin) +
+                                                  ": expected number " + std::to_string(joined + 1) +
+                                                  ", found " + std::to_string(head.first));
+    }
+    with_.reports.receive_batch(now, from_, origin, head.last);
+    crdt::version_vector has;
+    has.advance(origin, head.last);
+    sender_.apply_peer_vector(now, has);
+    if (head.last <= joined) {
+        ++with_.counters.batches_redundant;
+        prune_sender(now, origin, head.last);
+    }
+    return head.last > joined;
+}
+
+void batch_receiver::prune_sender(net::monotonic_time now, const crdt::replica_id& origin,
+                                  std::uint64_t duplicate) {
+    const logged_batch* const first = with_.joined.log.find(origin, duplicate);
+    // If the origin delivers its batches itself, the other peers already delay them.
+    if (first == nullptr || first->from_node == origin.node || from_.peer.node == origin.node) {
+        return;
+    }
+    if (with_.tree.should_prune(now, origin.node, first->from_node, from_.peer.node)) {
+        with_.out.send(from_.id, codec::encode(codec::batch_prune{origin.node}, with_.lowest));
+        ++with_.counters.prunes_sent;
+    }
+}
+
+void batch_receiver::cover_partly_joined(net::monotonic_time now, const codec::batch_head& head,
+                                         const std::vector<std::size_t>& touched) {
+    crdt::version_vector whole;
+    whole.advance(from_wire(head.origin), head.last);
+    uncovered_.add(touched);
+    uncovered_.cover_by(whole, now);
+    if (from_wire(head.origin) == from_.peer) {
+        // No node can have a better copy than the origin.
+        uncovered_.stop_waiting(now);
+    }
+}
+
+void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head, std::size_t changes,
+                         std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
+    const crdt::replica_id origin = from_wire(head.origin);
+    const bool is_stamp_refused =
+        crdt::timestamp{head.latest.wall_us, head.latest.logical} > with_.objects.timestamps().last();
+    with_.joined.append(origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node,
+                                 std::move(large), changes, is_stamp_refused});
+    ++with_.counters.batches_joined;
+    with_.reports.schedule(net::later(now, with_.options.reports.interval));
+    if (origin != from_.peer) {
+        // Report at once: writers on the origin may be waiting, but the origin cannot request this report directly.
+        with_.reports.schedule(now, origin);
+    }
+}
+
+// --- Batches in parts.
+
+batch_receiver::incoming_batch& batch_receiver::find_or_begin_parts(net::monotonic_time now,
+                                                                    const codec::batch_part& message) {
+    if (parts_) {
+        if (parts_->head != message.head) {
+            throw_error(errc::protocol_violation,
+                        "expected the next part of a batch, found one of another batch");
+        }
+        return *parts_;
+    }
+    if (message.part.offset != 0) {
+        throw_error(errc::protocol_violation,
+                    "expected the first part of a batch, found the part from byte " +
+                        std::to_string(message.part.offset));
+    }
+    with_.reports.check_type(from_, message.part.type, key_text(message.part.key));
+    const bool is_wanted = begin_batch(now, message.head);
+    parts_.emplace(incoming_batch{});
+    parts_->head = message.head;
+    parts_->is_new = is_wanted;
+    const codec::object_part& first = message.part;
+    const bool is_large = first.total > with_.options.step_bytes && first.total > first.bytes.size();
+    // A large delta is later re-encoded with the size of its first part. Another implementation may send parts that are
+    // too large for that, or so small that repeated keys and heads would dominate. Such frames are kept as they are.
+    const bool has_usual_size =
+        first.bytes.size() >= first.key.size() + part_overhead_bytes &&
+        first.bytes.size() <= codec::part_bytes_max(first.key.size(), with_.options.frames);
+    if (is_large && has_usual_size) {
+        parts_->part_bytes = first.bytes.size();
+    }
+    return *parts_;
+}
+
+void batch_receiver::receive_part(net::monotonic_time now, const codec::received_frame& frame) {
+    const auto message = codec::decode<codec::batch_part>(frame.payload(), with_.options.frames);
+    ++frames_received_;
+    incoming_batch& batch = find_or_begin_parts(now, message);
+    bool is_whole = message.part.offset + message.part.bytes.size() == message.part.total;
+    if (batch.is_new) {
+        if (batch.part_bytes > 0) {
+            batch.checksum = codec::crc32c(message.part.bytes, batch.checksum);
+            if (group_) {
+                count_in_group(frame.bytes().size());
+            }
+        } else if (group_) {
+            hold(frame.share());
+        } else {
+            batch.frames.push_back(frame.share());
+        }
+        is_whole = batch.object.take(message.part, with_.options.frames.object_bytes_max, &with_.buffers);
+        if (PHOENIX_PLANTED(chunk_joined_in_part)) {
+            with_.joined.vector.advance(from_wire(message.head.origin), message.head.last);
+        }
+    }
+    if (is_whole) {
+        end_parts(now);
+    }
+    check();
+}
+
+void batch_receiver::end_parts(net::monotonic_time now) {
+    incoming_batch whole = *std::exchange(parts_, std::nullopt);
+    if (group_) {
+        if (whole.is_new && whole.part_bytes > 0) {
+            group_->pieces.emplace_back(to_large_delta(whole));
+        }
+        end_member(now, whole.head);
+    } else if (whole.is_new && is_new(now, whole.head)) {
+        // Another peer may have delivered the batch in the meantime, so is_new() is called again.
+        std::shared_ptr<large_batch> large;
+        if (whole.part_bytes > 0) {
+            large = std::make_shared<large_batch>(std::vector<batch_piece>{to_large_delta(whole)});
+        }
+        if (join(now, whole.head, [&](batch_joiner& joiner) { joiner.join(whole.object); })) {
+            log(now, whole.head, 1, std::move(whole.frames), std::move(large));
+        }
+    }
+}
+
+large_delta batch_receiver::to_large_delta(const incoming_batch& whole) {
+    const part_assembly& parts = whole.object;
+    large_delta made(whole.head, parts.type(), parts.key(), parts.whole(), whole.part_bytes);
+    made.set_checksum(whole.checksum);
+    return made;
+}
+
+void batch_receiver::acknowledge() {
+    if (frames_acknowledged_ != frames_received_) {
+        frames_acknowledged_ = frames_received_;
+        with_.out.send(from_.id, codec::encode(codec::batch_ack{frames_received_}, with_.lowest));
+    }
+}
+
+// --- Groups.
+
+bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_head& head) {
+    if (head.last != head.first) {
+        // This node would skip the true batches with the further numbers.
+        throw_error(errc::protocol_violation,
+                    "node " + to_text(from_.peer) + " sent a batch of node " +
+                        to_text(from_wire(head.origin)) + ": expected one number, found " +
+                        std::to_string(head.first) + " to " + std::to_string(head.last));
+    }
+    if (!group_ && head.group_last == 0) {
+        return is_new(now, head);
+    }
+    if (!group_) {
+        if (head.last >= head.group_last) {
+            // A group in a single frame would make `batch_ack` wrong: the receiver would count the frame as part of a
+            // group, but the sender never counts a batch that fits into one frame.
+            throw_error(errc::protocol_violation,
+                        "expected a group of several batches, found one that ends with its first batch");
+        }
+        codec::batch_head all = head;
+        all.last = head.group_last;
+        const bool is_wanted = is_new(now, all);
+        group_.emplace(incoming_group{});
+        group_->head = all;
+        group_->is_new = is_wanted;
+        group_->next = head.first;
+    }
+    const incoming_group& group = *group_;
+    if (head.origin != group.head.origin || head.group_last != group.head.last || head.first != group.next ||
+        head.last > group.head.last) {
+        throw_error(errc::protocol_violation,
+                    "expected batch " + std::to_string(group.next) + " of a group that ends with " +
+                        std::to_string(group.head.last) + ", found batches " + std::to_string(head.first) +
+                        " to " + std::to_string(head.last) + " of a group that ends with " +
+                        std::to_string(head.group_last));
+    }
+    return group.is_new;
+}
+
+void batch_receiver::hold(const codec::frame& frame) {
+    count_in_group(frame.bytes().size());
+    group_->pieces.emplace_back(frame);
+}
+
+void batch_receiver::count_in_group(std::size_t bytes) {
+    group_->bytes += bytes;
+    if (group_->bytes > with_.options.frames.object_bytes_max) {
+        throw_error(errc::limit_exceeded, "receiving a group of batches: expected at most " +
+                                              std::to_string(with_.options.frames.object_bytes_max) +
+                                              " bytes (frames.object_bytes_max), found more");
+    }
+}
+
+void batch_receiver::end_member(net::monotonic_time now, const codec::batch_head& head) {
+    group_->next = head.last + 1;
+    if (head.last < group_->head.last) {
+        return;
+    }
+    incoming_group whole = *std::exchange(group_, std::nullopt);
+    // Another peer may have delivered the group in the meantime.
+    if (whole.is_new && is_new(now, whole.head)) {
+        join_group(now, std::move(whole));
+    }
+}
+
+void batch_receiver::join_group(net::monotonic_time now, incoming_group whole) {
+    const std::optional<std::size_t> changes = join(now, whole.head, [&](batch_joiner& joiner) {
+        for (const batch_piece& each : whole.pieces) {
+            std::visit([&](const auto& piece) { joiner.join(piece); }, each);
+        }
+    });
+    if (!changes) {
+        return;
+    }
+    std::vector<codec::frame> frames;
+    std::shared_ptr<large_batch> large = to_large_batch(std::move(whole.pieces), frames);
+    log(now, whole.head, *changes, std::move(frames), std::move(large));
+}
+
+void batch_receiver::check() const noexcept {
+    const std::size_t bytes_max = with_.options.frames.object_bytes_max;
+    PHOENIX_ASSERT(held_bytes() <= 2 * bytes_max, "at most one object and one group are held", held_bytes(),
+                   bytes_max);
+    PHOENIX_ASSERT(!group_ || (group_->head.first <= group_->next && group_->next <= group_->head.last),
+                   "a group is held until its last batch has arrived", group_ ? group_->next : 0,
+                   group_ ? group_->head.last : 0);
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,291 @@
+#include <phoenix/replication/shard/delta/batch_sender.hpp>
+
+#include <phoenix/codec/messages.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/shard/delta/batch_frames.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+#include <variant>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// A report is requested once the unacknowledged batches reach this total size.
+/// A report costs little compared with joining this many bytes.
+constexpr std::uint64_t unrequested_bytes_max = 16UL * 1024;
+
+} // namespace
+
+batch_sender::batch_sender(delta_context& with, peer_link& to, std::uint64_t window_bytes,
+                           const codec::member& abilities)
+    : with_(with), to_(to),
+      window_bytes_max_(std::min<std::uint64_t>(window_bytes, with.options.window_bytes)),
+      accepted_(lowered(with.options.frames, abilities)), readable_(with.objects.types(), abilities.types) {}
+
+void batch_sender::find_unsent() {
+    with_.joined.vector.visit_changes(unsent_revision_, [&](const crdt::replica_id& origin, std::uint64_t) {
+        if (origin == to_.peer) {
+            return;
+        }
+        const auto place = std::ranges::lower_bound(unsent_, origin);
+        if (place == unsent_.end() || *place != origin) {
+            unsent_.insert(place, origin);
+        }
+    });
+    unsent_revision_ = with_.joined.vector.revision();
+}
+
+net::monotonic_time batch_sender::serve(net::monotonic_time now) {
+    if (large_) [[unlikely]] {
+        send_parts();
+        return !large_ || has_room_for_part() ? now : net::no_deadline;
+    }
+    if (unsent_revision_ == with_.joined.vector.revision() && next_due_ > now && !to_.lacks_watermark &&
+        !to_.has_further_watermark) {
+        return next_due_;
+    }
+    // Reset first, so that the next call does not return early if this call throws.
+    next_due_ = {};
+    find_unsent();
+    net::monotonic_time due = net::no_deadline;
+    // A peer that lacks a watermark gets no batches, since they could hold data that was removed and then forgotten.
+    is_peer_behind_ = to_.lacks_watermark;
+    // The first pass serves the origins that sort after `served_last`, and the second pass serves the other origins.
+    // This way, a busy origin does not monopolize the window.
+    const crdt::replica_id served_last = served_last_;
+    bool has_room = true;
+    for (const bool is_later : {true, false}) {
+        for (const crdt::replica_id& origin : unsent_) {
+            if (has_room && !to_.lacks_watermark && (served_last < origin) == is_later) {
+                has_room = send_batches_of(now, origin, due);
+            }
+        }
+    }
+    is_window_full_ = !has_room;
+    if (large_) [[unlikely]] {
+        // The next calls send the remaining frames. A report is requested after the last one.
+        send_parts();
+        due = now;
+    } else {
+        request_report_if_due(has_room);
+    }
+    std::erase_if(unsent_, [&](const crdt::replica_id& origin) {
+        return with_.joined.vector.at(origin) <= sent_.at(origin);
+    });
+    next_due_ = due;
+    check();
+    return due;
+}
+
+bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_id& origin,
+                                   net::monotonic_time& due) {
+    const std::uint64_t last = with_.joined.vector.at(origin);
+    std::uint64_t next = sent_.at(origin) + 1;
+    while (next <= last) {
+        const logged_batch* batch = with_.joined.log.find(origin, next);
+        if (batch == nullptr && to_.has_further_watermark) [[unlikely]] {
+            batch = with_.unsent.find_batch(origin, next);
+        }
+        if (batch == nullptr) {
+            is_peer_behind_ = true;
+            return true;
+        }
+        if (const net::monotonic_time when = earliest(origin, *batch); when > now) {
+            due = std::min(due, when);
+            return true;
+        }
+        if (!window_.empty() && window_.bytes() + batch->bytes > window_bytes_max_) {
+            return false;
+        }
+        if (is_damaged(now, *batch) || !is_accepted(*batch)) {
+            is_peer_behind_ = true;
+            return true;
+        }
+        PHOENIX_ASSERT(batch->last <= last, "a batch is sent after it was joined", batch->last, last);
+        if (with_.listener != nullptr) [[unlikely]] {
+            with_.listener->sending_batch(to_.id, origin, batch->first, batch->last, with_.out);
+        }
+        send(now, origin, *batch);
+        if (large_) [[unlikely]] {
+            return false;
+        }
+        next = batch->last + 1;
+    }
+    return true;
+}
+
+void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin, const logged_batch& batch) {
+    if (window_.empty()) {
+        progress_ = now;
+    }
+    for (const codec::frame& each : batch.frames) {
+        const bool is_part = batch.frames.size() > 1 || each.kind() == codec::frame_kind::batch_part;
+        parts_sent_ += is_part ? 1 : 0;
+        with_.out.send(to_.id, each);
+    }
+    if (batch.large != nullptr) [[unlikely]] {
+        large_.emplace(batch.large);
+    }
+    window_.sent(origin, batch.last, batch.bytes);
+    unrequested_bytes_ += batch.bytes;
+    sent_.advance(origin, batch.last);
+    if (!pruned_.empty()) [[unlikely]] {
+        // The peer's parent has not delivered this batch in time, so this link replaces it.
+        pruned_.erase(origin.node);
+    }
+    served_last_ = origin;
+    if (to_.awaits_report) {
+        // Send an acknowledgement together with this batch, so that the peer need not delay its own next batch.
+        to_.is_acknowledgement_due = true;
+    }
+    ++with_.counters.batches_sent;
+}
+
+void batch_sender::send_parts() {
+    for (std::size_t bytes = 0; bytes < with_.options.step_bytes && has_room_for_part();) {
+        codec::frame next = large_->next();
+        if (next.empty()) {
+            // The batch cannot be completed. On the next link, is_damaged() causes a state transfer.
+            return with_.out.fail(to_.id, "the memory of a batch has changed by itself");
+        }
+        bytes += next.bytes().size();
+        ++parts_sent_;
+        with_.out.send(to_.id, std::move(next));
+        if (large_->is_done()) {
+            large_.reset();
+            return recheck();
+        }
+    }
+}
+
+bool batch_sender::has_room_for_part() const noexcept {
+    const std::uint64_t in_flight = parts_sent_ - parts_acknowledged_;
+    return in_flight == 0 || (in_flight + 1) * large_->part_bytes() <= window_bytes_max_;
+}
+
+void batch_sender::request_report_if_due(bool has_room) {
+    const bool is_due = is_report_wanted_ || !has_room ||
+                        unrequested_bytes_ >= std::min(unrequested_bytes_max, window_bytes_max_ / 2);
+    if (is_due && unrequested_bytes_ > 0) {
+        with_.out.send(to_.id, codec::encode(codec::report_request{}, with_.lowest));
+        unrequested_bytes_ = 0;
+    }
+    is_report_wanted_ = is_report_wanted_ && (!has_room || is_peer_behind_);
+}
+
+net::monotonic_time batch_sender::earliest(const crdt::replica_id& origin, const logged_batch& batch) const {
+    if (batch.from_node == with_.objects.self().node) {
+        return batch.arrived;
+    }
+    const known_peer* const peer = with_.reports.peers().find(to_.peer);
+    const bool comes_anyway =
+        pruned_.contains(origin.node) ||
+        (peer != nullptr && (peer->is_neighbour(origin.node) || peer->is_neighbour(batch.from_node)));
+    return comes_anyway ? net::later(batch.arrived, with_.options.forward_delay) : batch.arrived;
+}
+
+bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch) const {
+    // To save time, new batches are not checked. If one is damaged, the peer refuses it, and a later retry checks it.
+    constexpr net::nanoseconds unchecked_max = std::chrono::seconds(1);
+    const bool is_new = now - batch.arrived <= unchecked_max;
+    if (batch.large != nullptr ? !batch.large->is_damaged() && (is_new || batch.large->are_frames_intact())
+                               : is_new || are_intact(batch.frames, batch.bytes)) {
+        return false;
+    }
+    with_.out.log(net::log_level::error, "batch_damaged",
+                  "the memory of a batch has changed by itself, so node " + std::to_string(to_.peer.node) +
+                      " gets a state transfer instead. Check the memory of this machine",
+                  {{"peer", to_.peer.node}});
+    return true;
+}
+
+bool batch_sender::is_accepted(const logged_batch& batch) const {
+    // A group of batches spans several numbers. Its receiver buffers all frames until the last one arrives, and accepts
+    // at most `object_bytes_max` bytes in total. Even a group that this node has accepted can exceed that limit: large
+    // deltas are split into frames anew when they are forwarded, and may then take more bytes than on arrival.
+    if (batch.first != batch.last && batch.bytes > accepted_.object_bytes_max) [[unlikely]] {
+        return false;
+    }
+    if (accepted_ == with_.options.frames && readable_.empty()) [[likely]] {
+        return true;
+    }
+    const auto accepts = [this](const auto& piece) {
+        return is_accepted(piece);
+    };
+    if (batch.large != nullptr) {
+        return std::ranges::all_of(batch.large->pieces(),
+                                   [&](const batch_piece& each) { return std::visit(accepts, each); });
+    }
+    return std::ranges::all_of(batch.frames, accepts);
+}
+
+bool batch_sender::is_accepted(const codec::frame& frame) const {
+    if (frame.header().length > accepted_.frame_bytes_max) {
+        return false;
+    }
+    if (frame.kind() == codec::frame_kind::batch_part) {
+        const auto message = codec::decode<codec::batch_part>(frame.payload(), with_.options.frames);
+        return message.part.total <= accepted_.object_bytes_max &&
+               message.part.key.size() <= accepted_.key_bytes_max &&
+               !readable_.needs_other_version(message.part.type);
+    }
+    const auto batch = codec::batch_view::read(frame.payload(), with_.options.frames);
+    return batch.entries().size() <= accepted_.entries_max &&
+           std::ranges::all_of(batch.entries(), [&](const codec::entry& each) {
+               return each.key.size() <= accepted_.key_bytes_max && !readable_.needs_other_version(each.type);
+           });
+}
+
+bool batch_sender::is_accepted(const large_delta& delta) const {
+    return delta.payload_bytes_max() <= accepted_.frame_bytes_max &&
+           delta.delta().size() <= accepted_.object_bytes_max &&
+           delta.key().size() <= accepted_.key_bytes_max && !readable_.needs_other_version(delta.type());
+}
+
+void batch_sender::apply_peer_vector(net::monotonic_time now, const crdt::version_vector& reported) {
+    for (const auto& [origin, number] : reported) {
+        sent_.advance(origin, number);
+    }
+    if (window_.confirm(reported)) {
+        progress_ = now;
+        unrequested_bytes_ = std::min(unrequested_bytes_, window_.bytes());
+    }
+    recheck();
+    check();
+}
+
+void batch_sender::prune(std::uint64_t origin) {
+    if (with_.reports.peers().find(origin) != nullptr) {
+        pruned_.insert(origin);
+    }
+}
+
+void batch_sender::acknowledge_parts(net::monotonic_time now, std::uint64_t parts) {
+    if (parts > parts_sent_) {
+        throw_error(errc::protocol_violation, "expected an acknowledgement of at most " +
+                                                  std::to_string(parts_sent_) + " parts of batches, found " +
+                                                  std::to_string(parts));
+    }
+    if (parts > parts_acknowledged_) {
+        parts_acknowledged_ = parts;
+        progress_ = now;
+    }
+    check();
+}
+
+void batch_sender::check() const noexcept {
+    PHOENIX_ASSERT(window_.bytes() <= window_bytes_max_ || window_.batches() == 1,
+                   "the batches in flight exceed the window only if there is just one", window_.bytes(),
+                   window_bytes_max_, window_.batches());
+    PHOENIX_ASSERT(unrequested_bytes_ <= window_.bytes(),
+                   "the bytes sent since the last report request are at most the bytes in flight",
+                   unrequested_bytes_, window_.bytes());
+    PHOENIX_ASSERT(parts_acknowledged_ <= parts_sent_, "only parts that were sent are acknowledged",
+                   parts_acknowledged_, parts_sent_);
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,143 @@
+// Sends batches to one peer.
+//
+//   batch_sender sender(context, peer, window_bytes);
+//   const net::monotonic_time due = sender.serve(now);  // at the end of each turn
+//   sender.apply_peer_vector(now, reported);            // the peer has reported these batches
+//
+// Each batch is sent at most once on a link, and never to its origin (the node that made it) or to the node that
+// delivered it. A peer that is linked to one of these two nodes probably gets the batch from that node. Such a peer is
+// sent the batch only after a delay, and only if it has not reported the batch by then. The same holds for origins
+// that the peer has pruned (forwarding_tree.hpp).
+//
+// An acknowledgement costs about as much as a small batch, so the peer delays its reports. The sender requests an
+// immediate report if a caller waits for one, or if many bytes are unacknowledged. The ACK frequency extension of QUIC
+// works similarly. Not thread-safe.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/shard/delta/delta_context.hpp>
+#include <phoenix/replication/shard/delta/large_batch.hpp>
+#include <phoenix/replication/shard/delta/readable_types.hpp>
+#include <phoenix/replication/shard/delta/send_window.hpp>
+#include <phoenix/replication/shard/progress/peer_link.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <vector>
+
+namespace phoenix::replication {
+
+class batch_sender {
+public:
+    /// Limits the total size of the batches in flight to the lower of `window_bytes` and delta_options::window_bytes.
+    /// `abilities` lists the peer's limits and types.
+    batch_sender(delta_context& with, peer_link& to, std::uint64_t window_bytes,
+                 const codec::member& abilities = {});
+
+    /// Sends batches that the peer lacks, as far as the send window allows. Returns the latest time for the next call.
+    net::monotonic_time serve(net::monotonic_time now);
+
+    /// Records that the peer has joined these batches. They are not sent any more, and leave the send window.
+    void apply_peer_vector(net::monotonic_time now, const crdt::version_vector& reported);
+
+    /// Delays the batches of the node `origin`, until one of them has to be sent after all. Ignores an unknown node.
+    void prune(std::uint64_t origin);
+
+    /// Makes serve() request a report as soon as it has sent all batches that are due.
+    void request_report() noexcept {
+        is_report_wanted_ = true;
+        recheck();
+    }
+
+    /// True if an immediate report is expected from the peer for some of the batches in flight.
+    [[nodiscard]] bool awaits_report() const noexcept {
+        return window_.bytes() > unrequested_bytes_ || large_;
+    }
+
+    /// Makes the next serve() check all batches again.
+    void recheck() noexcept { next_due_ = {}; }
+
+    /// True if the peer lacks a batch that cannot be sent: the batch was evicted, is covered by a watermark
+    /// (shard/progress/watermarks.hpp), exceeds the peer's limits, or uses a version of a type that the peer cannot read.
+    [[nodiscard]] bool is_peer_behind() const noexcept { return is_peer_behind_; }
+
+    /// Records how many frames of groups and of multi-part batches the peer has received so far (see `batch_ack` in
+    /// codec/WIRE.md). Throws errc::protocol_violation if `parts` exceeds the number of such frames sent.
+    void acknowledge_parts(net::monotonic_time now, std::uint64_t parts);
+
+    [[nodiscard]] const send_window& window() const noexcept { return window_; }
+
+    /// The limit on window().bytes().
+    [[nodiscard]] std::uint64_t window_bytes_max() const noexcept { return window_bytes_max_; }
+
+    /// True if the last serve() stopped at a batch that did not fit into the window.
+    [[nodiscard]] bool is_window_full() const noexcept { return is_window_full_; }
+
+    /// True if the last serve() has left batches unsent, for any reason.
+    [[nodiscard]] bool has_unsent() const noexcept { return !unsent_.empty(); }
+
+    [[nodiscard]] const readable_types& readable() const noexcept { return readable_; }
+
+    /// The time of the peer's last acknowledgement, or the time when the window became non-empty, whichever is later.
+    [[nodiscard]] net::monotonic_time last_progress() const noexcept { return progress_; }
+
+    void set_progress(net::monotonic_time now) noexcept { progress_ = now; }
+
+private:
+    void find_unsent();
+    /// Sends batches of one origin. Returns false if the window is full, or if a large batch was begun. If a batch
+    /// must wait, lowers `due` to its send time.
+    [[nodiscard]] bool send_batches_of(net::monotonic_time now, const crdt::replica_id& origin,
+                                       net::monotonic_time& due);
+    void send(net::monotonic_time now, const crdt::replica_id& origin, const logged_batch& batch);
+    /// Sends more frames of `large_` if the peer has acknowledged enough. Resets `large_` after its last frame.
+    void send_parts();
+    [[nodiscard]] bool has_room_for_part() const noexcept;
+    void request_report_if_due(bool has_room);
+    [[nodiscard]] net::monotonic_time earliest(const crdt::replica_id& origin,
+                                               const logged_batch& batch) const;
+    /// True if the frames no longer match their checksums. The peer would refuse such frames on every attempt.
+    [[nodiscard]] bool is_damaged(net::monotonic_time now, const logged_batch& batch) const;
+    [[nodiscard]] bool is_accepted(const logged_batch& batch) const;
+    [[nodiscard]] bool is_accepted(const codec::frame& frame) const;
+    [[nodiscard]] bool is_accepted(const large_delta& delta) const;
+    void check() const noexcept;
+
+    delta_context& with_;
+    peer_link& to_;
+    std::uint64_t window_bytes_max_;
+    /// The limits of this node, lowered to those of the peer.
+    codec::limits accepted_;
+    readable_types readable_;
+    /// For each origin, the number up to which the peer has all batches, or has been sent them.
+    crdt::version_vector sent_;
+    /// The origins of batches that still have to be sent, sorted.
+    std::vector<crdt::replica_id> unsent_;
+    /// Ids of the nodes whose batches the peer gets sooner from another peer. A subset of the known nodes.
+    std::set<std::uint64_t> pruned_;
+    /// The revision of this node's vector at the last update of `unsent_`.
+    std::uint64_t unsent_revision_ = 0;
+    /// The send time of the next delayed batch. Only recheck() or a new batch makes serve() check earlier.
+    net::monotonic_time next_due_{};
+    send_window window_;
+    /// The size of the batches in `window_` that were sent after the last request for a report.
+    std::size_t unrequested_bytes_ = 0;
+    /// Initially true, since a caller may have begun to wait for a report before the link came up.
+    bool is_report_wanted_ = true;
+    net::monotonic_time progress_{};
+    bool is_peer_behind_ = false;
+    bool is_window_full_ = false;
+    /// Number of frames sent for multi-part batches and for groups, and how many of them the peer has acknowledged.
+    std::uint64_t parts_sent_ = 0;
+    std::uint64_t parts_acknowledged_ = 0;
+    /// The large batch that is being sent. It is in `window_` already. No other batch may come between its frames.
+    std::optional<large_batch::reader> large_;
+    /// The origin of the last batch that was sent. The next serve() starts after that origin.
+    crdt::replica_id served_last_;
+};
+
+} // namespace phoenix::replication

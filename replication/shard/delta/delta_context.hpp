@@ -1,0 +1,43 @@
+// The state shared by the parts of the delta machine.
+#pragma once
+
+#include <phoenix/crdt/buffer_builder.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/shard/delta/delta_counters.hpp>
+#include <phoenix/replication/shard/delta/delta_options.hpp>
+#include <phoenix/replication/shard/delta/forwarding_tree.hpp>
+#include <phoenix/replication/shard/delta/joined_batches.hpp>
+#include <phoenix/replication/shard/delta/unsent_changes.hpp>
+#include <phoenix/replication/shard/progress/ack_exchange.hpp>
+#include <phoenix/replication/shard/progress/watermarks.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/telemetry/batch_progress.hpp>
+
+#include <functional>
+
+namespace phoenix::replication {
+
+/// Each part keeps a reference to the context. The delta machine owns all referenced objects except the store.
+struct delta_context {
+    object_store& objects;
+    /// `options.frames` holds this node's own limits, which apply to decoding.
+    const delta_options& options;
+    /// The lowest limits among all members. These limits apply to encoding.
+    const codec::limits& lowest;
+    joined_batches& joined;
+    report_exchange& reports;
+    watermarks& marks;
+    protocol_output& out;
+    delta_counters& counters;
+    /// Returns true if the memory of an object is damaged. This function may be unset.
+    std::function<bool(const stored_object&)> is_corrupt = {};
+    /// Null unless writes are being traced.
+    batch_listener* listener = nullptr;
+    /// The memory of large deltas and objects that arrive in parts. The log evicts batches in bursts, so the
+    /// memory that is kept for reuse is in proportion to the log.
+    crdt::buffer_allocator buffers{options.buffer_bytes_max / 2};
+    forwarding_tree tree{options.forward_delay};
+    unsent_changes unsent{*this};
+};
+
+} // namespace phoenix::replication

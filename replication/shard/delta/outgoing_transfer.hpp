@@ -1,0 +1,125 @@
+// Sends state transfers to one peer, if the peer lacks batches that cannot be sent (batch_sender::is_peer_behind).
+//
+//   outgoing_transfer to(context, sender, link, progress);
+//   to.announce(now);                               // the peer needs a transfer
+//   to.receive(now, request);
+//   to.serve();                                     // at the end of each turn
+//
+// A transfer starts only when the peer requests it, since the peer may get one from another node.
+//
+// A stale node (shard/progress/watermarks.hpp) transfers joined deltas instead of its objects (unsent_changes.hpp). If it
+// has none for the missing batches, it first gives other nodes time to supply them. Only then does it send its objects,
+// reduced to the data of the batches' origins. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/delta_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/shard/delta/batch_sender.hpp>
+#include <phoenix/replication/shard/delta/delta_context.hpp>
+#include <phoenix/replication/shard/delta/transfer_source.hpp>
+#include <phoenix/replication/shard/delta/transfer_status.hpp>
+#include <phoenix/replication/shard/progress/peer_link.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// The progress of interrupted transfers, by node. The next transfer to the same process continues where the
+/// last one stopped.
+class transfer_progress {
+public:
+    struct entry {
+        crdt::replica_id peer;
+        /// The peer has all changes up to this number (object_store::changes).
+        std::uint64_t since = 0;
+        transfer_mark reached = {};
+    };
+
+    /// Returns the last interrupted transfer to this process; an empty entry if there was none.
+    [[nodiscard]] entry find(const crdt::replica_id& peer) const {
+        const auto found = entries_.find(peer.node);
+        return found != entries_.end() && found->second.peer == peer ? found->second : entry{peer};
+    }
+
+    void set(const entry& interrupted) { entries_[interrupted.peer.node] = interrupted; }
+
+    void erase(std::uint64_t node) noexcept { entries_.erase(node); }
+
+private:
+    std::map<std::uint64_t, entry> entries_;
+};
+
+class outgoing_transfer {
+public:
+    /// `sender` sends batches to the same peer. All arguments must outlive the transfer.
+    outgoing_transfer(delta_context& with, batch_sender& sender, const peer_link& to,
+                      transfer_progress& interrupted) noexcept
+        : with_(with), sender_(sender), to_(to), interrupted_(interrupted) {}
+
+    [[nodiscard]] bool is_active() const noexcept { return source_.has_value(); }
+
+    /// Returns the number up to which the active transfer covers the batches of `origin`; 0 if none is active.
+    [[nodiscard]] std::uint64_t covered(const crdt::replica_id& origin) const noexcept {
+        return source_ ? brings_.at(origin) : 0;
+    }
+
+    /// Returns nothing unless a transfer is active.
+    [[nodiscard]] std::optional<transfer_status> status(net::monotonic_time now) const noexcept;
+
+    /// Periodically tells the peer to request a transfer, unless one is active. Returns the time for the next call.
+    net::monotonic_time announce(net::monotonic_time now);
+
+    /// Throws errc::protocol_violation if another transfer to the peer is active.
+    void receive(net::monotonic_time now, const codec::transfer_request& message);
+    void receive(net::monotonic_time now, const codec::transfer_ack& message);
+    void receive(net::monotonic_time now, const codec::transfer_cancel& message);
+
+    /// Returns true if objects can be sent now. Before calling serve(), the caller must put all changes into batches
+    /// and report these batches, since the peer must know which batches cover the transferred objects.
+    [[nodiscard]] bool has_room() const noexcept;
+
+    /// Sends objects within the limits of the window and of one step (delta_options::step_bytes). Returns true if
+    /// another tick is due at once, because more can be sent or because the transfer has ended.
+    bool serve();
+
+    /// Saves the progress of the active transfer, so that the next transfer to this peer can resume from there.
+    void interrupt();
+
+private:
+    /// True if this node is stale for the peer, and the peer can join batches of this node.
+    [[nodiscard]] bool is_handing_over() const;
+    /// Returns the earliest time at which a handover may send objects.
+    [[nodiscard]] net::monotonic_time objects_due(net::monotonic_time now);
+    /// Each of these sets `source_` and `brings_`. A null interval gives an empty transfer.
+    void begin_objects(const codec::transfer_request& message);
+    void begin_deltas(std::uint64_t id, const delta_interval* interval);
+    [[nodiscard]] std::vector<codec::vector_entry>
+    missing_at_peer(std::size_t entries_max = std::numeric_limits<std::size_t>::max()) const;
+    void check() const noexcept;
+
+    delta_context& with_;
+    batch_sender& sender_;
+    const peer_link& to_;
+    transfer_progress& interrupted_;
+    std::optional<transfer_source> source_;
+    /// The store that `source_` reads; null if that is the node's own.
+    std::shared_ptr<const object_store> deltas_;
+    net::monotonic_time objects_due_ = net::no_deadline;
+    /// The transfer contains the objects that changed after this change number of the store.
+    std::uint64_t since_ = 0;
+    crdt::version_vector brings_;
+    /// The time at which the transfer began, and the number of objects in the store at that time.
+    net::monotonic_time began_{};
+    std::uint64_t objects_expected_ = 0;
+    net::monotonic_time next_announcement_{};
+};
+
+} // namespace phoenix::replication

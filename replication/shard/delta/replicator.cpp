@@ -1,0 +1,395 @@
+#include <phoenix/replication/shard/delta/replicator.hpp>
+
+#include <phoenix/codec/messages.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <exception>
+#include <string>
+#include <tuple>
+#include <utility>
+
+namespace phoenix::replication {
+
+using codec::frame_kind;
+
+namespace {
+
+constexpr net::nanoseconds between_notes = std::chrono::seconds(1);
+constexpr net::nanoseconds between_releases = std::chrono::seconds(1);
+
+} // namespace
+
+delta_machine::delta_machine(object_store& objects, const delta_options& how,
+                             std::vector<std::uint64_t> members)
+    : objects_(objects), options_(how), lowest_(how.frames),
+      joined_(how.buffer_bytes_max, how.buffer_batches_max),
+      reports_(objects, joined_.vector, options_.reports, lowest_, out_, std::move(members)),
+      marks_(reports_, joined_.sources, lowest_),
+      context_{objects_, options_, lowest_, joined_, reports_, marks_, out_, counters_}, own_(context_),
+      uncovered_(context_), removals_(context_), incoming_(context_, uncovered_) {
+    options_.validate();
+    joined_.log.on_overflow([this](const crdt::replica_id& origin, logged_batch batch) {
+        context_.unsent.add(origin, std::move(batch));
+    });
+    if (objects_.options().key_bytes_max > options_.frames.key_bytes_max) {
+        throw_error(errc::invalid_options,
+                    "delta_options: expected frames.key_bytes_max to be at least the store's limit of " +
+                        std::to_string(objects_.options().key_bytes_max) + ", found " +
+                        std::to_string(options_.frames.key_bytes_max));
+    }
+}
+
+delta_machine::~delta_machine() = default;
+
+std::span<const frame_kind> delta_machine::kinds() const noexcept {
+    static constexpr std::array all{
+        frame_kind::report,         frame_kind::batch,         frame_kind::batch_part,
+        frame_kind::batch_ack,      frame_kind::behind,        frame_kind::transfer_request,
+        frame_kind::transfer_begin, frame_kind::transfer_part, frame_kind::transfer_objects,
+        frame_kind::transfer_ack,   frame_kind::transfer_end,  frame_kind::transfer_cancel,
+        frame_kind::report_request, frame_kind::batch_prune,
+    };
+    return all;
+}
+
+// --- Links.
+
+void delta_machine::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
+    PHOENIX_ASSERT(peer.replica.node != objects_.self().node, "a node has no link to itself",
+                   peer.replica.node);
+    PHOENIX_ASSERT(!links_.contains(link), "each link has an id of its own", link);
+    PHOENIX_ASSERT(
+        std::ranges::none_of(links_, [&](const auto& each) { return each.second.peer.peer == peer.replica; }),
+        "there is one link to each process: take the old one down first", peer.replica.node,
+        peer.replica.incarnation);
+    peer_link& reported = reports_.link_up(now, link, peer.replica);
+    links_.emplace(std::piecewise_construct, std::tuple(link),
+                   std::forward_as_tuple(context_, reported, peer, uncovered_, interrupted_));
+    check();
+}
+
+void delta_machine::link_down(net::monotonic_time now, link_id link) noexcept {
+    if (const auto found = links_.find(link); found != links_.end()) {
+        incoming_.link_down(now, found->second.peer);
+        found->second.transfer.interrupt();
+        // The peer may reach the majority before this node does.
+        context_.unsent.split_after(found->second.peer.has);
+        links_.erase(found);
+        std::erase_if(out_.frames, [&](const protocol_output::outgoing& each) { return each.link == link; });
+    }
+    // The vector of an absent peer is about to be dropped (peer_table::retire).
+    context_.unsent.update_held();
+    // If link_up() failed midway, `reports_` can have a link that is not in `links_`.
+    reports_.link_down(now, link);
+    check();
+}
+
+// --- Incoming frames.
+
+void delta_machine::receive(net::monotonic_time now, link_id id, const codec::received_frame& frame) {
+    const auto found = links_.find(id);
+    PHOENIX_ASSERT(found != links_.end(), "frames are received on links that are up", id);
+    receive_on(now, found->second, frame);
+    check();
+}
+
+void delta_machine::receive_on(net::monotonic_time now, link_state& link,
+                               const codec::received_frame& frame) {
+    const codec::limits& frames = options_.frames;
+    switch (frame.kind()) {
+    case frame_kind::batch:
+        return link.receiver.receive_batch(now, frame);
+    case frame_kind::batch_part:
+        return link.receiver.receive_part(now, frame);
+    case frame_kind::batch_ack:
+        return link.sender.acknowledge_parts(now,
+                                             codec::decode<codec::batch_ack>(frame.payload(), frames).parts);
+    case frame_kind::report:
+        return receive_report(now, link, codec::decode<codec::report>(frame.payload(), frames));
+    case frame_kind::batch_prune:
+        return link.sender.prune(codec::decode<codec::batch_prune>(frame.payload(), frames).origin);
+    case frame_kind::report_request:
+        static_cast<void>(codec::decode<codec::report_request>(frame.payload(), frames));
+        return receive_report_request(link);
+    case frame_kind::transfer_request:
+        return link.transfer.receive(now, codec::decode<codec::transfer_request>(frame.payload(), frames));
+    case frame_kind::transfer_ack:
+        return link.transfer.receive(now, codec::decode<codec::transfer_ack>(frame.payload(), frames));
+    case frame_kind::transfer_cancel:
+        return link.transfer.receive(now, codec::decode<codec::transfer_cancel>(frame.payload(), frames));
+    case frame_kind::behind:
+    case frame_kind::transfer_begin:
+    case frame_kind::transfer_objects:
+    case frame_kind::transfer_part:
+    case frame_kind::transfer_end:
+        return incoming_.receive(now, link.peer, frame);
+    default:
+        throw_error(errc::protocol_violation, "expected a frame of delta synchronization, found " +
+                                                  std::string(codec::to_text(frame.kind())));
+    }
+}
+
+void delta_machine::receive_report(net::monotonic_time now, link_state& link, const codec::report& message) {
+    if (reports_.receive(now, link.peer, message)) {
+        link.sender.set_progress(now);
+    }
+    link.sender.apply_peer_vector(now, link.peer.reported);
+}
+
+void delta_machine::receive_report_request(link_state& from) {
+    from.peer.is_acknowledgement_due = true;
+    // The peer may also be waiting for reports from nodes that it reaches only through this node.
+    const known_peer* const asking = reports_.peers().find(from.peer.peer);
+    for (auto& [id, link] : links_) {
+        if (&link != &from && asking != nullptr && !asking->is_neighbour(link.peer.peer.node)) {
+            link.sender.request_report();
+        }
+    }
+}
+
+// --- Ticks.
+
+void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
+    next_tick_ = net::no_deadline;
+    apply_members();
+    if (removals_.is_due() && removals_.serve(own_in_flight() == in_flight::backlog)) {
+        wake_at(now);
+    }
+    wake_at(uncovered_.serve(now, incoming_.is_active(), is_under_way(uncovered_.last_batch())));
+    if (own_.has_truncated() && !uncovered_.has_unnumbered() && !uncovered_.has_refused()) [[unlikely]] {
+        own_.unsent_published();
+    }
+    const bool is_publishing = !uncovered_.last_batch().empty() && is_under_way(uncovered_.last_batch());
+    wake_at(own_.close_if_due(now, own_in_flight()));
+    wake_at(incoming_.serve(now));
+    if (own_.is_open() && reports_.needs_closed_batch(now)) {
+        own_.close(now);
+    }
+    if (is_publishing) {
+        // The next objects are published only after the peers have acknowledged the previous ones.
+        request_reports();
+    }
+    for (auto& [id, link] : links_) {
+        try {
+            serve(now, link);
+        } catch (const std::exception& e) {
+            // Part of the output may be missing, so the link must be closed.
+            out_.fail(id, e.what());
+            if (own_.is_open()) {
+                // The time in a report promises that all earlier local changes are in batches. serve_transfer() may have
+                // added pending changes before it threw. So stop here, and serve the remaining links in the next tick.
+                wake_at(now);
+                break;
+            }
+        }
+    }
+    wake_at(note_changes(now));
+    trim_log();
+    serve_large_values(now);
+    for (const protocol_output::outgoing& each : out_.frames) {
+        counters_.bytes_sent += each.frame.bytes().size();
+    }
+    out.clear();
+    swap(out, out_);
+    check();
+}
+
+net::monotonic_time delta_machine::next_tick() const noexcept {
+    return std::min(next_tick_, reports_.next_due());
+}
+
+net::monotonic_time delta_machine::note_changes(net::monotonic_time now) {
+    // True if the batches in this node's version vector contain every change in the store.
+    const bool is_in_batches = !own_.is_open() && !incoming_.is_active() && uncovered_.is_empty();
+    if (!is_in_batches || objects_.changes() == reports_.history().last()) {
+        return net::no_deadline;
+    }
+    if (next_note_ <= now) {
+        reports_.history().add(objects_.changes(), joined());
+        next_note_ = net::later(now, between_notes);
+        return net::no_deadline;
+    }
+    return next_note_;
+}
+
+void delta_machine::trim_log() {
+    if (!context_.unsent.empty() && !links_.empty()) [[unlikely]] {
+        context_.unsent.trim();
+    }
+    // Skipped changes, such as those of unknown types, are not in the store, so the log may hold their only copy.
+    if (!objects_.skipped_types().empty()) {
+        return;
+    }
+    joined_.log.trim(options_.buffer_bytes_kept,
+                     [this](const crdt::replica_id& origin, std::uint64_t number) {
+                         return reports_.is_held_by_all(origin, number);
+                     });
+    if (!marks_.all().empty()) {
+        // Batches that a watermark covers are never sent: a peer that lacks one gets a state transfer.
+        joined_.log.trim(0, [this](const crdt::replica_id& origin, std::uint64_t number) {
+            return marks_.covers(origin, number);
+        });
+    }
+}
+
+void delta_machine::serve_large_values(net::monotonic_time now) {
+    if (own_.checksum_some()) {
+        wake_at(now);
+    }
+    crdt::buffer_allocator& buffers = context_.buffers;
+    if (buffers.bytes() + buffers.spare_bytes() > 0) [[unlikely]] {
+        if (spares_kept_until_ <= now) {
+            buffers.give_up_spares();
+            spares_kept_until_ = net::later(now, between_releases);
+        }
+        // Poll, because dropping a buffer causes no tick. Its last owner may even be on another thread.
+        wake_at(buffers.release_some() ? now : spares_kept_until_);
+    }
+}
+
+void delta_machine::apply_members() {
+    const member_list& members = reports_.members();
+    if (members_revision_ == members.changes().count()) {
+        return;
+    }
+    members_revision_ = members.changes().count();
+    removals_.members_changed();
+    if (const codec::limits lowest = members.lowest_limits(options_.frames); lowest != lowest_) {
+        lowest_ = lowest;
+        own_.update_limits();
+        uncovered_.update_limits();
+    }
+}
+
+void delta_machine::serve(net::monotonic_time now, link_state& link) {
+    if (link.peer.has_reported) {
+        wake_at(link.sender.serve(now));
+        if (link.sender.is_peer_behind()) {
+            wake_at(link.transfer.announce(now));
+        }
+        serve_transfer(now, link);
+    }
+    link.receiver.acknowledge();
+    reports_.serve(now, link.peer);
+    if (!link.sender.window().empty() || link.transfer.is_active()) {
+        const net::monotonic_time stalled = net::later(link.sender.last_progress(), options_.stall_max);
+        if (stalled <= now) {
+            out_.fail(link.peer.id,
+                      "node " + std::to_string(link.peer.peer.node) + " acknowledged nothing in time");
+        } else {
+            wake_at(stalled);
+        }
+    }
+}
+
+void delta_machine::serve_transfer(net::monotonic_time now, link_state& link) {
+    if (link.transfer.has_room()) {
+        // The peer must know which batches cover the transferred objects. So this node first puts every change into a
+        // batch, including changes that arrived without one. It then reports these batches to the peer.
+        const bool is_held = !objects_.may_have_unsent() &&
+                             uncovered_.is_held_by(link.peer, incoming_.is_active_beside(link.peer));
+        if (!is_held && !marks_.probe_staleness()) {
+            return link.sender.set_progress(now);
+        }
+        const bool is_ready =
+            is_held || (uncovered_.publish_some(incoming_.is_active()) && !objects_.may_have_unsent());
+        if (own_.is_open()) {
+            own_.close(now);
+            // Links that were served earlier in this tick need another tick to send the new batch.
+            wake_at(now);
+        }
+        if (!is_ready) {
+            link.sender.set_progress(now);
+            wake_at(now);
+            return;
+        }
+        if (!reports_.has_reported_all(link.peer)) {
+            reports_.send(now, link.peer);
+        }
+    }
+    if (link.transfer.serve()) {
+        wake_at(now);
+    }
+}
+
+bool delta_machine::is_under_way(const crdt::version_vector& batches) const {
+    if (!own_.is_open() && !batches.leq(joined_.vector.entries())) {
+        // The batch was never made, because all of its changes were too large for a member.
+        return false;
+    }
+    return links_.empty() || std::ranges::any_of(links_, [&](const auto& each) {
+               return !each.second.sender.is_peer_behind() && !batches.leq(each.second.peer.has);
+           });
+}
+
+in_flight delta_machine::own_in_flight() const {
+    // Without links, no peer waits for the changes, so they can be collected for longer.
+    in_flight most = links_.empty() ? in_flight::backlog : in_flight::nothing;
+    for (const auto& [id, link] : links_) {
+        if (link.sender.window().has_any_of(objects_.self())) {
+            most = std::max(most, link.sender.awaits_report() ? in_flight::backlog : in_flight::little);
+        }
+    }
+    return most;
+}
+
+// --- Local changes.
+
+void delta_machine::request_reports() noexcept {
+    for (auto& [id, link] : links_) {
+        link.sender.request_report();
+    }
+}
+
+void delta_machine::publish_leftovers(net::monotonic_time now) {
+    while (!uncovered_.is_elsewhere()) {
+        uncovered_.publish_some(incoming_.is_active());
+        own_.close(now);
+    }
+}
+
+bool delta_machine::try_publish_leftovers(net::monotonic_time now) {
+    if (!uncovered_.is_elsewhere() && !marks_.probe_staleness()) {
+        return false;
+    }
+    publish_leftovers(now);
+    return true;
+}
+
+void delta_machine::begin_incarnation(net::monotonic_time now, std::uint64_t incarnation) {
+    own_.close(now);
+    own_.begin_incarnation();
+    objects_.set_self({objects_.self().node, incarnation});
+    reports_.guard().reset_overtaken();
+    check();
+}
+
+// --- Status.
+
+delta_counters delta_machine::counters() const noexcept {
+    delta_counters all = counters_;
+    all.stamps_refused = reports_.refused_timestamps();
+    return all;
+}
+
+bool delta_machine::is_transferring() const noexcept {
+    return incoming_.is_active() ||
+           std::ranges::any_of(links_, [](const auto& each) { return each.second.transfer.is_active(); });
+}
+
+bool delta_machine::has_skipped_changes() const {
+    return std::ranges::any_of(objects_.skipped_types(),
+                               [this](std::uint64_t id) { return objects_.types().find(id) != nullptr; });
+}
+
+void delta_machine::check() const noexcept {
+    PHOENIX_ASSERT(links_.size() == reports_.links().size(),
+                   "the machine and the reports have the same links", links_.size(), reports_.links().size());
+}
+
+} // namespace phoenix::replication

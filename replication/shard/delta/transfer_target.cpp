@@ -1,0 +1,91 @@
+#include <phoenix/replication/shard/delta/transfer_target.hpp>
+
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/delta/batch_frames.hpp>
+#include <phoenix/replication/shard/store/invalid_entry.hpp>
+
+#include <string>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication {
+
+void transfer_target::begin(const codec::transfer_begin& message) {
+    if (has_begun_) {
+        throw_error(errc::protocol_violation, "receiving a transfer: expected one transfer_begin, found two");
+    }
+    has_begun_ = true;
+    objects_expected_ = message.objects;
+    has_ = from_wire(message.has);
+    latest_ = {message.latest.wall_us, message.latest.logical};
+}
+
+void transfer_target::expect_begun() const {
+    if (!has_begun_) {
+        throw_error(errc::protocol_violation,
+                    "receiving a transfer: expected transfer_begin first, found another frame");
+    }
+}
+
+void transfer_target::expect_next(std::uint64_t sequence) const {
+    expect_begun();
+    if (sequence != messages_) {
+        throw_error(errc::protocol_violation, "receiving a transfer: expected frame " +
+                                                  std::to_string(messages_) + ", found frame " +
+                                                  std::to_string(sequence));
+    }
+}
+
+void transfer_target::join(object_store& objects, std::uint64_t type, std::string_view key,
+                           const crdt::byte_source& state, std::vector<std::size_t>& changed) {
+    try {
+        if (const auto place = objects.join_state(type, key, state)) {
+            changed.push_back(*place);
+        }
+    } catch (const std::system_error& e) {
+        throw std::system_error(e.code(),
+                                "joining a state: " + describe_invalid(objects.types(), type, key, e));
+    }
+    ++objects_;
+}
+
+std::uint64_t transfer_target::take(const codec::transfer_objects_view& message, object_store& objects,
+                                    std::vector<std::size_t>& changed) {
+    expect_next(message.sequence());
+    if (!part_.empty()) {
+        throw_error(errc::protocol_violation,
+                    "receiving a transfer: expected the next part of an object, found whole objects");
+    }
+    entry_prefetcher ahead(objects, message.entries());
+    for (const codec::entry& each : message.entries()) {
+        ahead.advance();
+        join(objects, each.type, key_text(each.key), each.delta, changed);
+    }
+    return ++messages_;
+}
+
+std::uint64_t transfer_target::take(const codec::transfer_part& message, object_store& objects,
+                                    std::size_t bytes_max, std::vector<std::size_t>& changed,
+                                    crdt::buffer_allocator* buffers) {
+    expect_next(message.sequence);
+    if (part_.take(message.part, bytes_max, buffers)) {
+        const part_assembly parts = std::exchange(part_, {});
+        join(objects, parts.type(), parts.key(), parts.whole(), changed);
+    }
+    return ++messages_;
+}
+
+const crdt::version_vector& transfer_target::finish(const codec::transfer_end& message) const {
+    expect_begun();
+    if (message.messages != messages_ || message.objects != objects_ || !part_.empty()) {
+        throw_error(errc::protocol_violation,
+                    "receiving a transfer: expected transfer_end to follow a complete object, and to count " +
+                        std::to_string(messages_) + " frames and " + std::to_string(objects_) +
+                        " objects, found " + std::to_string(message.messages) + " and " +
+                        std::to_string(message.objects));
+    }
+    return has_;
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,79 @@
+// Joins the objects of one state transfer. Each object is joined as soon as it is complete, and is kept even if the
+// transfer is interrupted. This node adopts the sender's version vector only after the last object. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/batch.hpp>
+#include <phoenix/codec/messages.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/shard/delta/part_assembly.hpp>
+#include <phoenix/replication/shard/delta/transfer_status.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication {
+
+class transfer_target {
+public:
+    transfer_target(std::uint64_t id, link_id from, net::monotonic_time now) noexcept
+        : progress(now), id_(id), from_(from), began_(now) {}
+
+    [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
+
+    [[nodiscard]] link_id from() const noexcept { return from_; }
+
+    void begin(const codec::transfer_begin& message);
+
+    /// Joins the objects of a frame into `objects`. Appends the store index of each changed object to `changed`.
+    /// Returns the number of frames taken so far. Throws errc::protocol_violation if a frame is missing.
+    std::uint64_t take(const codec::transfer_objects_view& message, object_store& objects,
+                       std::vector<std::size_t>& changed);
+
+    /// Like the overload above, for one part of an object. The object is joined when its last part has arrived. Objects
+    /// of more than `bytes_max` are refused. For `buffers`, see part_assembly::take().
+    std::uint64_t take(const codec::transfer_part& message, object_store& objects, std::size_t bytes_max,
+                       std::vector<std::size_t>& changed, crdt::buffer_allocator* buffers = nullptr);
+
+    /// Returns has() if the transfer is complete. Throws errc::protocol_violation if frames or objects are missing.
+    [[nodiscard]] const crdt::version_vector& finish(const codec::transfer_end& message) const;
+
+    /// The batches that the sender had at the start of the transfer and that this node may lack.
+    [[nodiscard]] const crdt::version_vector& has() const noexcept { return has_; }
+
+    /// The latest timestamp that the sender knew at the start of the transfer.
+    [[nodiscard]] const crdt::timestamp& latest() const noexcept { return latest_; }
+
+    [[nodiscard]] transfer_status status(net::monotonic_time now) const noexcept {
+        return {objects_, bytes, objects_expected_, now - began_};
+    }
+
+    /// The arrival time of the last frame.
+    net::monotonic_time progress;
+    /// The total size of the received frames that carry objects.
+    std::uint64_t bytes = 0;
+
+private:
+    void expect_begun() const;
+    void expect_next(std::uint64_t sequence) const;
+    void join(object_store& objects, std::uint64_t type, std::string_view key, const crdt::byte_source& state,
+              std::vector<std::size_t>& changed);
+
+    std::uint64_t id_;
+    link_id from_;
+    net::monotonic_time began_;
+    bool has_begun_ = false;
+    crdt::version_vector has_;
+    crdt::timestamp latest_;
+    part_assembly part_;
+    std::uint64_t messages_ = 0;
+    std::uint64_t objects_ = 0;
+    std::uint64_t objects_expected_ = 0;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,108 @@
+// The changes that have overflowed the batch log while a majority of the members may lack them.
+//
+//   unsent.add(origin, std::move(batch));           // the log has evicted this batch
+//   unsent.trim();                                  // in each tick
+//   if (const delta_interval* const next = unsent.find_interval(peer.has)) { ... }
+//
+// Such a majority can go on without this node (shard/gc/absence_monitor.hpp), and forget removals. On its return, the
+// node must then send exactly the changes that the others have never joined. Whole objects could bring removed data back.
+//
+// The oldest batches are kept as they are, up to about one send window. They may have been in flight when the links
+// failed, so the others may have any number of them. Later batches are joined into intervals, with one delta for each
+// object. The memory therefore grows with the changed objects, not with the number of changes.
+//
+// The majority can still get later batches through another node of the minority. So an interval ends where a link was
+// lost or a transfer began, up to eight intervals for each origin. If the majority nevertheless has a part of an
+// interval, data that it removed from that part can return, and the node logs `transfer_stale`.
+//
+// Source: P. S. Almeida, A. Shoker, C. Baquero, Delta State Replicated Data Types (2018). Not thread-safe.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/shard/delta/batch_log.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <variant>
+#include <vector>
+
+namespace phoenix::replication {
+
+struct delta_context;
+
+/// The join of consecutive batches of one origin.
+struct delta_interval {
+    crdt::replica_id origin;
+    std::uint64_t first = 0;
+    std::uint64_t last = 0;
+    /// One object for each delta.
+    std::shared_ptr<object_store> deltas;
+};
+
+/// A part of the unsent changes, as snapshots contain it.
+using unsent_part = std::variant<logged_batch, delta_interval>;
+
+class unsent_changes {
+public:
+    explicit unsent_changes(delta_context& context) noexcept;
+
+    [[nodiscard]] bool empty() const noexcept { return batches_.batches() == 0 && intervals_.empty(); }
+
+    /// The number of joined deltas.
+    [[nodiscard]] std::size_t deltas() const noexcept;
+
+    /// Keeps the changes of an evicted batch, unless every majority of the members has a node that holds the batch.
+    void add(const crdt::replica_id& origin, logged_batch batch) noexcept;
+
+    /// Ends the intervals at these batches, since a peer is about to get everything up to them.
+    void split_after(const crdt::version_vector& batches);
+
+    /// Drops the changes that are no longer needed.
+    void trim();
+
+    void clear() noexcept;
+
+    /// Returns a batch that was kept as it is, or null. Valid until the next change.
+    [[nodiscard]] const logged_batch* find_batch(const crdt::replica_id& origin, std::uint64_t number) const {
+        return batches_.find(origin, number);
+    }
+
+    /// Returns an interval that continues the vector `has` without a gap, or null. Valid until the next change.
+    [[nodiscard]] const delta_interval* find_interval(const crdt::version_vector& has) const noexcept;
+
+    /// True if `has` covers all kept changes.
+    [[nodiscard]] bool is_covered_by(const crdt::version_vector& has) const;
+
+    /// Updates and returns the batches of which every majority has a holder. May omit origins without kept batches.
+    const crdt::version_vector& update_held();
+
+    // --- Restarts.
+
+    /// Returns the kept changes, followed by the batches in the log that add() would keep.
+    [[nodiscard]] std::vector<unsent_part> parts();
+
+    /// Restores the result of parts(). Throws std::system_error if a batch is invalid.
+    void restore(net::monotonic_time now, std::vector<unsent_part> parts);
+
+    /// Restores a result of update_held().
+    void restore_held(const crdt::version_vector& held) { held_.merge(held); }
+
+private:
+    void update_held(const crdt::replica_id& origin);
+    [[nodiscard]] bool is_needed(const crdt::replica_id& origin, std::uint64_t number);
+    [[nodiscard]] delta_interval& interval_for(const crdt::replica_id& origin, std::uint64_t number);
+    void join(const crdt::replica_id& origin, const logged_batch& batch);
+
+    delta_context& context_;
+    batch_log batches_;
+    /// The intervals of each origin are disjoint, and in ascending order.
+    std::vector<delta_interval> intervals_;
+    /// The pairs of origin and batch number after which a new interval begins.
+    std::vector<std::pair<crdt::replica_id, std::uint64_t>> splits_;
+    crdt::version_vector held_;
+};
+
+} // namespace phoenix::replication

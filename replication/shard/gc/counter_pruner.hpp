@@ -1,0 +1,70 @@
+// Folds counters: merges the shares of this node's former incarnations into one share (crdt/gc.hpp). This
+// happens once in each incarnation.
+//
+// The node prepares the folds of several thousand objects, and then waits for a barrier (shard/progress/barriers.hpp).
+// The barrier ensures three things: all members agree on the counts in the former shares; every later counter reset
+// covers the folded shares; and this node has all earlier resets. Only then does the node complete the folds. If the
+// members change in the meantime, the node first waits for another barrier.
+//
+// A node that was removed from the members could return with a counter reset that does not cover the folded shares.
+// Folding therefore waits for such a node, unless it was removed permanently. Not thread-safe.
+#pragma once
+
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/shard/gc/gc_context.hpp>
+#include <phoenix/replication/shard/gc/gc_status.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <vector>
+
+namespace phoenix::replication {
+
+class folder {
+public:
+    explicit folder(forgetting_context& with) noexcept : with_(with) {}
+
+    /// Does a small part of the work. Returns the latest time for the next call.
+    net::monotonic_time serve(net::monotonic_time now);
+
+    /// Must be called when the members have changed.
+    void members_changed() noexcept { absent_ = with_.delta.reports().members().find_absent(); }
+
+    /// Must be called when the node has a new incarnation.
+    void reset() noexcept {
+        step_ = step::waiting;
+        has_asked_ = false;
+        place_ = 0;
+        prepared_.clear();
+    }
+
+    void describe(forgetting_status& status) const;
+
+private:
+    enum class step : std::uint8_t { waiting, preparing, completing, done };
+
+    /// False if counters cannot be folded now, for example while the disk is full or a type is being upgraded.
+    [[nodiscard]] bool can_fold() const;
+    [[nodiscard]] bool is_needed() const;
+    void prepare_some();
+    void ask();
+    void complete_some();
+
+    forgetting_context& with_;
+    step step_ = step::waiting;
+    /// A former member that may still return; 0 if there is none.
+    std::uint64_t absent_ = 0;
+    /// The number of transfers that this node had joined when it began to look for folds.
+    std::uint64_t transfers_ = 0;
+    bool has_asked_ = false;
+    std::uint64_t request_ = 0;
+    /// The value of member_list::arrivals() at the last request.
+    std::uint64_t arrivals_ = 0;
+    /// The next place that prepare_some() visits; no_place after the last one.
+    std::size_t place_ = 0;
+    /// The places of the objects whose folds are prepared.
+    std::vector<std::size_t> prepared_;
+    std::uint64_t folded_ = 0;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,39 @@
+// Removes crdt::expiring objects after their deadlines.
+//
+// Readers stop seeing such an object at its deadline. The object is removed only once all changes made before the
+// deadline have reached every member, since one of these changes may have extended the deadline. Not thread-safe.
+#pragma once
+
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/shard/gc/gc_context.hpp>
+#include <phoenix/replication/shard/store/change_observer.hpp>
+#include <phoenix/replication/shard/store/deadline_index.hpp>
+
+namespace phoenix::replication {
+
+class expiry_sweeper final : private change_observer {
+public:
+    /// Precondition: the store is empty.
+    explicit expiry_sweeper(forgetting_context& with);
+
+    expiry_sweeper(const expiry_sweeper&) = delete;
+    expiry_sweeper& operator=(const expiry_sweeper&) = delete;
+    ~expiry_sweeper() override;
+
+    /// Removes some objects. Returns the latest time for the next call.
+    net::monotonic_time serve(net::monotonic_time now);
+
+private:
+    void changed_here(const stored_object& object) noexcept override { note(object); }
+
+    void changed_elsewhere(const stored_object& object) noexcept override { note(object); }
+
+    void note(const stored_object& object) noexcept;
+
+    forgetting_context& with_;
+    /// The objects that have a deadline and are not removed.
+    deadline_index waiting_;
+    net::monotonic_time due_{};
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,90 @@
+// Forgets three kinds of data: removed data (tombstone_collector.hpp), the counter shares of former incarnations (folder.hpp),
+// and expired objects (expiry_sweeper.hpp).
+//
+//   forgetter forgetting({objects, delta, barrier, members, options, memory_max, is_copying, clock});
+//   self.add(forgetting);                           // after the other protocols of the context
+//
+// The forgetter sends no frames of its own. Once all changes of this node are in batches and on disk, the forgetter
+// lets the barrier protocol answer the requests of other nodes. Forgetting depends on every member's answer, not on
+// age, so an absent member delays forgetting, folding and the removal of expired objects, within the bound of
+// absence_monitor.hpp. tests/models/garbage_collection.py is a model of the rules. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/delta_messages.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/shard/persistence/persistence.hpp>
+#include <phoenix/replication/shard/gc/absence_monitor.hpp>
+#include <phoenix/replication/shard/gc/tombstone_collector.hpp>
+#include <phoenix/replication/shard/gc/expiry_sweeper.hpp>
+#include <phoenix/replication/shard/gc/counter_pruner.hpp>
+#include <phoenix/replication/shard/gc/gc_context.hpp>
+#include <phoenix/replication/shard/gc/gc_status.hpp>
+
+#include <optional>
+#include <span>
+#include <vector>
+
+namespace phoenix::replication {
+
+class forgetter final : public protocol {
+public:
+    /// Throws errc::invalid_options.
+    explicit forgetter(forgetting_context with);
+
+    /// `disk` must outlive the forgetter.
+    void set_disk(persistence& disk) noexcept { disk_ = &disk; }
+
+    [[nodiscard]] std::string_view name() const noexcept override { return "forgetting"; }
+
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
+
+    void link_up(net::monotonic_time /*now*/, link_id /*link*/, const link_peer& /*peer*/) override {
+        absences_.recheck();
+    }
+
+    void link_down(net::monotonic_time /*now*/, link_id /*link*/) noexcept override { absences_.recheck(); }
+
+    void receive(net::monotonic_time /*now*/, link_id /*link*/,
+                 const codec::received_frame& /*frame*/) override {}
+
+    void tick(net::monotonic_time now, protocol_output& out) override;
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return next_tick_; }
+
+    /// Must be called when the member list has changed.
+    void members_changed();
+
+    /// Must be called when the node has a new incarnation.
+    void reset();
+
+    /// The size of the states that the present collection has copied.
+    [[nodiscard]] std::size_t copied_bytes() const noexcept { return collector_.copied_bytes(); }
+
+    [[nodiscard]] absence_monitor& absences() noexcept { return absences_; }
+
+    [[nodiscard]] forgetting_status status(net::monotonic_time now) const;
+
+private:
+    /// Seals and publishes this node's barrier row (shard/progress/barriers.hpp).
+    void answer(net::monotonic_time now, protocol_output& out);
+    /// True if the sealed row must wait for the disk. A full or failed disk is awaited only within the bound on pinned
+    /// data, since it would otherwise fill the memory of all members.
+    [[nodiscard]] bool awaits_disk(net::monotonic_time now, protocol_output& out);
+    void announce_exclusions(protocol_output& out);
+
+    forgetting_context with_;
+    persistence* disk_ = nullptr;
+    collector collector_;
+    folder folder_;
+    expiry_sweeper expiry_;
+    absence_monitor absences_;
+    /// The excluded members at the last call of announce_exclusions().
+    std::vector<std::uint64_t> excluded_;
+    /// A sealed barrier row, to be published once `unsaved_` is on disk.
+    std::optional<codec::barrier> draft_;
+    persistence::position unsaved_;
+    bool skips_disk_ = false;
+    net::monotonic_time next_tick_ = net::no_deadline;
+};
+
+} // namespace phoenix::replication

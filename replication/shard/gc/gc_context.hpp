@@ -1,0 +1,41 @@
+// The state that the parts of the forgetter share.
+#pragma once
+
+#include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/shard/gc/gc_options.hpp>
+#include <phoenix/replication/shard/progress/barriers.hpp>
+#include <phoenix/replication/cluster/member_exchange.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <vector>
+
+namespace phoenix::replication {
+
+struct forgetting_context {
+    /// Work on objects of unknown size is interrupted after this time, so that the loop can run other tasks.
+    static constexpr net::nanoseconds turn_max = std::chrono::milliseconds(1);
+
+    object_store& objects;
+    delta_machine& delta;
+    barriers& barrier;
+    member_exchange& members;
+    forgetting_options options;
+    /// node_options::memory_max.
+    std::size_t memory_max;
+    /// Returns true while a repair is in progress or a snapshot is being written. Both copy objects.
+    std::function<bool()> is_copying;
+    /// Returns the current time. Unlike loop::now(), it advances during a turn of the event loop.
+    std::function<net::monotonic_time()> clock;
+
+    /// True if this node has the lowest id of all members. That member does the work that only one node needs to do.
+    [[nodiscard]] bool is_first_member() const {
+        const std::vector<std::uint64_t> others = barrier.participants();
+        return others.empty() || objects.self().node < others.front();
+    }
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,51 @@
+// Notifies a node's subscribers without delaying the node's outgoing frames.
+//
+//   notifier subscribers(loop, objects, protocols);
+//   children.spawn(subscribers.run());
+//   subscribers.notify(has_sent);          // at the end of each tick
+//
+// Frames are sent at the end of the event loop's turn. If a turn has frames to send, callbacks run only in a later
+// turn. Reports and acknowledgements are an exception: callbacks may delay them, so that subscribers see changes of
+// other nodes sooner. Use the notifier only on the loop's thread.
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/event_timer.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/shard/store/change_feed.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
+#include <phoenix/replication/cluster/peer_feed.hpp>
+
+namespace phoenix::replication::detail {
+
+class notifier {
+public:
+    /// All arguments must outlive the notifier. `frames` sends the frames that callbacks must not delay.
+    notifier(net::loop& owner, object_store& objects, const protocol_host& frames)
+        : loop_(owner), frames_(frames), changes_(objects), next_turn_(owner, is_due_) {}
+
+    [[nodiscard]] change_feed& changes() noexcept { return changes_; }
+
+    [[nodiscard]] peer_feed& peers() noexcept { return peers_; }
+
+    /// Calls the subscribers now, or in a later turn if this turn sends frames that must not wait (`has_sent`).
+    void notify(bool has_sent);
+
+    /// Delivers postponed notifications. Runs until the task is cancelled.
+    [[nodiscard]] net::task<> run();
+
+private:
+    void deliver();
+
+    net::loop& loop_;
+    const protocol_host& frames_;
+    change_feed changes_;
+    peer_feed peers_;
+    /// True from notify(true) until run() delivers.
+    bool is_postponed_ = false;
+    net::event is_due_;
+    net::event_timer next_turn_;
+};
+
+} // namespace phoenix::replication::detail

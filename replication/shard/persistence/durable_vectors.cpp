@@ -1,0 +1,114 @@
+#include <phoenix/replication/shard/persistence/durable_vectors.hpp>
+
+#include <phoenix/codec/messages.hpp>
+#include <phoenix/replication/core/identity.hpp>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Minimum interval between messages, since each of thousands of disk syncs per second can change the vector.
+constexpr net::nanoseconds between_messages = std::chrono::microseconds(200);
+
+} // namespace
+
+std::span<const codec::frame_kind> durable_vectors::kinds() const noexcept {
+    static constexpr std::array all{codec::frame_kind::durable_batches, codec::frame_kind::sync_request};
+    return all;
+}
+
+void durable_vectors::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    links_.try_emplace(link, link_state{peer.replica});
+}
+
+void durable_vectors::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    links_.erase(link);
+    ++changes_;
+}
+
+void durable_vectors::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
+    const auto found = links_.find(link);
+    if (found == links_.end()) {
+        return;
+    }
+    if (frame.kind() == codec::frame_kind::sync_request) {
+        found->second.wanted = codec::decode<codec::sync_request>(frame, frames_).last;
+    } else {
+        const auto message = codec::decode<codec::durable_batches>(frame, frames_);
+        guard_.check_vector(found->second.peer, message.has, found->second.has);
+        found->second.has.merge(from_wire(message.has));
+        found->second.has_disk = true;
+        ++changes_;
+    }
+}
+
+void durable_vectors::request_sync(std::uint64_t last, bool asks_peers) {
+    wanted_here_.advance(self_, last);
+    if (asks_peers) {
+        wanted_elsewhere_.advance(self_, last);
+    }
+    request_tick();
+}
+
+bool durable_vectors::is_sync_wanted() const noexcept {
+    return own_ != nullptr &&
+           (!is_durable_here(wanted_here_) || std::ranges::any_of(links_, [this](const auto& each) {
+               return each.second.wanted > own_->at(each.second.peer);
+           }));
+}
+
+void durable_vectors::send_requests(protocol_output& out) {
+    const std::uint64_t last = wanted_elsewhere_.at(self_);
+    for (auto& [id, link] : links_) {
+        if (link.requested < last) {
+            link.requested = last;
+            out.send(id, codec::encode(codec::sync_request{last}, frames_));
+        }
+    }
+}
+
+void durable_vectors::tick(net::monotonic_time now, protocol_output& out) {
+    next_tick_ = net::no_deadline;
+    if (!wanted_elsewhere_.empty()) {
+        send_requests(out);
+    }
+    if (own_ == nullptr ||
+        std::ranges::all_of(links_, [&](const auto& each) { return each.second.sent == own_->revision(); })) {
+        return;
+    }
+    if (const net::monotonic_time due = net::later(last_sent_, between_messages); now < due) {
+        next_tick_ = due;
+        return;
+    }
+    last_sent_ = now;
+    for (auto& [id, link] : links_) {
+        codec::durable_batches message;
+        const auto send = [&, to = id] {
+            out.send(to, codec::encode(message, frames_));
+            message.has.clear();
+        };
+        own_->visit_changes(link.sent.value_or(0), [&](const crdt::replica_id& origin, std::uint64_t number) {
+            message.has.push_back({to_wire(origin), number});
+            if (message.has.size() == frames_.vector_entries_max) {
+                send();
+            }
+        });
+        if (!message.has.empty() || !link.sent) {
+            send();
+        }
+        link.sent = own_->revision();
+    }
+}
+
+bool durable_vectors::is_durable_at(const crdt::replica_id& peer,
+                                    const crdt::version_vector& batches) const noexcept {
+    return std::ranges::any_of(links_, [&](const auto& each) {
+        return each.second.peer == peer && each.second.has_disk && batches.leq(each.second.has);
+    });
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,300 @@
+#include <phoenix/replication/shard/persistence/inspection.hpp>
+
+#include <phoenix/codec/messages.hpp>
+#include <phoenix/net/file.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/delta/part_assembly.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
+#include <phoenix/replication/shard/persistence/recovery.hpp>
+
+#include <algorithm>
+#include <array>
+#include <limits>
+#include <span>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// The readable part of a snapshot.
+class snapshot_frames {
+public:
+    /// `id` identifies the new snapshot that a repair will write from the kept frames.
+    explicit snapshot_frames(std::uint64_t id) noexcept : id_(id) { begin.transfer = id; }
+
+    /// Keeps the content of the frame if `keeps` is set; otherwise only counts its objects.
+    void add(const codec::received_frame& frame, bool keeps) {
+        // The unsent changes that follow the first transfer are contained in its objects.
+        has_ended_ = has_ended_ || frame.kind() == codec::frame_kind::transfer_end ||
+                     (frame.kind() == codec::frame_kind::transfer_begin && count > 0);
+        if (has_ended_) {
+            return;
+        }
+        const codec::limits limits = any_limits();
+        switch (frame.kind()) {
+        case codec::frame_kind::members:
+        case codec::frame_kind::watermark:
+            if (keeps) {
+                members.push_back(frame.share());
+            }
+            return;
+        case codec::frame_kind::transfer_begin:
+            begin = codec::decode<codec::transfer_begin>(frame, limits);
+            begin.transfer = id_;
+            return;
+        case codec::frame_kind::transfer_objects: {
+            const auto view = codec::transfer_objects_view::read(frame.payload(), limits);
+            count += view.entries().size();
+            if (keeps) {
+                codec::entries_writer same(limits);
+                for (const codec::entry& each : view.entries()) {
+                    same.add(each.type, each.key, each.delta);
+                }
+                objects.push_back(same.finish(id_, messages++));
+            }
+            return;
+        }
+        case codec::frame_kind::transfer_part:
+            return add_part(codec::decode<codec::transfer_part>(frame, limits), keeps);
+        default:
+            return;
+        }
+    }
+
+    std::vector<codec::frame> objects; ///< the frames with objects
+    std::vector<codec::frame> members;
+    codec::transfer_begin begin;
+    std::uint64_t messages = 0;
+    std::uint64_t count = 0;
+    bool is_intact = false;
+
+private:
+    /// Adds an object once all of its parts have been read.
+    void add_part(codec::transfer_part message, bool keeps) {
+        if (message.part.offset == 0) {
+            object_ = {};
+        }
+        if (message.part.offset != 0 && object_.empty()) {
+            return; // an earlier part is damaged
+        }
+        if (!object_.take(message.part, any_limits().object_bytes_max)) {
+            return;
+        }
+        const part_assembly whole = std::exchange(object_, {});
+        ++count;
+        const std::size_t most = codec::part_bytes_max(whole.key().size(), any_limits());
+        const std::span<const std::byte> all = whole.bytes();
+        for (std::size_t at = 0; keeps && at < all.size(); at += most) {
+            codec::transfer_part made;
+            made.transfer = id_;
+            made.sequence = messages++;
+            made.part = {whole.type(), std::as_bytes(std::span(whole.key())), at, all.size(),
+                         all.subspan(at, std::min(most, all.size() - at))};
+            objects.push_back(codec::encode(made, any_limits()));
+        }
+    }
+
+    std::uint64_t id_;
+    part_assembly object_;
+    bool has_ended_ = false;
+};
+
+[[nodiscard]] net::task<snapshot_frames> read_frames(std::string path, snapshot_head head, bool keeps) {
+    snapshot_frames found(head.id + 1);
+    const frame_visitor visit = [&](const codec::received_frame& each) {
+        found.add(each, keeps);
+    };
+    found.is_intact = co_await visit_frames(std::move(path), head, visit, on_damage::skip);
+    co_return found;
+}
+
+[[nodiscard]] net::task<> set_aside(std::string path) {
+    const std::size_t name = path.rfind('/') + 1;
+    const std::string renamed = path.substr(0, name) + "damaged-" + path.substr(name);
+    co_await net::rename_file(path, renamed);
+}
+
+/// Writes a snapshot with the objects that can be read. Some objects may be missing, so the snapshot must not claim to
+/// contain any batch: the version vector in its `transfer_begin` frame is empty.
+[[nodiscard]] net::task<> write_readable_part(std::string directory, snapshot_head head,
+                                              snapshot_frames found) {
+    const codec::limits limits = any_limits();
+    std::vector<codec::frame> content = std::move(found.members);
+    codec::behind covered;
+    covered.has = std::exchange(found.begin.has, {});
+    content.push_back(codec::encode(found.begin, limits));
+    content.insert(content.end(), found.objects.begin(), found.objects.end());
+    codec::transfer_end end;
+    end.transfer = found.begin.transfer;
+    end.messages = found.messages;
+    end.objects = found.count;
+    content.push_back(codec::encode(end, limits));
+    content.push_back(codec::encode(covered, limits));
+    ++head.id;
+    net::file_options how;
+    how.access = net::file_access::read_write;
+    how.creation = net::file_creation::if_missing;
+    how.truncate = true;
+    net::file file = co_await net::file::open(snapshot_path(directory, head.id), how);
+    block_writer blocks(file, snapshot_head_bytes, head.id, codec::compression::zlib);
+    for (const codec::frame& each : content) {
+        co_await blocks.add(each.bytes());
+    }
+    co_await blocks.flush();
+    head.bytes = blocks.end() - snapshot_head_bytes;
+    head.raw_bytes = blocks.raw_bytes();
+    co_await file.sync_data();
+    file.close();
+    co_await renew_snapshot_head(snapshot_path(directory, head.id), head);
+}
+
+/// Writes the records that can be read to a new segment, with consecutive numbers from `first` on.
+[[nodiscard]] net::task<> write_records(std::string directory, std::uint64_t first, journal_content found,
+                                        std::vector<kept_record> records) {
+    std::vector<std::byte> segment;
+    segment_begin begin;
+    begin.first = first;
+    begin.replaces_from = first;
+    begin.durable = first - 1;
+    begin.generation = found.generation + 1;
+    begin.owner = found.owner;
+    append_segment_begin(segment, begin);
+    for (const kept_record& each : records) {
+        const std::array pieces{std::span<const std::byte>(each.payload)};
+        append_record(segment, {each.kind, first, first - 1, begin.generation}, pieces);
+        ++first;
+    }
+    net::file_options how;
+    how.access = net::file_access::read_write;
+    how.creation = net::file_creation::if_missing;
+    how.truncate = true;
+    net::file file = co_await net::file::open(directory + "/repaired", how);
+    co_await file.write_at(0, segment);
+    co_await file.sync_data();
+    // The new segment supersedes the old ones, even if a crash occurs before they are renamed below.
+    co_await net::rename_file(directory + "/repaired",
+                              directory + "/segment-" + std::to_string(last_segment_number(found) + 1));
+    co_await net::sync_directory(directory);
+    for (const journal_file& each : found.used) {
+        co_await set_aside(each.path);
+    }
+    for (const journal_file& each : found.free) {
+        if (each.has_failed) {
+            co_await set_aside(each.path);
+        }
+    }
+    co_await net::sync_directory(directory);
+}
+
+} // namespace
+
+std::string describe(const record& each) {
+    if (each.kind == record_kind::all_durable) {
+        return "all earlier records are on disk";
+    }
+    if (each.kind == held_record) {
+        return "the batches that other members hold";
+    }
+    if (each.kind == clock_record) {
+        return "the cluster time";
+    }
+    codec::frame_reader reader(any_limits());
+    std::string text;
+    std::size_t objects = 0;
+    reader.feed(each.payload, [&](const codec::received_frame& frame) {
+        if (frame.kind() == codec::frame_kind::batch) {
+            const auto batch = codec::batch_view::read(frame.payload(), any_limits());
+            const codec::batch_head& head = batch.head();
+            text = "batch " + to_text(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
+                   std::to_string(std::max(head.last, head.group_last));
+            objects += batch.entries().size();
+        } else if (frame.kind() == codec::frame_kind::batch_part) {
+            const codec::batch_head head = codec::decode<codec::batch_part>(frame, any_limits()).head;
+            text = "batch " + to_text(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
+                   std::to_string(std::max(head.last, head.group_last));
+            objects = std::max<std::size_t>(objects, 1);
+        } else {
+            text = codec::to_text(frame.kind());
+        }
+    });
+    return objects == 0 ? text
+                        : text + ", " + std::to_string(objects) + (objects == 1 ? " object" : " objects");
+}
+
+net::task<bool> is_intact(std::string path, snapshot_head head) {
+    const snapshot_frames found = co_await read_frames(std::move(path), head, false);
+    co_return found.is_intact;
+}
+
+namespace {
+
+[[nodiscard]] net::task<directory_report> inspect_once(std::string directory,
+                                                       std::function<void(const record&)> visit) {
+    directory_report found;
+    found.snapshot = co_await find_snapshot(directory);
+    found.is_marked = co_await exists(damage_mark(directory));
+    const std::uint64_t from = found.snapshot ? found.snapshot->next_record : 1;
+    found.journal = co_await read_journal(directory, from, std::move(visit));
+    if (!found.journal.damaged.empty()) {
+        // Records that a running node appends during the scan can look like damage. Real damage survives a rescan.
+        const std::function<void(const record&)> ignore = [](const record&) {
+        };
+        journal_content again = co_await read_journal(directory, from, ignore);
+        if (again.damaged.empty()) {
+            found.journal = std::move(again);
+        }
+    }
+    if (found.snapshot) {
+        const snapshot_frames frames =
+            co_await read_frames(snapshot_path(directory, found.snapshot->id), *found.snapshot, false);
+        found.objects = frames.count;
+        found.is_snapshot_intact = frames.is_intact;
+    }
+    co_return found;
+}
+
+} // namespace
+
+net::task<directory_report> inspect_directory(std::string directory,
+                                              std::function<void(const record&)> visit) {
+    for (;;) {
+        directory_report found = co_await inspect_once(directory, visit);
+        const std::optional<snapshot_head> latest = co_await find_snapshot(directory);
+        const bool has_changed = latest && (!found.snapshot || found.snapshot->id != latest->id);
+        if (found.is_intact() || !has_changed) {
+            co_return found;
+        }
+        // The node has written a new snapshot meanwhile, so the inspection starts again.
+    }
+}
+
+net::task<directory_report> repair_directory(std::string directory) {
+    const net::file lock = co_await lock_directory(directory);
+    std::vector<kept_record> records;
+    const auto keep = [&records](const record& each) {
+        records.push_back({each.kind, {each.payload.begin(), each.payload.end()}});
+    };
+    directory_report found = co_await inspect_directory(directory, keep);
+    if (!found.is_snapshot_intact) {
+        snapshot_frames frames =
+            co_await read_frames(snapshot_path(directory, found.snapshot->id), *found.snapshot, true);
+        co_await write_readable_part(directory, *found.snapshot, std::move(frames));
+        co_await set_aside(snapshot_path(directory, found.snapshot->id));
+    }
+    if (!found.journal.damaged.empty()) {
+        const std::uint64_t from = found.snapshot ? found.snapshot->next_record : 1;
+        journal_content before = found.journal;
+        co_await write_records(directory, from, std::move(before), std::move(records));
+    }
+    if (found.is_marked) {
+        co_await net::remove_file(damage_mark(directory));
+    }
+    co_return found;
+}
+
+} // namespace phoenix::replication

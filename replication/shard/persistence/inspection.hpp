@@ -1,0 +1,55 @@
+// Checks and repairs the data of a node on disk, without knowing the types of its objects.
+//
+//   const directory_report found = co_await inspect_directory("/var/lib/tea", visit);
+//   if (!found.is_intact()) {
+//       co_await repair_directory("/var/lib/tea");      // only if no peer can replace the damaged part
+//   }
+//
+// The node may run during an inspection, but not during a repair.
+#pragma once
+
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/shard/persistence/snapshot.hpp>
+#include <phoenix/replication/storage/journal_reader.hpp>
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+namespace phoenix::replication {
+
+struct directory_report {
+    /// The latest snapshot; empty if there is none.
+    std::optional<snapshot_head> snapshot;
+    /// Number of readable objects in the snapshot.
+    std::uint64_t objects = 0;
+    /// False if a part of the snapshot cannot be read.
+    bool is_snapshot_intact = true;
+    /// True if a node has started with damaged data, and no peer has replaced the damaged part yet.
+    bool is_marked = false;
+    /// The journal after the snapshot.
+    journal_content journal;
+
+    [[nodiscard]] bool is_intact() const noexcept {
+        return is_snapshot_intact && !is_marked && journal.damaged.empty();
+    }
+};
+
+/// Describes a record of a node's journal, such as "batch 1/1700000000000000:7..7, 3 objects".
+[[nodiscard]] std::string describe(const record& each);
+
+/// Calls visit(record) for each record after the snapshot. Changes nothing. Starts over if a running node replaces data
+/// meanwhile, so records may be visited twice. Throws the errors of net::file, and errc::unsupported_format.
+[[nodiscard]] net::task<directory_report> inspect_directory(std::string directory,
+                                                            std::function<void(const record&)> visit);
+
+/// Returns true if all frames of a snapshot can be read.
+[[nodiscard]] net::task<bool> is_intact(std::string path, snapshot_head head);
+
+/// Drops the damaged records of the journal and the damaged frames of the snapshot, so that a node without peers can
+/// start. The damaged files get the prefix "damaged-". Returns the state before the repair. Throws errc::storage_in_use
+/// while a node uses the directory.
+[[nodiscard]] net::task<directory_report> repair_directory(std::string directory);
+
+} // namespace phoenix::replication

@@ -1,0 +1,349 @@
+#include <phoenix/replication/shard/persistence/persistence.hpp>
+
+#include <phoenix/codec/messages.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/type_id.hpp>
+#include <phoenix/replication/shard/persistence/batch_payload.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
+#include <phoenix/replication/shard/persistence/recovery.hpp>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <new>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Timeouts of finish().
+constexpr net::nanoseconds finish_usual = std::chrono::seconds(5);
+constexpr net::nanoseconds finish_if_full = std::chrono::milliseconds(200);
+
+} // namespace
+
+persistence::persistence(net::loop& owner, object_store& objects, delta_machine& delta,
+                         member_exchange& members, clock_exchange& clocks, std::string_view cluster,
+                         std::string directory, const durability_options& how, std::function<void()> wake)
+    : loop_(owner), objects_(objects), delta_(delta), members_(members), clocks_(clocks),
+      cluster_(type_id(std::string(cluster), 1)), directory_(std::move(directory)), options_(how),
+      wake_(std::move(wake)) {
+    options_.validate();
+    static_cast<void>(delta_.set_observer(this));
+}
+
+persistence::~persistence() {
+    static_cast<void>(delta_.set_observer(nullptr));
+}
+
+// --- Recovery.
+
+net::task<> persistence::recover(bool has_peers) {
+    lock_ = co_await lock_directory(directory_);
+    recovery before(loop_, objects_, delta_, members_, clocks_, directory_, cluster_, has_peers);
+    recovered_data found = co_await before.run();
+    snapshot_id_ = found.snapshot_id;
+    snapshot_bytes_ = found.snapshot_bytes;
+    snapshot_raw_bytes_ = found.snapshot_raw_bytes;
+    has_gap_ = found.has_gap;
+    is_damaged_ = found.is_damaged;
+    journal_.emplace(loop_, directory_, options_.journal, owner(), std::move(found.journal),
+                     [this] { journal_progressed(); });
+    journal_base_ = journal_->bytes();
+    append_members();
+    if (!has_gap_) {
+        // With a gap, the durable batches are unknown until the next snapshot.
+        present_.journaled = delta_.joined();
+        for (const auto& [origin, number] : delta_.joined()) {
+            // After a restart, the journal appends its last records again. These copies must become durable first.
+            present_.waiting.push_back({journal_->last(), origin, number});
+        }
+    }
+    for (const early_batch& each : std::exchange(early_, {})) {
+        batch_joined(each.origin, each.content);
+    }
+}
+
+bool persistence::is_healed() const {
+    // The damage is considered repaired once this node has every batch that one of its peers has.
+    return delta_.covered().leq(delta_.joined()) &&
+           std::ranges::any_of(delta_.links(), [&](const auto& each) {
+               const crdt::version_vector& has = each.second.peer.has;
+               return each.second.peer.has_reported && !has.empty() && has.leq(delta_.joined());
+           });
+}
+
+journal_owner persistence::owner() const noexcept {
+    return {cluster_, objects_.self().node, objects_.self().incarnation};
+}
+
+void persistence::update_owner() {
+    is_reloading_ = true;
+    if (journal_) {
+        journal_->set_owner(owner());
+        append_members();
+    }
+}
+
+// --- Appending.
+
+void persistence::append_members() {
+    const member_list& all = delta_.reports().members();
+    members_seen_ = all.changes().count();
+    codec::members page;
+    const auto append = [&] {
+        const codec::frame encoded = codec::encode(page, any_limits());
+        const std::array pieces{encoded.bytes()};
+        journal_->append(members_record, pieces);
+        page.rows.clear();
+    };
+    for (const auto& [node, row] : all.rows()) {
+        page.rows.push_back(row);
+        if (page.rows.size() == delta_.options().frames.peers_max) {
+            append();
+        }
+    }
+    append();
+}
+
+void persistence::append_held_if_due() {
+    const delta_options& limits = delta_.options();
+    if (batches_since_held_ <= limits.buffer_batches_max / 8 &&
+        bytes_since_held_ <= std::min(limits.buffer_bytes_max, limits.window_bytes) / 8) {
+        return;
+    }
+    batches_since_held_ = bytes_since_held_ = 0;
+    const codec::frame encoded =
+        codec::encode(codec::behind{to_wire(delta_.unsent().update_held())}, any_limits());
+    const std::array pieces{encoded.bytes()};
+    journal_->append(held_record, pieces);
+}
+
+void persistence::append_clock() {
+    clock_seen_ = clocks_.record();
+    if (clock_seen_) {
+        crdt::byte_writer out;
+        out.write_fixed64(clock_seen_->time_us);
+        out.write_fixed64(clock_seen_->wall_us);
+        const std::array<std::span<const std::byte>, 1> pieces{out.bytes()};
+        journal_->append(clock_record, pieces);
+    }
+}
+
+void persistence::coverage::add(const journaled_batch& added, std::uint64_t first) {
+    if (first <= journaled.at(added.origin) + 1) {
+        journaled.advance(added.origin, added.last);
+        waiting.push_back(added);
+    }
+}
+
+void persistence::batch_joined(const crdt::replica_id& origin, const logged_batch& batch) noexcept {
+    try {
+        if (!journal_) {
+            // The program changed objects before recover() finished.
+            early_.push_back({origin, batch});
+            return;
+        }
+        pieces_.clear();
+        for (const codec::frame& each : batch.frames) {
+            pieces_.push_back(each.bytes());
+        }
+        const record_kind kind = batch.is_stamp_refused ? unstamped_batch_record : batch_record;
+        const std::uint64_t record =
+            batch.large != nullptr ? journal_->append(kind, std::make_unique<batch_payload>(batch.large))
+                                   : journal_->append(kind, pieces_);
+        ++batches_since_held_;
+        bytes_since_held_ += batch.bytes;
+        const journaled_batch added{record, origin, batch.last};
+        present_.add(added, batch.first);
+        if (next_) {
+            next_->add(added, batch.first);
+        }
+    } catch (const std::bad_alloc&) {
+        if (journal_) {
+            journal_->interrupt("out of memory");
+        }
+    }
+}
+
+void persistence::tick() {
+    if (!journal_) {
+        return;
+    }
+    append_held_if_due();
+    if (clocks_.record() != clock_seen_ && accepts_changes()) {
+        append_clock();
+    }
+    if (open_group_ || objects_.has_strict_changes()) {
+        commit();
+    }
+    if (delta_.reports().members().changes().count() != members_seen_) {
+        append_members();
+    }
+    if (const std::uint64_t transfers = delta_.counters().transfers_joined; transfers != transfers_seen_) {
+        transfers_seen_ = transfers;
+        has_gap_ = true;
+    }
+    if (is_damaged_ && !has_gap_ && !is_writing_snapshot() && is_healed()) {
+        has_gap_ = true; // the next snapshot replaces the damaged data
+    }
+    if (is_interrupted_ && (journal_->is_full() || (is_open() && !has_all_durable()))) {
+        fail_if_interrupted();
+    }
+    if (needs_snapshot()) {
+        snapshot_due_.set();
+    }
+    if (is_open() && std::exchange(is_reloading_, false) && !has_all_durable()) {
+        loop_.log(
+            net::log_level::error, disk_component, "snapshots_suspended",
+            "after loading again, this node lacks changes that are on its disk, so it writes no snapshots: "
+            "restart it, unless the peer that received these changes comes back",
+            {{"directory", directory_}});
+    }
+    objects_.set_disk_full(!accepts_changes());
+}
+
+// --- Waiting.
+
+void persistence::commit() {
+    objects_.reset_strict_changes();
+    delta_.close_batch(loop_.now());
+    journal_->commit();
+    if (open_group_) {
+        open_group_->record = journal_->last();
+        open_group_->is_incomplete = delta_.has_withheld_changes();
+        groups_.push_back(std::exchange(open_group_, nullptr));
+        journal_progressed();
+    }
+}
+
+persistence::position persistence::save() {
+    if (delta_.reports().members().changes().count() != members_seen_) {
+        append_members();
+    }
+    commit();
+    return {delta_.joined(), journal_->last()};
+}
+
+bool persistence::accepts_changes() const noexcept {
+    constexpr std::size_t change_bytes = 64UL * 1024;
+    return journal_ && !is_interrupted_ && journal_->has_room(change_bytes);
+}
+
+net::task<> persistence::until_durable() {
+    if (has_failed_ || is_closed_) {
+        throw_error(errc::not_durable, is_closed_ ? "the node has ended"
+                                                  : "the disk with " + directory_ + " is full or has failed");
+    }
+    if (journal_ && !is_interrupted_ && objects_.pending() == 0 && !delta_.has_withheld_changes() &&
+        journal_->durable() == journal_->last()) {
+        co_return;
+    }
+    if (!open_group_) {
+        open_group_ = std::make_shared<commit_group>();
+        wake_();
+    }
+    const std::shared_ptr<commit_group> group = open_group_;
+    co_await group->done.wait();
+    if (group->has_failed) {
+        throw_error(errc::not_durable,
+                    "the disk with " + directory_ + " failed while changes were written to it");
+    }
+    if (group->is_incomplete) {
+        throw_error(errc::not_durable,
+                    "expected changes that all members accept, found one that is too large or needs a later "
+                    "version of its type, so it is not in the journal: the log names its key");
+    }
+}
+
+void persistence::journal_progressed() {
+    if (journal_->interruptions() != interruptions_seen_) {
+        interruptions_seen_ = journal_->interruptions();
+        has_gap_ = is_interrupted_ = !PHOENIX_PLANTED(journal_gap_ignored);
+        present_ = {durable_.entries(), {}};
+        next_.reset();
+        if (std::exchange(overflows_seen_, journal_->overflows()) == journal_->overflows()) {
+            fail_if_interrupted();
+        }
+    }
+    std::deque<journaled_batch>& waiting = present_.waiting;
+    for (; !waiting.empty() && waiting.front().record <= journal_->durable(); waiting.pop_front()) {
+        durable_.advance(waiting.front().origin, waiting.front().last);
+    }
+    while (!is_interrupted_ && !groups_.empty() && groups_.front()->record <= journal_->durable()) {
+        groups_.front()->done.set();
+        groups_.pop_front();
+    }
+    objects_.set_disk_full(!accepts_changes());
+    wake_();
+}
+
+void persistence::fail_groups() {
+    if (open_group_) {
+        groups_.push_back(std::exchange(open_group_, nullptr));
+    }
+    for (const auto& each : std::exchange(groups_, {})) {
+        each->has_failed = true;
+        each->done.set();
+    }
+}
+
+void persistence::fail_if_interrupted() {
+    if (is_interrupted_) {
+        has_failed_ = true;
+        fail_groups();
+    }
+}
+
+void persistence::close() noexcept {
+    is_closed_ = true;
+    fail_groups();
+}
+
+net::task<> persistence::finish() {
+    if (!journal_) {
+        co_return;
+    }
+    std::string failure;
+    try {
+        delta_.close_batch(loop_.now());
+        if (accepts_changes()) {
+            clocks_.renew_record(loop_.now());
+            append_clock();
+        }
+        const net::nanoseconds finish_max = journal_->is_full() ? finish_if_full : finish_usual;
+        if (is_interrupted_ && !has_failed_) {
+            co_await net::with_deadline(until_durable(), finish_max);
+        }
+        co_await net::with_deadline(journal_->finish(), finish_max);
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        failure = e.what();
+    }
+    if (!failure.empty()) {
+        loop_.log(net::log_level::error, disk_component, "final_sync_failed",
+                  "stopping, although the latest changes may not be on disk: " + failure,
+                  {{"directory", directory_}, {"reason", failure}});
+    }
+}
+
+durability_status persistence::status() const {
+    return {.journal_bytes = journal_ ? journal_->bytes() : 0,
+            .snapshot_bytes = snapshot_bytes_,
+            .snapshots = snapshots_,
+            .interruptions = journal_ ? journal_->interruptions() : 0,
+            .accepts_changes = accepts_changes(),
+            .is_damaged = is_damaged_,
+            .is_behind = is_behind(),
+            .needs_restart = is_open() && !has_all_durable()};
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,422 @@
+#include <phoenix/replication/shard/progress/ack_exchange.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/progress/ack_writer.hpp>
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+report_exchange::report_exchange(object_store& objects, const tracked_vector& joined,
+                                 const report_options& how, const codec::limits& frames, protocol_output& out,
+                                 std::vector<std::uint64_t> members)
+    : objects_(objects), joined_(joined), options_(how), frames_(frames), out_(out),
+      members_(objects.self().node, std::move(members)), peers_(objects.self().node), around_(peers_),
+      guard_(objects.self(), joined, peers_, how) {}
+
+// --- Links.
+
+peer_link& report_exchange::link_up(net::monotonic_time now, link_id link, const crdt::replica_id& peer) {
+    guard_.check_node(peer, peer);
+    peers_.meet_on_link(peer);
+    peer_link& made = links_.try_emplace(link, link, peer, peers_, around_).first->second;
+    update_neighbourhood();
+    peers_.set_present(peer.node);
+    all_due_ = net::no_deadline;
+    made.report_due = now;
+    // The report to the other peers is less urgent: it only tells them about the new link.
+    schedule(net::later(now, options_.interval));
+    check();
+    return made;
+}
+
+void report_exchange::link_down(net::monotonic_time now, link_id link) {
+    if (links_.erase(link) > 0) {
+        update_neighbourhood();
+        retire_absent(now);
+        schedule(now);
+    }
+    check();
+}
+
+void report_exchange::update_neighbourhood() {
+    std::vector<crdt::replica_id> linked;
+    for (const auto& [id, link] : links_) {
+        linked.push_back(link.peer);
+    }
+    around_.set_linked(std::move(linked));
+}
+
+void report_exchange::retire_absent(net::monotonic_time now) {
+    std::vector<std::uint64_t> absent;
+    for (const auto& [node, known] : peers_.all()) {
+        if (!known.is_retired && !around_.is_present(now, known)) {
+            absent.push_back(node);
+        }
+    }
+    for (const std::uint64_t node : absent) {
+        peers_.retire(node);
+    }
+}
+
+// --- The phase of this node.
+
+void report_exchange::set_phase(codec::node_phase phase) noexcept {
+    phase_ = phase;
+    has_opened_ = phase == codec::node_phase::open || (has_opened_ && phase != codec::node_phase::loading);
+    schedule({});
+    check();
+}
+
+void report_exchange::ask_all() noexcept {
+    for (auto& [id, link] : links_) {
+        link.last_of_all = link.questions.ask();
+    }
+    schedule({});
+}
+
+void report_exchange::time_stepped_back() {
+    peers_.forget_times_after(objects_.wall_time());
+    for (auto& [id, link] : links_) {
+        link.claim.reset();
+        link.others.forget_times();
+    }
+}
+
+// --- Outgoing reports.
+
+void report_exchange::schedule(net::monotonic_time due) noexcept {
+    if (due >= all_due_) {
+        return;
+    }
+    all_due_ = due;
+    for (auto& [id, link] : links_) {
+        link.report_due = std::min(link.report_due, due);
+    }
+}
+
+void report_exchange::schedule(net::monotonic_time due, const crdt::replica_id& origin) noexcept {
+    for (auto& [id, link] : links_) {
+        if (link.peer == origin) {
+            link.report_due = std::min(link.report_due, due);
+        }
+    }
+}
+
+net::monotonic_time report_exchange::next_due() const noexcept {
+    net::monotonic_time next = net::no_deadline;
+    for (const auto& [id, link] : links_) {
+        next = std::min({next, link.report_due, link.page_due});
+    }
+    return next;
+}
+
+bool report_exchange::is_timed(const peer_link& to, net::monotonic_time now) const noexcept {
+    return to.page_due <= now || to.reported_phase != phase_ || to.questions.has_unanswered();
+}
+
+bool report_exchange::needs_closed_batch(net::monotonic_time now) const noexcept {
+    return std::ranges::any_of(links_, [&](const auto& each) { return is_timed(each.second, now); });
+}
+
+void report_exchange::serve(net::monotonic_time now, peer_link& to) {
+    settle_claim(now, to);
+    if (to.report_due <= now || to.page_due <= now) {
+        send(now, to);
+    } else if (to.is_acknowledgement_due) {
+        acknowledge(to);
+    }
+}
+
+codec::report report_exchange::empty_report() const {
+    const crdt::timestamp& latest = objects_.timestamps().last();
+    return {.latest = {latest.wall_us, latest.logical}, .phase = phase_};
+}
+
+void report_exchange::acknowledge(peer_link& to) {
+    to.awaits_report = to.is_acknowledgement_due = false;
+    codec::peer_report own{.about = to_wire(objects_.self()), .has = to.own.take_unreported(joined_)};
+    if (!own.has.empty()) {
+        report_writer writer(empty_report(), frames_, out_, to.id);
+        writer.add(std::move(own));
+        writer.finish(!to.has_told_all);
+    }
+}
+
+void report_exchange::send(net::monotonic_time now, peer_link& to) {
+    const bool has_page = to.page_due <= now;
+    const bool has_time = is_timed(to, now);
+    to.report_due = net::no_deadline;
+    to.awaits_report = to.is_acknowledgement_due = false;
+    all_due_ = net::no_deadline;
+    codec::peer_report own;
+    own.about = to_wire(objects_.self());
+    own.has = to.own.take_unreported(joined_);
+    if (has_page) {
+        to.page_due = net::later(now, options_.repeat_interval);
+        to.own.add_page(joined_, own.has);
+    }
+    own.tells_neighbours = has_page || to.neighbours_revision != around_.revision();
+    own.neighbours = own.tells_neighbours ? around_.linked() : std::vector<std::uint64_t>();
+    if (has_time && has_opened_) {
+        PHOENIX_ASSERT(objects_.pending() == 0,
+                       "a report with a time covers everything that was written before it",
+                       objects_.pending());
+        // Subtract one microsecond, since further writes can still happen in the current microsecond.
+        own.joined_us = objects_.is_time_provisional() ? ++provisional_reports_
+                                                       : std::max<std::uint64_t>(objects_.wall_time(), 2) - 1;
+        own.settled_us = settled_here();
+    }
+    std::vector<codec::peer_report> rows;
+    to.others.add_rows(now, to.questions, rows);
+    if (own.tells_neighbours) {
+        add_rival(to, rows);
+    }
+    const bool tells_all = to.others.has_sent_all();
+    if (own.has.empty() && !own.tells_neighbours && !has_time && rows.empty() && !to.questions.has_unsent() &&
+        tells_all == to.has_told_all) {
+        return;
+    }
+    to.has_told_all = tells_all;
+    to.neighbours_revision = around_.revision();
+    to.reported_phase = phase_;
+    if (PHOENIX_PLANTED(lost_ack) && joined_.revision() % 8 == 7) {
+        return;
+    }
+    codec::report head = empty_report();
+    head.asks = to.questions.take_question();
+    head.answers = to.questions.take_unanswered();
+    report_writer writer(std::move(head), frames_, out_, to.id);
+    writer.add(std::move(own));
+    for (codec::peer_report& each : rows) {
+        writer.add(std::move(each));
+    }
+    writer.finish(!tells_all);
+}
+
+void report_exchange::add_rival(const peer_link& to, std::vector<codec::peer_report>& rows) const {
+    const crdt::replica_id& latest = peers_.find(to.peer.node)->replica;
+    if (latest != to.peer &&
+        std::ranges::any_of(links_, [&](const auto& each) { return each.second.peer == latest; })) {
+        std::erase_if(rows, [&](const codec::peer_report& each) { return each.about.node == latest.node; });
+        rows.push_back({.about = to_wire(latest), .joined_us = objects_.wall_time()});
+    }
+}
+
+// --- Incoming reports.
+
+void report_exchange::check_report(const peer_link& from, const codec::report& message) {
+    static const crdt::version_vector nothing;
+    for (const codec::peer_report& each : message.peers) {
+        const known_peer* const known = peers_.find(from_wire(each.about));
+        const crdt::version_vector& before = known != nullptr ? known->has.entries() : nothing;
+        if (from_wire(each.about) == from.peer) {
+            guard_.check_vector(from.peer, each.has, before);
+        } else {
+            guard_.check_incarnation(from.peer, from_wire(each.about));
+            guard_.check_relayed(from.peer, each.has, before);
+        }
+        report_guard::check_time(from.peer, each.joined_us);
+        report_guard::check_time(from.peer, each.settled_us);
+    }
+    from.questions.check_answer(message.answers);
+}
+
+bool report_exchange::receive(net::monotonic_time now, peer_link& from, const codec::report& message) {
+    check_report(from, message);
+    // Local writes must get later timestamps than the objects of a state transfer. So a peer sends a report before such
+    // objects, and the report's field `latest` is at least as late as every timestamp in the objects.
+    receive_timestamp({message.latest.wall_us, message.latest.logical});
+    from.phase = message.phase;
+    from.reported = {};
+    from.has_more = message.tells_more;
+    const auto own = std::ranges::find(message.peers, to_wire(from.peer), &codec::peer_report::about);
+    if (own != message.peers.end()) {
+        receive_own_row(now, from, *own);
+    }
+    std::vector<std::pair<crdt::replica_id, std::uint64_t>> joined_us;
+    for (const codec::peer_report& each : message.peers) {
+        const crdt::replica_id about = from_wire(each.about);
+        if (about.node == objects_.self().node) {
+            guard_.record_own_node(about.incarnation, each.joined_us);
+        } else if (about != from.peer) {
+            receive_relayed_row(now, from, each);
+        }
+        // A sender that is still loading may not have the cluster time.
+        const bool has_own_time = about == from.peer && message.phase == codec::node_phase::loading;
+        if (each.joined_us != 0 && about.node != objects_.self().node && !has_own_time) {
+            joined_us.emplace_back(about, credible(each.joined_us));
+        }
+    }
+    // The times of an earlier report stay pending until this node has joined all batches that the peer had then. If
+    // newer times replaced them, no time would ever be applied under constant load.
+    if (!from.claim && !joined_us.empty()) {
+        from.claim = peer_link::joined_claim{from.has, std::move(joined_us)};
+        settle_claim(now, from);
+    }
+    if (message.asks != 0) {
+        from.questions.receive_question(message.asks);
+        from.report_due = now;
+    }
+    const bool is_answer = from.questions.receive_answer(message.answers);
+    if (is_answer && from.others.has_more()) {
+        from.report_due = now;
+    }
+    check();
+    return is_answer;
+}
+
+void report_exchange::receive_own_row(net::monotonic_time now, peer_link& from,
+                                      const codec::peer_report& row) {
+    from.reported = from_wire(row.has);
+    from.has_reported = true;
+    from.has.merge(from.reported);
+    known_peer* const known = peers_.meet(from.peer);
+    if (known == nullptr) {
+        // A later process of the same node is known, and `peers_` describes only the latest one.
+        return;
+    }
+    if (row.tells_neighbours && known->neighbours != row.neighbours) {
+        for (const std::uint64_t node : row.neighbours) {
+            if (!known->is_neighbour(node)) {
+                peers_.set_present(node);
+            }
+        }
+        known->neighbours = row.neighbours;
+        // The peer may have lost links to nodes that reported to it directly. Relay the reports that it now lacks.
+        from.others.restart();
+        schedule(net::later(now, options_.interval));
+    }
+    const bool has_news = peers_.raise_vector(from.peer, from.reported);
+    if (peers_.raise_times(from.peer, 0, credible(row.settled_us)) || has_news) {
+        schedule(net::later(now, options_.interval));
+    }
+}
+
+void report_exchange::receive_relayed_row(net::monotonic_time now, peer_link& from,
+                                          const codec::peer_report& row) {
+    const crdt::replica_id about = from_wire(row.about);
+    guard_.check_node(from.peer, about);
+    const known_peer* const before = peers_.find(about.node);
+    if (before != nullptr && before->replica.incarnation > about.incarnation) {
+        correct_incarnation(from, before->replica);
+        return;
+    }
+    if (before != nullptr && before->replica == about && around_.is_linked(about.node)) {
+        // That node reports to this node directly, and direct reports are more recent than relayed ones.
+        return;
+    }
+    const bool is_new = before == nullptr || before->replica != about;
+    const known_peer& known = *peers_.meet(about);
+    const bool was_up_to_date = from.others.is_up_to_date(known) || is_new;
+    bool has_news = false;
+    for (const codec::vector_entry& each : row.has) {
+        if (const crdt::replica_id origin = from_wire(each.origin); !guard_.is_unmade(origin, each.number)) {
+            has_news = peers_.raise_vector(about, origin, each.number) || has_news;
+        }
+    }
+    const bool is_settled_further = peers_.raise_times(about, 0, credible(row.settled_us));
+    from.others.received(known, credible(row.joined_us), credible(row.settled_us), was_up_to_date);
+    if (has_news || is_settled_further || row.joined_us > known.joined_us) {
+        peers_.set_relayed(about, now);
+    }
+    if (is_new || has_news || is_settled_further) {
+        schedule(net::later(now, options_.interval));
+    }
+}
+
+void report_exchange::correct_incarnation(const peer_link& to, const crdt::replica_id& latest) {
+    if (PHOENIX_PLANTED(later_life_untold)) {
+        return;
+    }
+    codec::report message = empty_report();
+    message.tells_more = !to.has_told_all;
+    message.peers.emplace_back().about = to_wire(latest);
+    out_.send(to.id, codec::encode(message, frames_));
+}
+
+void report_exchange::receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
+                                    std::uint64_t number) {
+    from.has.advance(origin, number);
+    from.awaits_report = true;
+    from.report_due = std::min(from.report_due, net::later(now, options_.interval));
+    if (peers_.raise_vector(from.peer, origin, number)) {
+        schedule(net::later(now, options_.interval));
+    }
+}
+
+void report_exchange::check_type(const peer_link& from, std::uint64_t type, std::string_view key) const {
+    if (objects_.types().find(type) == nullptr && !members_.may_send(from.peer, type)) {
+        throw_error(errc::protocol_violation,
+                    "node " + to_text(from.peer) + " sent key " + quote_key(key) + " with the unknown type " +
+                        type_to_text(type) + ": expected a type that a node has announced in its welcome");
+    }
+}
+
+void report_exchange::check_types(const peer_link& from, const codec::entries_view& entries) const {
+    for (const std::uint32_t end : entries.type_ends()) {
+        const codec::entry last = entries[end - 1];
+        check_type(from, last.type, key_text(last.key));
+    }
+}
+
+void report_exchange::receive_timestamp(const crdt::timestamp& latest) {
+    if (latest <= objects_.timestamps().last()) {
+        return;
+    }
+    if (objects_.timestamps().accepts(latest, objects_.wall_time())) {
+        objects_.timestamps().receive(latest, objects_.wall_time());
+    } else {
+        ++refused_timestamps_;
+    }
+}
+
+std::size_t report_exchange::holders(const crdt::version_vector& batches) const noexcept {
+    return count_holders(peers_, members_, objects_.types(), batches);
+}
+
+bool report_exchange::is_held_by_all(const crdt::replica_id& origin, std::uint64_t number) const noexcept {
+    const auto holds = [&](const auto& each) {
+        return each.second.has.at(origin) >= number;
+    };
+    return !links_.empty() && std::ranges::all_of(links_, holds) &&
+           is_held_by_members(peers_, members_, origin, number);
+}
+
+// --- Settled time.
+
+void report_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
+    if (!from.claim || !from.claim->until.leq(joined_.entries())) {
+        return;
+    }
+    const peer_link::joined_claim claim = *std::exchange(from.claim, std::nullopt);
+    for (const auto& [replica, joined_us] : claim.joined_us) {
+        if (peers_.find(replica) != nullptr && peers_.raise_times(replica, joined_us, 0)) {
+            schedule(net::later(now, options_.repeat_interval));
+        }
+    }
+}
+
+std::uint64_t report_exchange::settled_here() const noexcept {
+    // A node does not know all other nodes until it has finished loading.
+    return has_opened_ && !may_miss_members_ && !objects_.is_time_provisional()
+               ? std::min(objects_.wall_time(), earliest_time(peers_, members_, &known_peer::joined_us))
+               : 0;
+}
+
+std::uint64_t report_exchange::settled_until() const noexcept {
+    return std::min(settled_here(), earliest_time(peers_, members_, &known_peer::settled_us));
+}
+
+void report_exchange::check() const noexcept {
+    PHOENIX_ASSERT(links_.empty() == around_.linked().empty() && around_.linked().size() <= links_.size(),
+                   "the neighbourhood has the nodes of the links", links_.size(), around_.linked().size());
+    PHOENIX_ASSERT(has_opened_ ? phase_ != codec::node_phase::loading : phase_ != codec::node_phase::open,
+                   "an open node has opened, and a loading one has not", phase_, has_opened_);
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,249 @@
+// The exchange of reports: which batches each node has joined, which nodes it is linked to, and its phase.
+//
+//   report_exchange reports(objects, joined, options, limits, out, members);
+//   peer_link& peer = reports.link_up(now, link, replica);
+//   reports.receive(now, peer, message);
+//   reports.schedule(now);                          // there is something new to report
+//   reports.serve(now, peer);                       // sends a report if one is due
+//
+// A node reports its own version vector, and relays those of nodes that the receiver is not linked to. Reports
+// acknowledge batches. Some reports also contain the sender's time: once the receiver has joined all batches in the
+// report's vector, it has everything that the sender had at that time. A node remembers the latest such time of every
+// other member. The earliest of these times is the node's settled time: the node has everything that any member had
+// then. settled_until() returns the earliest settled time of all members, so every member has all changes that were
+// made before then.
+//
+// Peers are trusted: ack_guard.hpp only rejects impossible values and limits the number of entries. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/batch.hpp>
+#include <phoenix/codec/delta_messages.hpp>
+#include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/shard/progress/change_history.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
+#include <phoenix/replication/cluster/member_list.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
+#include <phoenix/replication/shard/progress/neighbourhood.hpp>
+#include <phoenix/replication/shard/progress/peer_link.hpp>
+#include <phoenix/replication/shard/progress/peer_table.hpp>
+#include <phoenix/replication/shard/progress/ack_guard.hpp>
+#include <phoenix/replication/shard/progress/ack_options.hpp>
+#include <phoenix/replication/shard/progress/tracked_vector.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+class report_exchange final : public membership {
+public:
+    /// `joined` is this node's version vector. `members` contains the configured members, as in member_list. All
+    /// arguments except `members` must outlive the exchange.
+    report_exchange(object_store& objects, const tracked_vector& joined, const report_options& how,
+                    const codec::limits& frames, protocol_output& out, std::vector<std::uint64_t> members);
+
+    /// Adds a link, or throws errc::limit_exceeded if there are too many nodes. The result is valid until link_down().
+    peer_link& link_up(net::monotonic_time now, link_id link, const crdt::replica_id& peer);
+
+    /// Removes a link. Does nothing if the link is not up.
+    void link_down(net::monotonic_time now, link_id link);
+
+    [[nodiscard]] const std::map<link_id, peer_link>& links() const noexcept { return links_; }
+
+    /// Precondition: the link is up.
+    [[nodiscard]] peer_link& link(link_id id) { return links_.at(id); }
+
+    /// The number of times that a link came up or went down.
+    [[nodiscard]] std::uint64_t link_changes() const noexcept { return around_.revision(); }
+
+    [[nodiscard]] const neighbourhood& neighbours() const noexcept { return around_; }
+
+    /// False if a node is absent (neighbourhood::is_present).
+    [[nodiscard]] bool is_present(net::monotonic_time now, const known_peer& known) const {
+        return around_.is_present(now, known);
+    }
+
+    // --- Incoming reports.
+
+    /// Applies a report. Returns true if it answers a question of this node (probe_log.hpp). Throws
+    /// std::system_error if the peer violated the protocol.
+    bool receive(net::monotonic_time now, peer_link& from, const codec::report& message);
+
+    /// Records that a peer has the batch that it has just sent, and schedules a report as the acknowledgement. The peer
+    /// also has all earlier batches of the same origin, since nodes join batches in order.
+    void receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
+                       std::uint64_t number);
+
+    /// Throws errc::protocol_violation if the peer cannot have data of this type (member_list::may_send).
+    void check_type(const peer_link& from, std::uint64_t type, std::string_view key) const;
+    void check_types(const peer_link& from, const codec::entries_view& entries) const;
+
+    /// Advances the local timestamp clock to a peer's timestamp, unless that timestamp is too far ahead.
+    void receive_timestamp(const crdt::timestamp& latest);
+
+    /// The number of timestamps that receive_timestamp() has ignored because they were too far ahead.
+    [[nodiscard]] std::uint64_t refused_timestamps() const noexcept { return refused_timestamps_; }
+
+    [[nodiscard]] report_guard& guard() noexcept { return guard_; }
+
+    [[nodiscard]] const report_guard& guard() const noexcept { return guard_; }
+
+    // --- Outgoing reports.
+
+    /// Schedules a report to every linked peer.
+    void schedule(net::monotonic_time due) noexcept;
+
+    /// Schedules a report to the process `origin`, if it is linked.
+    void schedule(net::monotonic_time due, const crdt::replica_id& origin) noexcept;
+
+    /// True if a report with the current time is due. Before that report is sent, put all local changes into batches.
+    [[nodiscard]] bool needs_closed_batch(net::monotonic_time now) const noexcept;
+
+    /// Sends a report to the peer if one is due. If only an acknowledgement is due, the report has nothing but the new
+    /// entries of this node's vector.
+    void serve(net::monotonic_time now, peer_link& to);
+
+    void send(net::monotonic_time now, peer_link& to);
+
+    [[nodiscard]] net::monotonic_time next_due() const noexcept;
+
+    /// True if the whole vector of this node was sent to the peer.
+    [[nodiscard]] bool has_reported_all(const peer_link& to) const noexcept {
+        return to.own.is_complete(joined_);
+    }
+
+    // --- The phase of this node.
+
+    /// Sets the phase, which is reported to peers. It is `open` at first.
+    void set_phase(codec::node_phase phase) noexcept;
+
+    /// True once the node has finished loading (phase `open`). Stays false if the node stops while it is loading.
+    [[nodiscard]] bool has_opened() const noexcept { return has_opened_; }
+
+    /// While this is set, no time counts as settled.
+    void set_may_miss_members(bool may_miss) noexcept { may_miss_members_ = may_miss; }
+
+    /// `expects_peers` must return true if this node may be dialling another node. knows_members() needs this.
+    void set_expects_peers(std::function<bool()> expects_peers) { expects_peers_ = std::move(expects_peers); }
+
+    /// Asks one peer to report everything that it has, and returns the number of the question (probe_log.hpp).
+    /// Precondition: the link is up.
+    [[nodiscard]] std::uint64_t ask(link_id id) {
+        link(id).report_due = {};
+        return link(id).questions.ask();
+    }
+
+    /// Asks every linked peer to report everything that it has.
+    void ask_all() noexcept;
+
+    /// Forgets the reported times that lie in the future after the cluster time was set back.
+    void time_stepped_back();
+
+    // --- membership
+    [[nodiscard]] const crdt::version_vector& joined() const noexcept override { return joined_.entries(); }
+
+    [[nodiscard]] codec::node_phase phase() const noexcept override { return phase_; }
+
+    [[nodiscard]] const peer_table& peers() const noexcept override { return peers_; }
+
+    [[nodiscard]] const member_list& members() const noexcept override { return members_; }
+
+    [[nodiscard]] member_list& members() noexcept { return members_; }
+
+    [[nodiscard]] bool knows_members() const override {
+        return !members_.configured().empty() ||
+               (has_opened_ && (members_.rows().size() > 1 || !peers_.all().empty() || !expects_peers_()));
+    }
+
+    /// False if the peer has skipped objects or changes that this node can read (member_list::has_all_for).
+    [[nodiscard]] bool is_complete(const peer_link& peer) const noexcept {
+        return members_.has_all_for(peer.peer.node, objects_.self().node);
+    }
+
+    [[nodiscard]] std::size_t holders(const crdt::version_vector& batches) const noexcept override;
+
+    /// False if `node` has skipped changes or objects of a type that is known here.
+    [[nodiscard]] bool has_applied_all(std::uint64_t node) const noexcept {
+        return has_skipped_none(members_, node, objects_.types());
+    }
+
+    /// True if this node has links, and all members and linked processes have reported this batch.
+    [[nodiscard]] bool is_held_by_all(const crdt::replica_id& origin, std::uint64_t number) const noexcept;
+
+    [[nodiscard]] std::uint64_t settled_until() const noexcept override;
+
+    [[nodiscard]] std::uint64_t last_change_at(const crdt::replica_id& peer) const noexcept override {
+        const known_peer* const known = peers_.find(peer);
+        // If one of the two nodes lacks a watermark of the other, copies of objects could bring removed data back.
+        const bool is_apart = std::ranges::any_of(links_, [&](const auto& each) {
+            const peer_link& link = each.second;
+            return link.peer == peer && (link.lacks_watermark || link.has_further_watermark);
+        });
+        return known != nullptr && !is_apart ? history_.find(known->has.entries()) : 0;
+    }
+
+    [[nodiscard]] change_history& history() noexcept { return history_; }
+
+private:
+    /// Returns a report without rows and questions.
+    [[nodiscard]] codec::report empty_report() const;
+    void acknowledge(peer_link& to);
+    /// If a later process of the peer's node is linked here, adds a row with the current time as its sign of life.
+    void add_rival(const peer_link& to, std::vector<codec::peer_report>& rows) const;
+    void update_neighbourhood();
+    void retire_absent(net::monotonic_time now);
+    void check_report(const peer_link& from, const codec::report& message);
+    void receive_own_row(net::monotonic_time now, peer_link& from, const codec::peer_report& row);
+    void receive_relayed_row(net::monotonic_time now, peer_link& from, const codec::peer_report& row);
+    /// Tells a peer that a later incarnation of a node exists.
+    void correct_incarnation(const peer_link& to, const crdt::replica_id& latest);
+    /// Applies the pending times of the peer's report (peer_link::claim) if this node has joined all batches that the
+    /// peer had when it sent the report.
+    void settle_claim(net::monotonic_time now, peer_link& from);
+    [[nodiscard]] bool is_timed(const peer_link& to, net::monotonic_time now) const noexcept;
+
+    /// Limits a reported time to the present: no node can have the changes of the future.
+    [[nodiscard]] std::uint64_t credible(std::uint64_t time_us) const {
+        return time_us != 0 ? std::min(time_us, objects_.wall_time()) : 0;
+    }
+
+    /// Returns this node's settled time: the node has joined everything that any member had at that time.
+    [[nodiscard]] std::uint64_t settled_here() const noexcept;
+    void check() const noexcept;
+
+    object_store& objects_;
+    const tracked_vector& joined_;
+    const report_options& options_;
+    const codec::limits& frames_;
+    protocol_output& out_;
+    member_list members_;
+    peer_table peers_;
+    neighbourhood around_;
+    report_guard guard_;
+    change_history history_;
+    std::map<link_id, peer_link> links_;
+    /// Every link already has a report scheduled at or before this time, so schedule() can ignore later times.
+    net::monotonic_time all_due_ = net::no_deadline;
+    codec::node_phase phase_ = codec::node_phase::open;
+    bool has_opened_ = true;
+    bool may_miss_members_ = false;
+    std::function<bool()> expects_peers_ = [] {
+        return false;
+    };
+    std::uint64_t refused_timestamps_ = 0;
+    /// Reported instead of a provisional time. It settles nothing, but shows distant nodes that this node is present.
+    std::uint64_t provisional_reports_ = 0;
+};
+
+} // namespace phoenix::replication

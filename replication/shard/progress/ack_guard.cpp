@@ -1,0 +1,111 @@
+#include <phoenix/replication/shard/progress/ack_guard.hpp>
+
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/number_max.hpp>
+
+#include <algorithm>
+#include <string>
+
+namespace phoenix::replication {
+
+void report_guard::check_vector(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
+                                const crdt::version_vector& known) {
+    check_relayed(from, has, known);
+    for (const codec::vector_entry& each : has) {
+        if (from_wire(each.origin) == self_) {
+            check_origin(from, self_, each.number);
+        }
+    }
+}
+
+void report_guard::check_relayed(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
+                                 const crdt::version_vector& known) const {
+    std::size_t added = 0;
+    for (const codec::vector_entry& each : has) {
+        const crdt::replica_id origin = from_wire(each.origin);
+        check_range(from, origin, each.number);
+        added += known.at(origin) == 0 ? 1 : 0;
+    }
+    check_room(from, known.size(), added);
+}
+
+void report_guard::check_room(const crdt::replica_id& from, std::size_t known, std::size_t added) const {
+    if (added > 0 && known + added > options_.origins_max) {
+        throw_error(errc::limit_exceeded, "node " + to_text(from) + " reported batches of " +
+                                              std::to_string(added) + " more processes beside " +
+                                              std::to_string(known) + " known ones: expected at most " +
+                                              std::to_string(options_.origins_max) + " in all (origins_max)");
+    }
+}
+
+void report_guard::check_range(const crdt::replica_id& from, const crdt::replica_id& origin,
+                               std::uint64_t number) const {
+    check_incarnation(from, origin);
+    if (number > number_max) {
+        throw_error(errc::protocol_violation, "node " + to_text(from) + " reported batch " +
+                                                  std::to_string(number) + " of node " + to_text(origin) +
+                                                  ": expected at most " + std::to_string(number_max));
+    }
+}
+
+void report_guard::check_origin(const crdt::replica_id& from, const crdt::replica_id& origin,
+                                std::uint64_t number) {
+    check_range(from, origin, number);
+    if (is_unmade(origin, number)) {
+        disputer_ = from.node;
+        throw_error(errc::protocol_violation, "node " + to_text(from) + " reported batch " +
+                                                  std::to_string(number) + " of node " + to_text(self_) +
+                                                  ": expected at most " + std::to_string(joined_.at(self_)) +
+                                                  ", the last batch that this process has made");
+    }
+}
+
+void report_guard::record_own_node(std::uint64_t incarnation, std::uint64_t joined_us) noexcept {
+    if (incarnation <= self_.incarnation || incarnation < overtaken_by_) {
+        return;
+    }
+    overtaken_by_ = incarnation;
+    if (joined_us != 0 && std::exchange(rival_time_us_, joined_us) != joined_us) {
+        has_sign_of_life_ = true;
+    }
+}
+
+void report_guard::check_node(const crdt::replica_id& from, const crdt::replica_id& replica) const {
+    check_incarnation(from, replica);
+    if (replica.node == 0) {
+        throw_error(errc::protocol_violation,
+                    "node " + to_text(from) + " reported node 0: expected an id of at least 1");
+    }
+    if (peers_.find(replica.node) == nullptr && peers_.all().size() >= options_.nodes_max) {
+        throw_error(errc::limit_exceeded, "node " + to_text(from) + " reported node " +
+                                              std::to_string(replica.node) + ": expected at most " +
+                                              std::to_string(options_.nodes_max) +
+                                              " other nodes (nodes_max)");
+    }
+}
+
+void report_guard::check_time(const crdt::replica_id& from, std::uint64_t time_us) {
+    if (time_us > number_max) {
+        throw_error(errc::protocol_violation, "node " + to_text(from) + " reported the time " +
+                                                  std::to_string(time_us) + " us: expected at most " +
+                                                  std::to_string(number_max));
+    }
+}
+
+bool report_guard::is_valid_incarnation(std::uint64_t incarnation) const {
+    // An incarnation can lie far in the future, since it must exceed the previous one even if a clock was set back.
+    return incarnation <= usual_incarnation_max ||
+           incarnation <= (time_us_ ? incarnation_max_at(time_us_()) : number_max);
+}
+
+void report_guard::check_incarnation(const crdt::replica_id& from, const crdt::replica_id& replica) const {
+    if (!is_valid_incarnation(replica.incarnation)) {
+        throw_error(
+            errc::protocol_violation,
+            "node " + to_text(from) + " reported node " + to_text(replica) +
+                ": expected an incarnation that is a time in microseconds since 1970, or a lower number");
+    }
+}
+
+} // namespace phoenix::replication

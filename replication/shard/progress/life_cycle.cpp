@@ -1,0 +1,108 @@
+#include <phoenix/replication/shard/progress/life_cycle.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/options_check.hpp>
+
+namespace phoenix::replication {
+
+using codec::node_phase;
+
+void life_cycle_options::validate() const {
+    loading.validate();
+    constexpr options_check expect("life_cycle_options");
+    expect(handover_max >= net::nanoseconds(0), "handover_max", "no less than zero");
+}
+
+life_cycle::life_cycle(report_exchange& reports, const life_cycle_options& how)
+    : reports_(reports), options_(how) {
+    options_.validate();
+    reports_.set_phase(node_phase::loading);
+}
+
+void life_cycle::begin(net::monotonic_time now) {
+    if (phase() == node_phase::loading) {
+        loading_.emplace(reports_, options_.loading, now);
+    }
+    check();
+}
+
+void life_cycle::load_again(net::monotonic_time now) {
+    suspend();
+    begin(now);
+}
+
+void life_cycle::suspend() {
+    reports_.set_phase(node_phase::loading);
+    loading_.reset();
+    check();
+}
+
+void life_cycle::check() const noexcept {
+    PHOENIX_ASSERT(!loading_ || phase() == node_phase::loading, "a node loads before it opens", phase());
+    PHOENIX_ASSERT(handover_.has_value() == (phase() == node_phase::stopping),
+                   "only a stopping node hands over", phase(), is_over_);
+    PHOENIX_ASSERT(handover_ || !is_over_, "a process ends after its handover", phase(), is_over_);
+}
+
+void life_cycle::link_down(link_id link) {
+    const auto found = reports_.links().find(link);
+    if (found == reports_.links().end()) {
+        return;
+    }
+    if (loading_) {
+        loading_->link_down(found->second);
+    }
+    if (handover_) {
+        handover_->link_down(found->second);
+    }
+    check();
+}
+
+bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer) {
+    if (loading_ && loading_->is_done(now, named, needs_open_peer)) {
+        skipped_peers_ = loading_->stalls().stalled();
+        open();
+    } else if (handover_ && !is_over_ && handover_->is_done(now, named)) {
+        is_over_ = true;
+    } else {
+        return false;
+    }
+    check();
+    return true;
+}
+
+void life_cycle::open() {
+    if (!PHOENIX_PLANTED(violates_phase_order)) {
+        loading_.reset();
+    }
+    reports_.set_phase(node_phase::open);
+}
+
+void life_cycle::stop(net::monotonic_time now, bool has_leftovers) {
+    if (phase() == node_phase::stopping) {
+        return;
+    }
+    loading_.reset();
+    reports_.set_phase(node_phase::stopping);
+    handover_.emplace(reports_, met_, now, options_.handover_max, has_leftovers);
+    check();
+}
+
+void life_cycle::leftovers_published() {
+    if (handover_) {
+        handover_->leftovers_published();
+    }
+}
+
+std::uint64_t life_cycle::undelivered() const {
+    return handover_ ? handover_->undelivered() : 0;
+}
+
+net::monotonic_time life_cycle::next() const noexcept {
+    if (loading_) {
+        return loading_->next();
+    }
+    return handover_ && !is_over_ ? handover_->next() : net::no_deadline;
+}
+
+} // namespace phoenix::replication

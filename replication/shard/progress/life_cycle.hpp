@@ -1,0 +1,93 @@
+// The life cycle of a node: loading, open, stopping.
+//
+//   life_cycle life(reports, options);
+//   life.begin(now);
+//   life.advance(now, named);                         // after each tick, and at the time next()
+//   life.stop(now);
+//   if (life.is_over()) { ... }                       // the process may exit
+//
+// loading.hpp and handover.hpp define the transitions. Not thread-safe.
+#pragma once
+
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/shard/progress/handover.hpp>
+#include <phoenix/replication/shard/progress/life_cycle_options.hpp>
+#include <phoenix/replication/shard/progress/loading.hpp>
+#include <phoenix/replication/shard/progress/named_peers.hpp>
+#include <phoenix/replication/shard/progress/ack_exchange.hpp>
+
+#include <cstdint>
+#include <optional>
+#include <set>
+
+namespace phoenix::replication {
+
+class life_cycle {
+public:
+    /// `reports` must outlive this object.
+    life_cycle(report_exchange& reports, const life_cycle_options& how);
+
+    void begin(net::monotonic_time now);
+
+    /// Enters the phase `loading` again, and restarts the loading timeouts. Precondition: the node is not stopping.
+    void load_again(net::monotonic_time now);
+
+    /// Returns to the phase `loading`, and stays there until load_again() is called.
+    void suspend();
+
+    void link_up(std::uint64_t node) { met_.insert(node); }
+
+    /// Must be called before the link is removed from the reports.
+    void link_down(link_id link);
+
+    /// Makes the next transition if it is due. Returns true if there was one. For `needs_open_peer`, see loading.hpp.
+    bool advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer = false);
+
+    /// Begins the handover. Precondition: all local writes are in batches. Set `has_leftovers` if other changes have
+    /// yet to be put into batches (shard/delta/uncovered_objects.hpp), and call leftovers_published() once they are.
+    void stop(net::monotonic_time now, bool has_leftovers = false);
+
+    [[nodiscard]] bool awaits_leftovers() const noexcept {
+        return handover_ && !is_over_ && handover_->has_leftovers();
+    }
+
+    void leftovers_published();
+
+    [[nodiscard]] codec::node_phase phase() const noexcept { return reports_.phase(); }
+
+    /// Calls stall_watch::record_progress() if the node is loading.
+    void record_progress(std::uint64_t node) noexcept {
+        if (loading_) {
+            loading_->stalls().record_progress(node);
+        }
+    }
+
+    /// The linked peers without which the node last finished loading.
+    [[nodiscard]] const stalled_peers& skipped_peers() const noexcept { return skipped_peers_; }
+
+    /// Returns loading::is_blocked(); false in other phases.
+    [[nodiscard]] bool is_blocked() const noexcept { return loading_ && loading_->is_blocked(); }
+
+    /// True if the handover has ended and the process may exit.
+    [[nodiscard]] bool is_over() const noexcept { return is_over_; }
+
+    /// Returns handover::undelivered(); 0 before stop().
+    [[nodiscard]] std::uint64_t undelivered() const;
+
+    /// The time of the next advance() call if no event comes earlier.
+    [[nodiscard]] net::monotonic_time next() const noexcept;
+
+private:
+    void open();
+    void check() const noexcept;
+
+    report_exchange& reports_;
+    life_cycle_options options_;
+    std::set<std::uint64_t> met_;
+    std::optional<loading> loading_;
+    std::optional<handover> handover_;
+    stalled_peers skipped_peers_;
+    bool is_over_ = false;
+};
+
+} // namespace phoenix::replication

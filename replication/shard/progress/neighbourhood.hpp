@@ -1,0 +1,43 @@
+// The nodes within two hops: those that this node is linked to, and those that its peers are linked to.
+// Not thread-safe.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/shard/progress/peer_table.hpp>
+
+#include <cstdint>
+#include <vector>
+
+namespace phoenix::replication {
+
+class neighbourhood {
+public:
+    /// `peers` must outlive this object.
+    explicit neighbourhood(const peer_table& peers) noexcept : peers_(peers) {}
+
+    void set_linked(std::vector<crdt::replica_id> processes);
+
+    /// Ids of the linked nodes, ascending, each once.
+    [[nodiscard]] const std::vector<std::uint64_t>& linked() const noexcept { return linked_; }
+
+    [[nodiscard]] bool is_linked(std::uint64_t node) const noexcept;
+
+    /// The number of calls of set_linked().
+    [[nodiscard]] std::uint64_t revision() const noexcept { return revision_; }
+
+    /// False for an absent node: neither this node nor a peer is linked to it, and no peer has recently
+    /// reported anything new about it.
+    [[nodiscard]] bool is_present(net::monotonic_time now, const known_peer& known) const;
+
+    /// Like is_present(), but notices an absence at once if the peers have no links beyond this node's own peers.
+    [[nodiscard]] bool is_reachable(net::monotonic_time now, std::uint64_t node) const;
+
+private:
+    const peer_table& peers_;
+    std::vector<crdt::replica_id> processes_;
+    std::vector<std::uint64_t> linked_;
+    std::uint64_t revision_ = 0;
+};
+
+} // namespace phoenix::replication

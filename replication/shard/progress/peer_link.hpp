@@ -1,0 +1,82 @@
+// The state of the reports that are exchanged on one link.
+#pragma once
+
+#include <phoenix/codec/delta_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/shard/progress/probe_log.hpp>
+#include <phoenix/replication/shard/progress/relay.hpp>
+#include <phoenix/replication/shard/progress/vector_ack.hpp>
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+struct peer_link {
+    peer_link(link_id link, const crdt::replica_id& process, const peer_table& peers,
+              const neighbourhood& around)
+        : id(link), peer(process), others(process, peers, around) {}
+
+    link_id id;
+    crdt::replica_id peer;
+
+    // --- Reports by the peer.
+
+    /// True if the peer has reported its own vector.
+    bool has_reported = false;
+    /// The batches that the peer has joined: those that it has reported or sent.
+    crdt::version_vector has;
+    /// The entries of `has` that the peer's last report contained.
+    crdt::version_vector reported;
+    codec::node_phase phase = codec::node_phase::loading;
+    /// True if the peer knows of nodes that it has not reported yet.
+    bool has_more = true;
+
+    /// The (replica, time) pairs of a report. Once this node has joined the batches in `until`, it has everything that
+    /// each of these replicas had at the given time.
+    struct joined_claim {
+        crdt::version_vector until;
+        std::vector<std::pair<crdt::replica_id, std::uint64_t>> joined_us;
+    };
+
+    std::optional<joined_claim> claim;
+
+    /// `lacks_watermark` is true if the peer lacks a watermark (watermarks.hpp) of this node. `has_further_watermark`
+    /// is true if this node lacks a watermark of the peer.
+    bool lacks_watermark = false;
+    bool has_further_watermark = false;
+
+    // --- Reports to the peer.
+
+    vector_report own;
+    relay others;
+    /// True once the peer was told of every node that was known when its link came up.
+    bool has_told_all = false;
+    /// True if the peer has sent a batch since the last report to it.
+    bool awaits_report = false;
+    /// True if the peer's batches must be acknowledged in this turn.
+    bool is_acknowledgement_due = false;
+    /// When the next report is due; no_deadline if there is nothing to report.
+    net::monotonic_time report_due = net::no_deadline;
+    /// When to repeat the next part of this node's version vector.
+    net::monotonic_time page_due{};
+    std::uint64_t neighbours_revision = 0;
+    std::optional<codec::node_phase> reported_phase;
+
+    question_log questions;
+    /// The number of the last question that report_exchange::ask_all() asked on this link.
+    std::uint64_t last_of_all = 0;
+
+    /// True if the peer has answered that question, and has reported all nodes that it knows.
+    [[nodiscard]] bool has_answered() const noexcept {
+        return has_reported && !has_more && questions.is_answered(last_of_all);
+    }
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,49 @@
+// Queries about the progress that other nodes have reported: their batches and their times.
+#pragma once
+
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/cluster/member_list.hpp>
+#include <phoenix/replication/shard/progress/peer_table.hpp>
+#include <phoenix/replication/shard/store/type_registry.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// False if `node` has skipped changes of a type in `types`: it lacks the type, or a state transfer left data out.
+/// The fields that its previous version of a type lacks do not count, since their writer confirms nothing.
+[[nodiscard]] bool has_skipped_none(const member_list& members, std::uint64_t node,
+                                    const type_registry& types) noexcept;
+
+/// Returns the number of nodes that have joined all of `batches`, and for which has_skipped_none() is true.
+[[nodiscard]] std::size_t count_holders(const peer_table& peers, const member_list& members,
+                                        const type_registry& types,
+                                        const crdt::version_vector& batches) noexcept;
+
+/// True if all other members have joined the batches of `origin` up to `number`.
+[[nodiscard]] bool is_held_by_members(const peer_table& peers, const member_list& members,
+                                      const crdt::replica_id& origin, std::uint64_t number) noexcept;
+
+/// Returns the ids of all other members, ascending.
+[[nodiscard]] std::vector<std::uint64_t> other_members(const peer_table& peers, const member_list& members);
+
+/// Returns the ids of the other nodes that count when majorities are computed, ascending.
+[[nodiscard]] std::vector<std::uint64_t> quorum_members(const peer_table& peers, const member_list& members);
+
+/// Like other_members(), without the excluded members.
+[[nodiscard]] std::vector<std::uint64_t> awaited_members(const peer_table& peers, const member_list& members);
+
+/// Returns the highest batch number of `origin` that each majority without the local node is known to have on one of
+/// its nodes. Returns `2^64 - 1` if the other members cannot form a majority.
+[[nodiscard]] std::uint64_t held_in_every_majority(const peer_table& peers, const member_list& members,
+                                                   const crdt::replica_id& origin);
+
+/// Returns the minimum of the field `time` over awaited_members(), or `2^64 - 1` if there are none. Returns 0 if this
+/// process has no report of one of them, since that member may have changes that no other node knows of.
+[[nodiscard]] std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
+                                          std::uint64_t known_peer::* time) noexcept;
+
+} // namespace phoenix::replication

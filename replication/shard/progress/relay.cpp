@@ -1,0 +1,106 @@
+#include <phoenix/replication/shard/progress/relay.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/progress/vector_ack.hpp>
+
+#include <algorithm>
+#include <utility>
+
+namespace phoenix::replication {
+
+void relay::add_rows(net::monotonic_time now, question_log& questions,
+                     std::vector<codec::peer_report>& rows) {
+    const auto add_changed = [&](const crdt::replica_id& changed) {
+        // Skip a node if no row about it was sent yet, and a later page will contain its row anyway.
+        const bool has_page = next_ && changed.node >= *next_ && !sent_.contains(changed.node);
+        if (!has_page) {
+            add_row(now, *peers_.find(changed.node), rows);
+        }
+    };
+    if (!peers_.changes().visit_since(changes_seen_, add_changed)) {
+        restart();
+    }
+    changes_seen_ = peers_.changes().count();
+    if (!next_ || !questions.is_answered(page_question_)) {
+        return;
+    }
+    std::size_t used = 0;
+    auto next = peers_.all().lower_bound(*next_);
+    while (next != peers_.all().end() && (used < page_entries || PHOENIX_PLANTED(former_told_at_once))) {
+        const std::size_t before = rows.size();
+        add_row(now, next->second, rows);
+        if (rows.size() > before) {
+            used += fixed_size(rows.back()) + rows.back().has.size();
+        }
+        ++next;
+    }
+    const bool is_pass_over = next == peers_.all().end();
+    has_sent_all_ = has_sent_all_ || is_pass_over;
+    if (is_pass_over && !std::exchange(is_to_repeat_, false)) {
+        next_.reset();
+        return;
+    }
+    next_ = is_pass_over ? 0 : next->first;
+    page_question_ = questions.ask();
+}
+
+void relay::add_row(net::monotonic_time now, const known_peer& known, std::vector<codec::peer_report>& rows) {
+    const std::uint64_t node = known.replica.node;
+    const known_peer* const peer = peers_.find(to_);
+    if (known.replica == to_ || (peer != nullptr && peer->is_neighbour(node))) {
+        return;
+    }
+    sent_state& sent = sent_[node];
+    const bool has_times = sent.incarnation == known.replica.incarnation &&
+                           sent.joined_us >= known.joined_us && sent.settled_us >= known.settled_us;
+    if (has_times && (known.is_retired || sent.revision == known.has.revision())) {
+        return;
+    }
+    // The vector of an absent node is left out, since the node will report its own vector if it returns.
+    const bool has_vector = node != to_.node && around_.is_present(now, known);
+    if (has_times && !has_vector) {
+        return;
+    }
+    codec::peer_report row;
+    row.about = to_wire(known.replica);
+    row.joined_us = known.joined_us;
+    row.settled_us = known.settled_us;
+    if (has_vector) {
+        known.has.visit_changes(sent.revision, [&](const crdt::replica_id& origin, std::uint64_t number) {
+            row.has.push_back({to_wire(origin), number});
+        });
+        sent.revision = known.has.revision();
+    }
+    sent.incarnation = known.replica.incarnation;
+    sent.joined_us = known.joined_us;
+    sent.settled_us = known.settled_us;
+    rows.push_back(std::move(row));
+}
+
+bool relay::is_up_to_date(const known_peer& known) {
+    sent_state& sent = sent_[known.replica.node];
+    if (sent.incarnation != known.replica.incarnation) {
+        sent = {};
+        sent.incarnation = known.replica.incarnation;
+    }
+    return sent.revision == known.has.revision();
+}
+
+void relay::received(const known_peer& known, std::uint64_t joined_us, std::uint64_t settled_us,
+                     bool was_up_to_date) {
+    sent_state& sent = sent_[known.replica.node];
+    if (was_up_to_date) {
+        sent.revision = known.has.revision();
+    }
+    sent.joined_us = std::max(sent.joined_us, joined_us);
+    sent.settled_us = std::max(sent.settled_us, settled_us);
+}
+
+void relay::forget_times() noexcept {
+    for (auto& [node, sent] : sent_) {
+        sent.joined_us = sent.settled_us = 0;
+    }
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,439 @@
+#include <phoenix/replication/shard/repair/anti_entropy.hpp>
+
+#include <phoenix/codec/messages.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/replication/shard/repair/copy_vote.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <set>
+#include <string>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Number of bytes to hash in one turn of the event loop. Hashing this many takes about 0.1 ms.
+constexpr std::size_t bytes_a_turn = 64UL * 1024;
+/// Maximum average rate of hashing for comparisons. This rate takes about 2 % of a thread's time. If a round hashes
+/// more than the rate allows for one interval, the next rounds are skipped.
+constexpr std::uint64_t bytes_per_second = 5'000'000;
+/// Delay between a repair and the comparison that verifies it.
+constexpr net::nanoseconds until_verification = std::chrono::seconds(1);
+/// Number of intervals per thorough round (hourly by default). Such a round also hashes large, changing objects.
+constexpr std::uint64_t intervals_per_period = 120;
+/// A peer's digest is ignored if the time of its round is more than this far ahead of the local clock.
+constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
+
+} // namespace
+
+anti_entropy::anti_entropy(object_store& objects, const membership& others, const repair_options& how,
+                           const codec::limits& frames, std::span<const std::byte> key,
+                           std::size_t visitor_bytes_max)
+    : objects_(objects), others_(others), options_(how), frames_(frames), index_(objects, key, how.method),
+      context_{objects, index_, others, options_, frames_}, key_(key.begin(), key.end()),
+      visitor_states_(visitor_bytes_max) {
+    options_.validate();
+}
+
+std::span<const codec::frame_kind> anti_entropy::kinds() const noexcept {
+    using enum codec::frame_kind;
+    static constexpr codec::frame_kind all[] = {state_digest,   merkle_request, merkle_reply,
+                                                object_request, object_copies,  object_offer};
+    return all;
+}
+
+void anti_entropy::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
+    if (peer.is_visitor()) {
+        visitors_.try_emplace(link, context_, visitor_states_, link, peer,
+                              peer.is_client() ? partial_index_for(peer) : nullptr);
+        return;
+    }
+    links_.try_emplace(link, context_, link, peer);
+    has_news_ = true;
+    if (regular_due_ == net::no_deadline && options_.interval > net::nanoseconds(0)) {
+        regular_due_ = next_interval(now);
+        thorough_period_ = period_of(objects_.wall_time());
+    }
+}
+
+std::shared_ptr<state_index> anti_entropy::partial_index_for(const link_peer& peer) {
+    constexpr std::size_t partial_indexes_max = 8;
+    std::vector<std::uint64_t> types;
+    for (const auto& type : objects_.types().all()) {
+        if (std::ranges::binary_search(peer.abilities.types, type->id())) {
+            types.push_back(type->id());
+        }
+    }
+    std::erase_if(partial_indexes_, [](const auto& each) { return each.second.expired(); });
+    if (const auto found = partial_indexes_.find(types); found != partial_indexes_.end()) {
+        return found->second.lock();
+    }
+    if (types.size() == objects_.types().all().size() || partial_indexes_.size() >= partial_indexes_max) {
+        return nullptr;
+    }
+    auto index = std::make_shared<state_index>(objects_, key_, options_.method, types);
+    partial_indexes_.emplace(std::move(types), index);
+    return index;
+}
+
+void anti_entropy::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
+    visitors_.erase(link);
+    visitor_states_.dequeue(link);
+    const auto gone = links_.find(link);
+    if (gone != links_.end()) {
+        repaired_before_ += gone->second.repaired();
+        links_.erase(gone);
+    }
+}
+
+void anti_entropy::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+    has_news_ = true;
+    if (const auto visitor = visitors_.find(link); visitor != visitors_.end()) {
+        return visitor->second.receive(frame);
+    }
+    const auto found = links_.find(link);
+    if (found == links_.end()) {
+        return;
+    }
+    if (frame.kind() != codec::frame_kind::state_digest) {
+        found->second.receive(frame);
+        return;
+    }
+    const auto digest = codec::decode<codec::state_digest>(frame.payload(), frames_);
+    if (digest.round > objects_.wall_time() + clock_ahead_max_us) {
+        return;
+    }
+    found->second.set_digest(digest);
+    const round_plan plan{digest.is_pairwise ? std::optional(found->second.peer().node) : std::nullopt,
+                          digest.is_thorough, digest.checks_memory};
+    if (digest.round > round_) {
+        begin_round(digest.round, plan);
+    } else if (is_hashing_) {
+        plan_.include({.partner = plan.partner, .checks_memory = plan.checks_memory});
+    } else if (plan_.partner && plan_.partner != found->second.peer().node) {
+        // This peer's round was superseded by a pairwise round with another peer, so a new round is needed.
+        schedule_round(now, {.is_thorough = plan.is_thorough, .checks_memory = plan.checks_memory});
+    } else if (digest_) {
+        found->second.compare(*digest_);
+    }
+}
+
+// --- Rounds.
+
+std::uint64_t anti_entropy::interval_us() const noexcept {
+    const auto us = std::chrono::duration_cast<std::chrono::microseconds>(options_.interval).count();
+    return static_cast<std::uint64_t>(std::max<std::int64_t>(us, 1));
+}
+
+std::uint64_t anti_entropy::period_of(std::uint64_t round) const noexcept {
+    return round / interval_us() / intervals_per_period;
+}
+
+net::monotonic_time anti_entropy::next_interval(net::monotonic_time now) const {
+    return net::later(now, std::chrono::microseconds(interval_us() - objects_.wall_time() % interval_us()));
+}
+
+void anti_entropy::repair_now() {
+    request_round(std::nullopt);
+}
+
+bool anti_entropy::repair_now(std::uint64_t peer) {
+    if (std::ranges::none_of(links_, [&](const auto& each) { return each.second.peer().node == peer; })) {
+        return false;
+    }
+    request_round(peer);
+    return true;
+}
+
+void anti_entropy::request_round(std::optional<std::uint64_t> partner) {
+    schedule_round({}, {.partner = partner, .is_thorough = true, .checks_memory = true});
+    // Contradictory copies are exchanged in this round, recognized in the next one, and voted on in the third.
+    follow_ups_ = 2;
+    request_tick();
+}
+
+void anti_entropy::schedule_round(net::monotonic_time due, const round_plan& plan) {
+    if (extra_due_ == net::no_deadline) {
+        extra_plan_ = plan;
+    } else {
+        extra_plan_.include(plan);
+    }
+    extra_due_ = std::min(extra_due_, due);
+    has_news_ = true;
+}
+
+void anti_entropy::begin_due_rounds(net::monotonic_time now) {
+    if (links_.empty()) {
+        return;
+    }
+    if (!is_open()) {
+        // This protocol is not notified when the node's phase changes, so it checks the phase every second.
+        wake_at(net::later(now, std::chrono::seconds(1)));
+        return;
+    }
+    if ((regular_due_ <= now || extra_due_ <= now) && round_ > objects_.wall_time() + clock_ahead_max_us) {
+        // The cluster time was set back, and peers ignore rounds of the future.
+        round_ = 0;
+    }
+    if (regular_due_ <= now) {
+        regular_due_ = next_interval(now);
+        // All nodes begin this round at about the same time, with the same number.
+        const std::uint64_t round = objects_.wall_time() / interval_us() * interval_us();
+        begin_round(round, {.is_thorough = period_of(round) != thorough_period_});
+    }
+    if (extra_due_ <= now) {
+        extra_due_ = net::no_deadline;
+        begin_round(std::max(objects_.wall_time(), round_ + 1), extra_plan_);
+    }
+    wake_at(std::min(regular_due_, extra_due_));
+}
+
+void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
+    if (round > round_ && is_open()) {
+        if (is_hashing_) {
+            plan_.include(plan); // this round takes over the work of the unfinished one
+        } else {
+            plan_ = plan;
+            checked_ = 0;
+        }
+        if (plan_.is_thorough && !plan_.partner) {
+            thorough_period_ = period_of(round);
+        }
+        round_ = round;
+        round_changes_ = objects_.changes();
+        round_work_ = index_.work();
+        index_.begin_round(plan_.is_thorough);
+        is_hashing_ = true;
+    }
+}
+
+bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
+    for (auto& [id, visitor] : visitors_) {
+        if (!visitor.has_partial_index() && !visitor.prepare(bytes_a_turn)) {
+            return false;
+        }
+    }
+    if (is_hashing_ && index_.update(bytes_a_turn, round_changes_) && check_memory()) {
+        is_hashing_ = false;
+        if (regular_due_ != net::no_deadline) {
+            const std::chrono::milliseconds rest((index_.work() - round_work_) * 1000 / bytes_per_second);
+            regular_due_ = std::max(regular_due_, next_interval(net::later(now, rest)));
+        }
+        // The vote on damaged copies needs results from all links, so it uses the previous round's results.
+        if (!plan_.partner && digest_ && !digest_->is_pairwise) {
+            replace_damaged_copies(out);
+        }
+        const state_index::totals all = index_.summary();
+        digest_ = {round_, all.scope, all.objects, all.root};
+        digest_->is_thorough = plan_.is_thorough;
+        digest_->is_pairwise = plan_.partner.has_value();
+        digest_->checks_memory = plan_.checks_memory;
+        for (auto& [id, link] : links_) {
+            if (!plan_.partner || plan_.partner == link.peer().node) {
+                link.begin_round(*digest_, out);
+            }
+        }
+    }
+    // Objects that were erased since the round began have changed the tree, too.
+    if (!is_hashing_ && digest_) {
+        index_.tree().update(bytes_a_turn);
+        return index_.tree().is_up_to_date();
+    }
+    return !is_hashing_;
+}
+
+bool anti_entropy::is_corrupt(std::size_t place) {
+    if (!index_.is_known(place)) {
+        return false;
+    }
+    const bool had_content = index_.state(place) != field_element();
+    if (!index_.is_corrupt(place)) {
+        return false;
+    }
+    if (had_content) {
+        corrupt_.push_back(place);
+        has_news_ = true;
+        request_tick();
+    }
+    return true;
+}
+
+bool anti_entropy::check_memory() {
+    constexpr std::size_t bytes_an_object = 256;
+    for (std::size_t bytes = 0; plan_.checks_memory && checked_ < objects_.places(); ++checked_) {
+        if (bytes >= bytes_a_turn) {
+            return false;
+        }
+        bytes += bytes_an_object + index_.bytes(checked_);
+        static_cast<void>(is_corrupt(checked_));
+    }
+    return true;
+}
+
+net::monotonic_time anti_entropy::scrub(net::monotonic_time now) {
+    const std::uint64_t objects = digest_ ? digest_->objects : 0;
+    if (objects == 0 || options_.scrub_interval == net::nanoseconds(0)) {
+        return net::no_deadline;
+    }
+    if (now < scrub_due_) {
+        return scrub_due_;
+    }
+    scrubbed_ = objects_.table().find_present(scrubbed_);
+    if (scrubbed_ == no_place) {
+        scrubbed_ = 0;
+    } else {
+        static_cast<void>(is_corrupt(scrubbed_++));
+    }
+    scrub_due_ = net::later(now, options_.scrub_interval / static_cast<std::int64_t>(objects));
+    return scrub_due_;
+}
+
+void anti_entropy::replace_damaged_copies(protocol_output& out) {
+    std::set<field_element> names;
+    for (const auto& [id, link] : links_) {
+        for (const auto& [name, copies] : link.contradictions()) {
+            if (index_.state_of(name) == copies.ours) {
+                names.insert(name);
+            }
+        }
+    }
+    for (const field_element name : names) {
+        const field_element ours = index_.state_of(name);
+        copy_vote vote;
+        vote.add(ours);
+        for (const auto& [id, link] : links_) {
+            if (const auto theirs = link.state_of(name)) {
+                vote.add(*theirs);
+            } else {
+                vote.add_unknown();
+            }
+        }
+        const std::optional<field_element> correct =
+            PHOENIX_PLANTED(corrupt_copy_spreads) ? std::optional(ours) : vote.majority();
+        if (!correct || *correct != ours) {
+            out.log(net::log_level::warning, "copies_contradict",
+                    "this node's copy of an object contradicts those of peers" + describe(name) +
+                        (correct ? ": it is replaced, since most nodes have a different copy"
+                                 : ": it is kept, since no copy has a majority"));
+        }
+        for (auto& [id, link] : links_) {
+            const std::optional<field_element> theirs = link.state_of(name);
+            if (correct == ours && theirs && *theirs != ours) {
+                link.offer_replacement(name, ours);
+            } else if (correct && *correct != ours && theirs == correct) {
+                link.fetch_replacement(name, *correct);
+                break;
+            }
+        }
+    }
+}
+
+void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
+    // Called in every turn of the event loop, so the usual case must be fast.
+    if (!has_news_ && now < next_tick_) {
+        return;
+    }
+    has_news_ = false;
+    next_tick_ = net::no_deadline;
+    wake_at(scrub(now));
+    for (const std::size_t place : std::exchange(corrupt_, {})) {
+        const stored_object* const object = objects_.table().find_at(place);
+        out.log(net::log_level::error, "object_corrupt",
+                "the memory of an object has changed by itself: '" +
+                    std::string(object ? object->key() : "") +
+                    "'. It is replaced with a peer's copy. Check the memory of this machine",
+                {{"key", std::string(object ? object->key() : "")}});
+        if (!is_hashing_) {
+            schedule_round(now, {});
+        }
+    }
+    begin_due_rounds(now);
+    const bool has_hashed = hash(now, out);
+    for (const std::size_t place : index_.take_damaged_keys()) {
+        corrupt_.push_back(place);
+        wake_at(now);
+    }
+    if (!has_hashed) {
+        wake_at(now);
+        return;
+    }
+    serve_links(now, out);
+    follow_up(now, out);
+}
+
+void anti_entropy::follow_up(net::monotonic_time now, protocol_output& out) {
+    if (links_.empty() || is_busy()) {
+        return;
+    }
+    const bool differs = std::ranges::any_of(
+        links_, [](const auto& each) { return each.second.status().state == agreement::different; });
+    if (repaired() > verified_) {
+        out.log(net::log_level::info, "repaired",
+                "repaired " + std::to_string(repaired() - verified_) +
+                    " objects that differed from those of peers",
+                {{"objects", repaired() - verified_}});
+        verified_ = repaired();
+    } else if (differs && follow_ups_ > 0 && extra_due_ == net::no_deadline) {
+        --follow_ups_;
+    } else {
+        return;
+    }
+    schedule_round(net::later(now, until_verification), {.is_thorough = plan_.is_thorough});
+    wake_at(extra_due_);
+}
+
+void anti_entropy::serve_links(net::monotonic_time now, protocol_output& out) {
+    const auto serve = [&](auto& each) {
+        auto& [id, link] = each;
+        try {
+            wake_at(link.serve(now, out));
+        } catch (const std::exception& e) {
+            out.fail(id, e.what(), true);
+        }
+    };
+    if (digest_) {
+        std::ranges::for_each(links_, serve);
+    }
+    // Members do not wait for the partial index of a client, which may take seconds to build.
+    bool has_hashed = false;
+    for (auto& each : visitors_) {
+        if (!each.second.has_partial_index() || (!has_hashed && each.second.prepare(bytes_a_turn))) {
+            serve(each);
+        } else {
+            has_hashed = true;
+            wake_at(now);
+        }
+    }
+}
+
+std::string anti_entropy::describe(field_element name) const {
+    const std::optional<std::size_t> place = index_.find(name);
+    return place ? " (key '" + std::string(objects_.at(*place).key()) + "')" : std::string();
+}
+
+std::uint64_t anti_entropy::repaired() const noexcept {
+    std::uint64_t sum = repaired_before_;
+    for (const auto& [id, link] : links_) {
+        sum += link.repaired();
+    }
+    return sum;
+}
+
+convergence_status anti_entropy::status() const {
+    convergence_status all;
+    all.objects = digest_ ? digest_->objects : 0;
+    for (const auto& [id, link] : links_) {
+        peer_convergence& added = all.peers.emplace_back(link.status());
+        added.differing_ratio = static_cast<double>(added.differing_objects) /
+                                static_cast<double>(std::max<std::uint64_t>(all.objects, 1));
+    }
+    all.root = digest_ ? digest_->root : digest256();
+    all.compared_us = digest_ ? digest_->round : 0;
+    all.repaired = repaired();
+    return all;
+}
+
+} // namespace phoenix::replication

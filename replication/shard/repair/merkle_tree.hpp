@@ -1,0 +1,134 @@
+// A Merkle tree: a map from keys to hashes, which can be compared with another one without reading the equal parts.
+//
+//   merkle_tree ours;                                    // likewise `theirs`
+//   ours.insert(7, sha256({content}));
+//   if (ours.root() != theirs.root()) {
+//       for (const std::uint64_t key : ours.difference(theirs)) { ... }
+//   }
+//
+// To compare with a tree on another machine, exchange children() of the root, then of each child() that differs, and
+// finally the entries() of small subtrees.
+//
+// The tree is a trie over the hexadecimal digits of the keys, so its hashes depend only on its content. A subtree with
+// at most 128 entries is a leaf. Its hash is the SHA-256 of a byte 0, and of each key (8 bytes, little-endian) and value
+// in ascending order. The hash of a larger subtree is that of a byte 1 and the hashes of its 16 children. Keys that are
+// hashes themselves give the flattest tree.
+//
+// Changes only mark their path. Hashes are computed when they are read, so even the const functions are not thread-safe.
+// Sources: R. C. Merkle, A Digital Signature Based on a Conventional Encryption Function (1987); G. DeCandia et al.,
+// Dynamo (2007); RFC 6962, section 2.1, for the two prefixes.
+#pragma once
+
+#include <phoenix/replication/shard/repair/key_range.hpp>
+#include <phoenix/replication/core/sha256.hpp>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+class merkle_tree {
+public:
+    /// A subtree is a key_range whose prefix has a multiple of this many bits.
+    static constexpr unsigned level_bits = 4;
+    static constexpr std::size_t fanout = std::size_t{1} << level_bits;
+    static constexpr std::size_t leaf_entries_max = 128;
+
+    struct entry {
+        std::uint64_t key = 0;
+        /// Padded with zeros, if the tree keeps fewer bytes.
+        digest256 value{};
+
+        friend bool operator==(const entry&, const entry&) = default;
+    };
+
+    merkle_tree() = default;
+
+    /// Keeps only the first 8, 16, 24 or 32 bytes of each value. Throws errc::invalid_options for other sizes.
+    explicit merkle_tree(std::size_t value_bytes);
+
+    merkle_tree(const merkle_tree&) = default;
+    merkle_tree& operator=(const merkle_tree&) = default;
+    ~merkle_tree() = default;
+
+    /// Both leave the other tree empty.
+    merkle_tree(merkle_tree&& other) noexcept
+        : entry_words_(other.entry_words_), root_(std::exchange(other.root_, node())) {}
+
+    merkle_tree& operator=(merkle_tree&& other) noexcept {
+        entry_words_ = other.entry_words_;
+        root_ = std::exchange(other.root_, node());
+        return *this;
+    }
+
+    /// Adds an entry, or replaces its value. Returns true if the key is new. If it throws, the content is unchanged.
+    bool insert(std::uint64_t key, const digest256& value);
+
+    /// Returns false if there was no such key.
+    bool erase(std::uint64_t key) noexcept;
+
+    /// The number of entries in a range.
+    [[nodiscard]] std::size_t size(const key_range& range = {}) const noexcept;
+
+    /// Returns the entries in a range, sorted by key.
+    [[nodiscard]] std::vector<entry> entries(const key_range& range = {}) const;
+
+    [[nodiscard]] digest256 root() const;
+
+    /// Returns the hashes of the children of a subtree, even if it is a leaf or empty. Throws errc::invalid_options
+    /// unless `subtree.bits` is one of 0, 4, ... 60.
+    [[nodiscard]] std::array<digest256, fanout> children(const key_range& subtree = {}) const;
+
+    [[nodiscard]] static constexpr key_range child(const key_range& subtree, std::size_t index) noexcept {
+        return subtree.part(level_bits, index);
+    }
+
+    /// Returns the keys that only one tree has, or that have different values, in ascending order. Throws
+    /// errc::invalid_options if the trees keep values of different sizes.
+    [[nodiscard]] std::vector<std::uint64_t> difference(const merkle_tree& other) const;
+
+    /// Computes outdated hashes ahead of their use, for callers that must not pause. Stops after it has hashed about
+    /// `bytes` bytes, and returns the actual number.
+    std::size_t update(std::size_t bytes) const;
+
+    /// True if update() has nothing left to do.
+    [[nodiscard]] bool is_up_to_date() const noexcept { return !root_.is_outdated; }
+
+private:
+    /// An outdated node has an outdated parent. A node that is not outdated has children only if it is too large for a
+    /// leaf.
+    struct node {
+        /// Empty in a leaf.
+        std::vector<node> children;
+        /// In a leaf, the entries as they are hashed.
+        std::vector<std::uint64_t> words;
+        std::size_t size = 0;
+        bool is_outdated = true;
+        digest256 hash{};
+    };
+
+    /// Returns the deepest node that contains the whole range.
+    [[nodiscard]] node& find(const key_range& range) const noexcept;
+    /// Returns the words of a leaf's entries in a range. An empty result still points to the range's position.
+    [[nodiscard]] std::span<const std::uint64_t> words_in(const node& leaf,
+                                                          const key_range& range) const noexcept;
+    /// Calls visit(node) for the largest nodes in a range; or for the leaf that contains the range.
+    template <class Visit>
+    void visit_range(const key_range& range, Visit visit) const;
+    /// Appends the words of all entries below a node that are in a range.
+    void gather(const node& from, const key_range& range, std::vector<std::uint64_t>& words) const;
+    void split(node& leaf, const key_range& range) const;
+    /// Marks the path to a key as outdated, and adds `added` to its sizes.
+    void mark_path(std::uint64_t key, std::ptrdiff_t added) noexcept;
+    std::size_t rehash(node& outdated, std::size_t bytes, sha256_stream& stream) const;
+    void compare(const merkle_tree& other, const key_range& subtree, std::vector<std::uint64_t>& keys) const;
+
+    std::size_t entry_words_ = 1 + sizeof(digest256) / 8;
+    mutable node root_;
+};
+
+} // namespace phoenix::replication

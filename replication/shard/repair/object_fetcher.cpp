@@ -1,0 +1,172 @@
+#include <phoenix/replication/shard/repair/object_fetcher.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/shard/store/invalid_entry.hpp>
+
+#include <algorithm>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Maximum number of objects in a request. The answer is a single frame, so larger requests would hardly save time.
+constexpr std::size_t objects_a_request = 512;
+
+/// Returns true if `theirs` contains all changes of `object`. Their values can still differ if one is damaged.
+[[nodiscard]] bool is_contained(const stored_object& object, std::span<const std::byte> theirs) {
+    const std::unique_ptr<stored_object> copy = object.type().create(object.key());
+    copy->join(theirs, nullptr);
+    crdt::byte_writer mine;
+    object.write_state(mine);
+    return !copy->join_if_new(mine.bytes(), nullptr);
+}
+
+[[nodiscard]] std::string_view text_of(std::span<const std::byte> bytes) noexcept {
+    return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
+
+} // namespace
+
+std::optional<codec::object_request> object_fetcher::ask(const codec::limits& bounds, std::uint64_t settled) {
+    if (asked_ > 0 || wanted_.empty()) {
+        return std::nullopt;
+    }
+    codec::object_request request{
+        .request = ++requests_, .names = {}, .digests = {}, .offset = parts_.size()};
+    if (parts_.empty()) {
+        settled_ = settled;
+    }
+    const std::size_t most = std::min<std::size_t>(objects_a_request, bounds.frame_bytes_max / 32);
+    asked_ = parts_.empty() ? std::min(wanted_.size(), most) : 1;
+    const std::size_t digest_bytes_max = bounds.frame_bytes_max / 2;
+    std::size_t digest_bytes = 0;
+    for (std::size_t at = 0; at < asked_; ++at) {
+        request.names.push_back(wanted_[at].name);
+        request.digests.push_back(parts_.empty() ? digest_of(wanted_[at]) : std::vector<std::byte>());
+        digest_bytes += request.digests.back().size();
+        if (digest_bytes > digest_bytes_max) {
+            // The digest that exceeds the limit is left out, so the peer sends this object whole.
+            request.digests.back().clear();
+            asked_ = at + 1;
+        }
+    }
+    return request;
+}
+
+std::vector<std::byte> object_fetcher::digest_of(const wanted_object& wanted) {
+    // Small objects are requested whole, since their digests would not be much smaller.
+    constexpr std::size_t bytes_min = 1024;
+    const std::optional<std::size_t> place = index_.find(field_element(wanted.name));
+    crdt::byte_writer digest;
+    if (place && wanted.why != purpose::replace && index_.bytes(*place) >= bytes_min &&
+        !index_.is_corrupt(*place)) {
+        // Each digest uses a new seed, so a hash collision cannot hide a difference for long.
+        const std::uint64_t seed = wanted.name ^ (objects_.self().incarnation + requests_);
+        (void)objects_.at(*place).write_digest(seed, digest);
+    }
+    return digest.take();
+}
+
+std::vector<difference> object_fetcher::take(const codec::object_copies& answer,
+                                             const codec::limits& accepted) {
+    if (asked_ == 0 || answer.request != requests_ || answer.copies.size() > asked_) {
+        throw_error(errc::protocol_violation, "repairing objects: expected the answer to request " +
+                                                  std::to_string(requests_) + " for " +
+                                                  std::to_string(asked_) + " objects, found " +
+                                                  std::to_string(answer.copies.size()) +
+                                                  " objects for request " + std::to_string(answer.request));
+    }
+    asked_ = 0;
+    std::vector<difference> joined;
+    if (answer.total == 0) {
+        parts_.clear();
+        for (const codec::object_copy& each : answer.copies) {
+            joined.push_back(join_checked(each));
+        }
+    } else if (const auto whole = take_part(answer, accepted)) {
+        codec::object_copy copy = answer.copies.front();
+        copy.state = *whole;
+        joined.push_back(join_checked(copy));
+    }
+    return joined;
+}
+
+std::optional<std::vector<std::byte>> object_fetcher::take_part(const codec::object_copies& answer,
+                                                                const codec::limits& accepted) {
+    const codec::object_copy& part = answer.copies.front();
+    if (answer.offset != parts_.size()) {
+        // The earlier parts belong to a state of the object that the peer no longer has.
+        parts_.clear();
+        return std::nullopt;
+    }
+    parts_.insert(parts_.end(), part.state.begin(), part.state.end());
+    if (parts_.size() > accepted.object_bytes_max) {
+        throw_error(errc::limit_exceeded, "repairing objects: expected objects of at most " +
+                                              std::to_string(accepted.object_bytes_max) +
+                                              " bytes (frames.object_bytes_max), found a larger one");
+    }
+    return parts_.size() == answer.total ? std::optional(std::exchange(parts_, {})) : std::nullopt;
+}
+
+difference object_fetcher::join_checked(const codec::object_copy& copy) {
+    const std::string_view key = text_of(copy.key);
+    try {
+        if (copy.type != 0 && index_.name_of(copy.type, key) != field_element(wanted_.front().name)) {
+            throw_error(errc::protocol_violation, "expected the object that was requested, found another");
+        }
+        return join(copy);
+    } catch (const std::system_error& e) {
+        throw std::system_error(e.code(), "repairing objects: " +
+                                              describe_invalid(objects_.types(), copy.type, key, e));
+    }
+}
+
+difference object_fetcher::join(const codec::object_copy& copy) {
+    wanted_object wanted = wanted_.front();
+    wanted_.pop_front();
+    wanted_names_.erase(wanted.name);
+    const difference result{field_element(wanted.name), field_element(copy.hash)};
+    const std::optional<std::size_t> known = index_.find(field_element(wanted.name));
+    const stored_object* object = known ? &objects_.at(*known) : nullptr;
+    if (copy.type != 0) {
+        const std::string_view key = text_of(copy.key);
+        const bool is_corrupt = known && index_.is_corrupt(*known);
+        if (wanted.why == purpose::replace && known && !is_corrupt && !is_contained(*object, copy.state)) {
+            // The peer's copy lacks some of this node's changes. Replacing the local copy would lose these changes.
+            wanted.why = purpose::exchange;
+        }
+        const bool is_replaced =
+            is_corrupt || (wanted.why == purpose::replace && wanted.correct == copy.hash && known) ||
+            (PHOENIX_PLANTED(deleted_key_revived) && known && index_.state(*known) == field_element());
+        if (is_replaced && object->changed() <= settled_) {
+            objects_.restore(copy.type, key, copy.state);
+            index_.set_replaced(*known);
+            ++repaired_;
+        } else if (is_corrupt || wanted.why == purpose::replace) {
+            // One of the two copies has changed, or the peer lacks some local changes. The next round decides again.
+            return result;
+        } else if (const auto changed = objects_.join_state(copy.type, key, copy.state)) {
+            object = &objects_.at(*changed);
+            ++repaired_;
+        }
+    }
+    if (wanted.why == purpose::exchange && object != nullptr && index_.hash(*object).value() != copy.hash) {
+        offers_.push_back(wanted.name);
+    }
+    return result;
+}
+
+std::vector<std::uint64_t> object_fetcher::take_offers() noexcept {
+    std::ranges::sort(offers_);
+    return std::exchange(offers_, {});
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,104 @@
+// Requests objects from a peer by name (state_index.hpp), and joins (merges) them into the store.
+//
+//   object_fetcher fetcher(objects, index);
+//   fetcher.add(name, object_fetcher::purpose::exchange);
+//   while (const auto request = fetcher.ask(peer_limits, settled)) {
+//       ... send the request, and wait for the answer ...
+//       fetcher.take(answer, own_limits);
+//   }
+//   const std::vector<std::uint64_t> others = fetcher.take_offers();   // the peer lacks all or part of these
+//
+// Only one request is in flight at a time, so a slow peer delays only itself, and answers need little memory. An object
+// that is larger than a frame is requested part by part. Not thread-safe.
+#pragma once
+
+#include <phoenix/codec/limits.hpp>
+#include <phoenix/codec/repair_messages.hpp>
+#include <phoenix/replication/shard/repair/difference.hpp>
+#include <phoenix/replication/shard/repair/state_index.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <unordered_set>
+#include <vector>
+
+namespace phoenix::replication {
+
+class object_fetcher {
+public:
+    /// Both arguments must outlive the fetcher.
+    object_fetcher(object_store& objects, state_index& index) noexcept : objects_(objects), index_(index) {}
+
+    enum class purpose : std::uint8_t {
+        exchange, ///< joins the peer's copy, and offers this node's copy if the peer lacks something
+        receive,  ///< joins the peer's copy
+        replace,  ///< replaces this node's copy, which is damaged, if the peer's copy has the right hash
+    };
+
+    /// Queues an object. The argument `correct` is the hash of an undamaged copy, and is needed only for
+    /// purpose::replace. Does nothing if the object is already queued. Also does nothing if the queue is full; the next
+    /// comparison then finds the object again.
+    void add(std::uint64_t name, purpose why, std::uint64_t correct = 0) {
+        constexpr std::size_t wanted_max = std::size_t{1} << 20;
+        if (wanted_.size() < wanted_max && wanted_names_.insert(name).second) {
+            wanted_.push_back({name, why, correct});
+        }
+    }
+
+    /// Returns the next request, or nothing if the queue is empty or the last request has not been answered yet.
+    /// `bounds` are the limits of the peer. The peer must already have all of this node's changes up to number
+    /// `settled` (object_store::changes).
+    [[nodiscard]] std::optional<codec::object_request> ask(const codec::limits& bounds,
+                                                           std::uint64_t settled);
+
+    /// Joins the objects in an answer. Returns the name of each object, and the hash of the peer's copy. Throws
+    /// errc::protocol_violation if the answer does not belong to the last request, and crdt::decode_error if an object
+    /// is malformed. Joins made before the error are not undone.
+    std::vector<difference> take(const codec::object_copies& answer, const codec::limits& accepted);
+
+    /// Returns the names of the fetched objects that the peer lacks in whole or in part.
+    [[nodiscard]] std::vector<std::uint64_t> take_offers() noexcept;
+
+    /// True until all objects have arrived.
+    [[nodiscard]] bool is_busy() const noexcept { return !wanted_.empty(); }
+
+    /// Number of local objects that were repaired with the peer's copies.
+    [[nodiscard]] std::uint64_t repaired() const noexcept { return repaired_; }
+
+private:
+    struct wanted_object {
+        std::uint64_t name;
+        purpose why;
+        std::uint64_t correct;
+    };
+
+    /// Returns a digest of this node's copy; empty if the whole object is to be requested.
+    [[nodiscard]] std::vector<std::byte> digest_of(const wanted_object& wanted);
+    /// Stores a part of a large object. Returns the whole object if that part was the last one.
+    [[nodiscard]] std::optional<std::vector<std::byte>> take_part(const codec::object_copies& answer,
+                                                                  const codec::limits& accepted);
+    /// Handles the peer's copy of the first object in `wanted_`.
+    [[nodiscard]] difference join(const codec::object_copy& copy);
+    /// Like join(), but refuses an object that was not requested. Errors name the type and the key.
+    [[nodiscard]] difference join_checked(const codec::object_copy& copy);
+
+    object_store& objects_;
+    state_index& index_;
+    /// The queue of objects to fetch. The first `asked_` objects are in the unanswered request.
+    std::deque<wanted_object> wanted_;
+    std::unordered_set<std::uint64_t> wanted_names_;
+    std::size_t asked_ = 0;
+    std::uint64_t requests_ = 0;
+    /// The peer's copies contain this node's changes up to this change number. An object with a later change must not
+    /// be replaced by the peer's copy.
+    std::uint64_t settled_ = 0;
+    /// The parts of a large object that have arrived so far.
+    std::vector<std::byte> parts_;
+    std::vector<std::uint64_t> offers_;
+    std::uint64_t repaired_ = 0;
+};
+
+} // namespace phoenix::replication

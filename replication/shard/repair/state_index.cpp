@@ -1,0 +1,382 @@
+#include <phoenix/replication/shard/repair/state_index.hpp>
+
+#include <phoenix/config.hpp>
+
+#include <algorithm>
+#include <cstring>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Maximum average number of objects in a group. Above this average, the number of groups is quadrupled.
+constexpr std::size_t group_objects_max = 128;
+constexpr unsigned group_bits_step = 2;
+
+/// Hashing an object above this size can take many milliseconds, since its elements must be sorted first.
+constexpr std::size_t large_bytes = 64UL * 1024;
+
+/// The tree gets this share of each update(), in bytes, even if the objects have used up the budget.
+constexpr std::size_t tree_bytes_min = 4096;
+
+[[nodiscard]] std::uint64_t first_word(const digest256& hash) noexcept {
+    std::uint64_t word = 0;
+    std::memcpy(&word, hash.data(), sizeof(word));
+    return word;
+}
+
+/// Converts a hash to a field element that is never 0.
+[[nodiscard]] field_element to_element(const digest256& hash) noexcept {
+    const field_element made(first_word(hash));
+    return made == field_element() ? field_element(1) : made;
+}
+
+[[nodiscard]] std::uint32_t end_of(field_element name) noexcept {
+    return static_cast<std::uint32_t>(name.value());
+}
+
+} // namespace
+
+state_index::state_index(object_store& objects, std::span<const std::byte> key, repair_method method,
+                         std::optional<std::vector<std::uint64_t>> types)
+    : objects_(objects), has_sketches_(method == repair_method::tree_and_sketches), types_(std::move(types)),
+      hash_(key, method), key_check_(first_word(hash_({})) ^ version),
+      tree_(has_sketches_ ? sizeof(field_element) : sizeof(digest256)), groups_(1) {
+    objects_.add_erasure_observer(*this);
+}
+
+state_index::~state_index() {
+    objects_.remove_erasure_observer(*this);
+}
+
+void state_index::erasing(const stored_object& object) noexcept {
+    const std::size_t place = object.place();
+    if (!is_known(place)) {
+        return;
+    }
+    if (partial_ && partial_->place == place) {
+        partial_.reset();
+    }
+    set_value(place, {});
+    unlink(place);
+    if (rows_[place].is_deferred) {
+        std::erase(deferred_, place);
+    }
+    rows_.erase(place);
+}
+
+bool state_index::covers(const object_type& type) const noexcept {
+    return objects_.is_current_everywhere(type) && (!types_ || std::ranges::count(*types_, type.id()) > 0);
+}
+
+std::uint64_t state_index::find_scope() const {
+    // The ids are sorted, since nodes may register the same types in different orders.
+    std::vector<std::uint64_t> types;
+    for (const auto& each : objects_.types().all()) {
+        if (covers(*each)) {
+            types.push_back(each->id());
+        }
+    }
+    std::ranges::sort(types);
+    crdt::byte_writer out;
+    out.write_fixed64(key_check_);
+    std::ranges::for_each(types, [&out](std::uint64_t each) { out.write_fixed64(each); });
+    return first_word(hash_(out.bytes()));
+}
+
+bool state_index::update(std::size_t bytes, std::uint64_t changes) {
+    if (const std::uint64_t scope = find_scope(); scope != scope_) {
+        scope_ = scope;
+        covered_ = place_ = 0;
+        partial_.reset();
+        rows_.for_each([](row& each) { each.changed = 0; });
+    }
+    budget left(bytes, work_);
+    if (!hash_partial(left) || !hash_changed(left, changes) || !hash_deferred(left) || partial_ ||
+        !link_objects(left)) {
+        return false;
+    }
+    PHOENIX_ASSERT(tree_.size() <= rows_.size(), "each object is counted once", tree_.size(), rows_.size());
+    left.spend(tree_.update(std::max(left.bytes(), tree_bytes_min)));
+    return tree_.is_up_to_date();
+}
+
+void state_index::begin_round(bool is_thorough) noexcept {
+    const std::uint64_t previous = std::exchange(round_began_, objects_.changes());
+    quiet_since_ = is_thorough ? std::max(previous, round_began_) : previous;
+}
+
+bool state_index::is_busy(std::size_t place) const noexcept {
+    return rows_[place].bytes >= large_bytes && objects_.at(place).changed() > quiet_since_;
+}
+
+bool state_index::hash_deferred(budget& left) {
+    for (std::size_t at = 0; at < deferred_.size();) {
+        const std::size_t place = deferred_[at];
+        if (is_busy(place)) {
+            ++at;
+            continue;
+        }
+        if (left.is_spent()) {
+            return false;
+        }
+        if (rows_[place].changed < objects_.at(place).changed()) {
+            hash_object(place, left);
+        }
+        rows_.at(place).is_deferred = false;
+        deferred_[at] = deferred_.back();
+        deferred_.pop_back();
+    }
+    return true;
+}
+
+bool state_index::hash_changed(budget& left, std::uint64_t changes) {
+    while (covered_ < std::min(changes, objects_.changes())) {
+        if (place_ == 0) {
+            next_covered_ = objects_.changes();
+            places_ = objects_.places();
+        }
+        while ((place_ = objects_.table().find_changed(place_, covered_)) < places_) {
+            if (left.is_spent()) {
+                return false;
+            }
+            constexpr std::size_t bytes_a_visit = 32;
+            left.spend(bytes_a_visit);
+            // The previous pass may already have hashed the latest change.
+            if (rows_[place_].changed < objects_.at(place_).changed()) {
+                if (!is_busy(place_)) {
+                    hash_object(place_, left);
+                } else if (!std::exchange(rows_.at(place_).is_deferred, true)) {
+                    deferred_.push_back(place_);
+                }
+            }
+            ++place_;
+        }
+        covered_ = next_covered_;
+        place_ = 0;
+    }
+    return true;
+}
+
+field_element state_index::find_name(const stored_object& object) {
+    return name_of(object.type().id(), object.key());
+}
+
+field_element state_index::name_of(std::uint64_t type, std::string_view key) {
+    content_.clear();
+    content_.write_fixed64(type);
+    content_.write_string(key);
+    return to_element(hash_(content_.bytes()));
+}
+
+field_element state_index::hash(const stored_object& object) {
+    const field_element name = is_known(object.place()) ? rows_[object.place()].name : find_name(object);
+    if (!write_content(object)) {
+        return {};
+    }
+    if (content_.is_flat()) {
+        return to_element(to_value(name, hash_(content_.bytes())));
+    }
+    partial_hash whole = begin_partial(object);
+    whole.advance(whole.content.size());
+    return to_element(to_value(name, whole.hash.finish()));
+}
+
+bool state_index::write_content(const stored_object& object) {
+    return covers(object.type()) && object.write_content(content_);
+}
+
+digest256 state_index::to_value(field_element name, const digest256& content) {
+    content_.clear();
+    content_.write_fixed64(name.value());
+    content_.write_raw(std::span(content).first(hash_.size()));
+    digest256 value = hash_(content_.bytes());
+    const std::uint64_t state = to_element(value).value();
+    std::memcpy(value.data(), &state, sizeof(state));
+    return value;
+}
+
+std::size_t state_index::partial_hash::advance(std::size_t bytes) {
+    const std::size_t before = done;
+    while (done - before < bytes && done < content.size()) {
+        const std::span<const std::byte> next = content.piece(done, bytes - (done - before));
+        hash.add(next);
+        done += next.size();
+    }
+    return done - before;
+}
+
+state_index::partial_hash state_index::begin_partial(const stored_object& object) {
+    return {object.place(), object.changed(), content_.split_off(), object_hash::stream(hash_)};
+}
+
+bool state_index::hash_partial(budget& left) {
+    if (!partial_) {
+        return true;
+    }
+    left.spend(partial_->advance(left.bytes()));
+    if (partial_->done < partial_->content.size()) {
+        return false;
+    }
+    partial_hash whole = *std::exchange(partial_, std::nullopt);
+    set_hashed(whole.place, whole.changed,
+               {to_value(rows_[whole.place].name, whole.hash.finish()), whole.done});
+    return true;
+}
+
+void state_index::hash_object(std::size_t place, budget& left) {
+    const stored_object& object = objects_.at(place);
+    const bool is_new = !is_known(place);
+    row& known = is_new ? rows_.insert(place) : rows_.at(place);
+    if (is_new) {
+        known.name = find_name(object);
+        link(place);
+        if (objects_.find_object(object.type(), object.key()) != &object) {
+            abandon(place);
+            damaged_keys_.push_back(place);
+        }
+    }
+    constexpr std::size_t bytes_an_object = 256;
+    left.spend(bytes_an_object);
+    if (!write_content(object)) {
+        set_hashed(place, object.changed(), {});
+    } else if (const std::size_t bytes = content_.size(); content_.is_flat()) {
+        left.spend(bytes);
+        set_hashed(place, object.changed(), {to_value(known.name, hash_(content_.bytes())), bytes});
+    } else {
+        partial_ = begin_partial(object);
+        hash_partial(left);
+    }
+}
+
+void state_index::set_hashed(std::size_t place, std::uint64_t changed, const hashed_content& found) {
+    row& known = rows_.at(place);
+    // A corrupt copy stays corrupt even if it is written to later.
+    set_value(place, known.is_corrupt ? digest256() : found.value);
+    known.changed = changed;
+    known.bytes = static_cast<std::uint32_t>(
+        std::min<std::size_t>(found.bytes, std::numeric_limits<std::uint32_t>::max()));
+}
+
+void state_index::set_value(std::size_t place, const digest256& value) {
+    row& known = rows_.at(place);
+    const field_element state(first_word(value));
+    if (state != field_element()) {
+        tree_.insert(tree_key(PHOENIX_PLANTED(violates_digest) ? state : known.name), value);
+    } else if (known.state != field_element()) {
+        tree_.erase(tree_key(known.name));
+    }
+    if (place < linked_) {
+        add_state(known.name, state - known.state);
+    }
+    known.state = state;
+}
+
+bool state_index::is_corrupt(std::size_t place) {
+    if (!is_known(place)) {
+        return false;
+    }
+    const stored_object& object = objects_.at(place);
+    row& known = rows_.at(place);
+    if (!known.is_corrupt && find_name(object) != known.name) {
+        abandon(place);
+    }
+    const bool is_changed =
+        !known.is_corrupt && object.changed() == known.changed && hash(object) != known.state;
+    // If the scope has changed, the index covers other types, so a different hash does not mean damage.
+    if (is_changed && find_scope() == scope_) {
+        known.is_corrupt = true;
+        set_value(place, {});
+    }
+    return known.is_corrupt;
+}
+
+void state_index::abandon(std::size_t place) {
+    set_value(place, {});
+    unlink(place);
+    row& known = rows_.at(place);
+    known.is_corrupt = true;
+    // Frees the name for the repaired object. Squaring gives an arbitrary name that is very unlikely to be in use.
+    known.name = known.name * known.name;
+    link(place);
+}
+
+void state_index::add_state(field_element name, field_element state) noexcept {
+    if (has_sketches_) {
+        group_of(name).sketch.add(name, state);
+    }
+}
+
+void state_index::link(std::size_t place) {
+    if (const field_element name = rows_[place].name; place < linked_) {
+        group_of(name).members.push_back({end_of(name), static_cast<std::uint32_t>(place)});
+    }
+}
+
+void state_index::unlink(std::size_t place) noexcept {
+    std::vector<member>& all = group_of(rows_[place].name).members;
+    if (const auto found = std::ranges::find(all, place, &member::place); found != all.end()) {
+        *found = all.back();
+        all.pop_back();
+    }
+}
+
+bool state_index::link_objects(budget& left) {
+    const std::size_t room = groups_.size() * group_objects_max;
+    if (rows_.size() > room || (group_bits_ > 0 && rows_.size() < room / 16)) {
+        for (group_bits_ = 0; rows_.size() > group_objects_max << group_bits_;) {
+            group_bits_ += group_bits_step;
+        }
+        groups_ = std::vector<group>(std::size_t{1} << group_bits_);
+        linked_ = 0;
+    }
+    while (linked_ < places_) {
+        if (left.is_spent()) {
+            return false;
+        }
+        const std::size_t place = linked_++;
+        constexpr std::size_t bytes_an_object = 64;
+        left.spend(is_known(place) ? bytes_an_object : 1);
+        if (is_known(place)) {
+            add_state(rows_[place].name, rows_[place].state);
+            link(place);
+        }
+    }
+    return true;
+}
+
+std::vector<std::pair<field_element, field_element>> state_index::list(const key_range& of) const {
+    std::vector<std::pair<field_element, field_element>> found;
+    for (const merkle_tree::entry& each : tree_.entries(of)) {
+        found.emplace_back(key_range::of(each.key, field_element::bits).prefix, first_word(each.value));
+    }
+    return found;
+}
+
+key_sketch state_index::sketch(const key_range& of) const {
+    PHOENIX_ASSERT(has_sketches_, "only an index with sketches is asked for one");
+    key_sketch all;
+    if (of.bits <= group_bits_) {
+        const std::size_t count = std::size_t{1} << (group_bits_ - of.bits);
+        for (const group& each : std::span(groups_).subspan(of.prefix * count, count)) {
+            all += each.sketch;
+        }
+    } else {
+        for (const auto& [name, state] : list(of)) {
+            all.add(name, state);
+        }
+    }
+    return all;
+}
+
+std::optional<std::size_t> state_index::find(field_element name) const noexcept {
+    for (const member& each : groups_[key_range::of(tree_key(name), group_bits_).prefix].members) {
+        if (each.name_end == end_of(name) && rows_[each.place].name == name) {
+            return each.place;
+        }
+    }
+    return std::nullopt;
+}
+
+} // namespace phoenix::replication

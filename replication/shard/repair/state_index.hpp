@@ -1,0 +1,275 @@
+// Hashes of all objects of a store, for comparisons with other nodes.
+//
+//   state_index all(objects, secret);
+//   while (!all.update(64 * 1024)) {}         // hashes the objects that have changed, in slices of about 64 KiB
+//   if (all.summary() != theirs) {
+//       const auto hashes = all.tree().children();
+//       ...
+//   }
+//
+// The index describes the content of objects: the data that compaction never removes. The index omits tombstones and
+// the record of seen writes, so nodes can compact at different times. It also omits a type as long as members use
+// different versions of that type, since the older version cannot hold all the content.
+//
+// Each object has a name, which is a hash of its type and key, and a state, which is a hash of its content. A Merkle
+// tree maps names to states. Objects are also divided into groups by the first bits of their names, with a sketch for each
+// group. Sketches are linear, so the sketch of a larger range is the sum of its groups' sketches. Use only on the
+// store's thread.
+#pragma once
+
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/replication/shard/repair/field_element.hpp>
+#include <phoenix/replication/shard/repair/key_sketch.hpp>
+#include <phoenix/replication/shard/repair/merkle_tree.hpp>
+#include <phoenix/replication/shard/repair/object_hash.hpp>
+#include <phoenix/replication/shard/repair/sparse_array.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+/// Returns the key of an object in the Merkle tree, which begins with the bits of its name.
+[[nodiscard]] constexpr std::uint64_t tree_key(field_element name) noexcept {
+    return name.value() << (64 - field_element::bits);
+}
+
+class state_index final : private erasure_observer {
+public:
+    /// The version of the hashed encoding. Increase it whenever that encoding changes. It is part of totals::scope, so
+    /// nodes with different versions do not compare their objects.
+    static constexpr std::uint8_t version = 4;
+
+    /// A summary of the index. If two object stores have the same content, their totals are equal.
+    struct totals {
+        /// A hash of the secret key and of the covered types. Only indexes with equal scopes can be compared.
+        std::uint64_t scope = 0;
+        /// Number of objects with content.
+        std::uint64_t objects = 0;
+        digest256 root{};
+
+        friend bool operator==(const totals&, const totals&) = default;
+    };
+
+    /// `objects` must outlive the index. Nodes that compare their objects need the same key and method. If `types` is
+    /// set, the index covers only the types with these ids.
+    state_index(object_store& objects, std::span<const std::byte> key,
+                repair_method method = repair_method::tree_and_sketches,
+                std::optional<std::vector<std::uint64_t>> types = {});
+    state_index(const state_index&) = delete;
+    state_index& operator=(const state_index&) = delete;
+    ~state_index() override;
+
+    /// Begins a round of comparisons. Hashing a large object can take many milliseconds, so update() hashes such an
+    /// object only if it has not changed since the beginning of the previous round, or if the round is thorough.
+    void begin_round(bool is_thorough = false) noexcept;
+
+    /// Hashes changed objects, and stops after about `bytes` bytes. Returns true if the index now covers all changes up
+    /// to number `changes` (object_store::changes).
+    bool update(std::size_t bytes = std::numeric_limits<std::size_t>::max(),
+                std::uint64_t changes = std::numeric_limits<std::uint64_t>::max());
+
+    // --- The functions below describe the store as of the last update() that returned true.
+
+    /// Returns the total work that update() has done so far, in the unit of its parameter `bytes`.
+    [[nodiscard]] std::uint64_t work() const noexcept { return work_; }
+
+    /// The index covers all changes up to this number, except those of large objects that keep changing.
+    [[nodiscard]] std::uint64_t covered() const noexcept { return covered_; }
+
+    [[nodiscard]] totals summary() const { return {scope_, tree_.size(), tree_.root()}; }
+
+    /// The objects with content, by tree_key(). Each value begins with the object's state.
+    [[nodiscard]] const merkle_tree& tree() const noexcept { return tree_; }
+
+    [[nodiscard]] bool has_sketches() const noexcept { return has_sketches_; }
+
+    /// Precondition: has_sketches().
+    [[nodiscard]] key_sketch sketch(const key_range& of) const;
+
+    /// Returns the names and states of the objects in a range, sorted by name. Omits objects without content.
+    [[nodiscard]] std::vector<std::pair<field_element, field_element>> list(const key_range& of) const;
+
+    /// Returns the place (shard/store/object_table.hpp) of an object, even an empty one; nothing if the name is unknown.
+    [[nodiscard]] std::optional<std::size_t> find(field_element name) const noexcept;
+
+    [[nodiscard]] field_element name(std::size_t place) const noexcept { return rows_[place].name; }
+
+    /// Returns 0 if the object has no content.
+    [[nodiscard]] field_element state(std::size_t place) const noexcept { return rows_[place].state; }
+
+    /// Returns 0 if there is no such object, or if it has no content.
+    [[nodiscard]] field_element state_of(field_element name) const noexcept {
+        const std::optional<std::size_t> place = find(name);
+        return place ? state(*place) : field_element();
+    }
+
+    /// Returns the value that stored_object::changed() had when the object was hashed.
+    [[nodiscard]] std::uint64_t changed(std::size_t place) const noexcept { return rows_[place].changed; }
+
+    /// Returns the size of the object's encoded content.
+    [[nodiscard]] std::size_t bytes(std::size_t place) const noexcept { return rows_[place].bytes; }
+
+    /// False for free places, and for objects that were created since the last update().
+    [[nodiscard]] bool is_known(std::size_t place) const noexcept {
+        return rows_[place].name != field_element();
+    }
+
+    /// Returns the name that an object has, or would have.
+    [[nodiscard]] field_element name_of(std::uint64_t type, std::string_view key);
+
+    /// Hashes the present content of an object, without changing the index. Returns 0 if the object has no content.
+    [[nodiscard]] field_element hash(const stored_object& object);
+
+    /// Checks the memory of an object. Returns true if the hash of its content has changed without any write to the
+    /// object. The index treats a corrupt object as empty until set_replaced() is called. If the object's key is
+    /// damaged, the object stays corrupt and find() no longer returns it. A repair then creates a new object with the
+    /// original key.
+    [[nodiscard]] bool is_corrupt(std::size_t place);
+
+    /// Returns the places of objects in which update() has found a damaged key since the last call.
+    [[nodiscard]] std::vector<std::size_t> take_damaged_keys() noexcept {
+        return std::exchange(damaged_keys_, {});
+    }
+
+    /// Records that a corrupt object was replaced by a correct copy.
+    void set_replaced(std::size_t place) noexcept { rows_.at(place).is_corrupt = false; }
+
+private:
+    struct row {
+        field_element name;
+        field_element state;
+        std::uint64_t changed = 0;
+        /// Size of the content, or 2^32 - 1 if it is larger.
+        std::uint32_t bytes = 0;
+        bool is_corrupt = false;
+        /// True if the object is in deferred_.
+        bool is_deferred = false;
+    };
+
+    /// An object in a group. `name_end` holds the last bits of the object's name, so find() can skip most rows.
+    struct member {
+        std::uint32_t name_end;
+        std::uint32_t place;
+    };
+
+    struct group {
+        key_sketch sketch;
+        std::vector<member> members;
+    };
+
+    struct hashed_content {
+        /// Zero if the object has no content.
+        digest256 value{};
+        std::size_t bytes = 0;
+    };
+
+    /// An unfinished hash of an object with large strings. `content` stays valid if the object changes.
+    struct partial_hash {
+        std::size_t place;
+        /// The value of stored_object::changed() at the time `content` was encoded.
+        std::uint64_t changed;
+        crdt::byte_rope content;
+        object_hash::stream hash;
+        std::size_t done = 0;
+
+        /// Continues hashing for at most `bytes` bytes. Returns the number of bytes hashed.
+        std::size_t advance(std::size_t bytes);
+    };
+
+    /// Work that update() may still do, in bytes.
+    class budget {
+    public:
+        budget(std::size_t bytes, std::uint64_t& work) noexcept : left_(bytes), work_(work) {}
+
+        [[nodiscard]] std::size_t bytes() const noexcept { return left_; }
+
+        [[nodiscard]] bool is_spent() const noexcept { return left_ == 0; }
+
+        void spend(std::size_t bytes) noexcept {
+            left_ -= std::min(left_, bytes);
+            work_ += bytes;
+        }
+
+    private:
+        std::size_t left_;
+        std::uint64_t& work_;
+    };
+
+    void erasing(const stored_object& object) noexcept override;
+    [[nodiscard]] std::uint64_t find_scope() const;
+    /// Returns false if there was more to hash than the budget allows.
+    bool hash_changed(budget& left, std::uint64_t changes);
+    /// Hashes the large objects that have stopped changing. Returns false if the budget is spent.
+    bool hash_deferred(budget& left);
+    [[nodiscard]] bool is_busy(std::size_t place) const noexcept;
+    /// Permanently excludes an object from all comparisons. Called when the object's key is damaged.
+    void abandon(std::size_t place);
+    void hash_object(std::size_t place, budget& left);
+    /// Continues `partial_`, if it exists. Returns false if the budget ran out before the hash was finished.
+    bool hash_partial(budget& left);
+    /// Writes the object's content to `content_`. Returns false if the object has none, or if its type is not covered.
+    [[nodiscard]] bool write_content(const stored_object& object);
+    [[nodiscard]] partial_hash begin_partial(const stored_object& object);
+    /// Returns the state of an object, given its name and the hash of its content.
+    [[nodiscard]] digest256 to_value(field_element name, const digest256& content);
+    void set_hashed(std::size_t place, std::uint64_t changed, const hashed_content& found);
+    [[nodiscard]] field_element find_name(const stored_object& object);
+    /// Does not throw if the value is zero.
+    void set_value(std::size_t place, const digest256& value);
+    void add_state(field_element name, field_element state) noexcept;
+    /// link() adds an object to its group, and unlink() removes it. Objects from place `linked_` on are in no group.
+    void link(std::size_t place);
+    void unlink(std::size_t place) noexcept;
+    /// Adds objects to their groups. Returns false if the budget runs out before all are added.
+    bool link_objects(budget& left);
+
+    [[nodiscard]] group& group_of(field_element name) noexcept {
+        return groups_[key_range::of(tree_key(name), group_bits_).prefix];
+    }
+
+    [[nodiscard]] bool covers(const object_type& type) const noexcept;
+
+    object_store& objects_;
+    const bool has_sketches_;
+    const std::optional<std::vector<std::uint64_t>> types_;
+    object_hash hash_;
+    std::uint64_t key_check_;
+    std::uint64_t scope_ = 0;
+    /// A row for each object that was hashed.
+    sparse_array<row> rows_;
+    /// The number of places when the present pass began.
+    std::size_t places_ = 0;
+    merkle_tree tree_;
+    std::vector<group> groups_;
+    unsigned group_bits_ = 0;
+    /// The objects before this place are in groups.
+    std::size_t linked_ = 0;
+    std::uint64_t work_ = 0;
+    /// The index covers all changes up to number `covered_`. The present pass over the objects has reached
+    /// `place_`. For the objects before that place, the index covers all changes up to `next_covered_`.
+    std::uint64_t covered_ = 0;
+    std::uint64_t next_covered_ = 0;
+    std::size_t place_ = 0;
+    /// Large objects that have not been hashed since their last change.
+    std::vector<std::size_t> deferred_;
+    std::vector<std::size_t> damaged_keys_;
+    /// The number of the last change before the present round.
+    std::uint64_t round_began_ = std::numeric_limits<std::uint64_t>::max();
+    /// A change number. If a large object has a later change, update() postpones hashing that object.
+    std::uint64_t quiet_since_ = std::numeric_limits<std::uint64_t>::max();
+    /// Kept between calls to reuse its memory.
+    crdt::byte_writer content_{crdt::large_strings::shared};
+    /// update() finishes this hash before it begins another one.
+    std::optional<partial_hash> partial_;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,14 @@
+#include <phoenix/replication/shard/store/invalid_entry.hpp>
+
+#include <phoenix/replication/core/identity.hpp>
+
+namespace phoenix::replication {
+
+std::string describe_invalid(const type_registry& types, std::uint64_t type, std::string_view key,
+                             const std::exception& why) {
+    const object_type* const known = types.find(type);
+    return "key " + quote_key(key) + " of type " +
+           (known != nullptr ? quote_key(known->name()) : type_to_text(type)) + ": " + why.what();
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,411 @@
+#include <phoenix/replication/shard/store/object_store.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/crdt/core/sorted_keys.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/store/delta_observer.hpp>
+
+#include <algorithm>
+#include <string>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Maximum number of skipped types. The list is sent to other nodes, so it must not exceed the default of
+/// codec::limits::types_max.
+constexpr std::size_t skipped_types_max = 4096;
+
+/// A delta or state in the latest version of its type, converted if it arrived in the previous version.
+struct latest_version {
+    latest_version(const object_type& type, std::uint64_t id, const crdt::byte_source& received)
+        : bytes(received) {
+        if (id != type.id()) [[unlikely]] {
+            bytes = converted = type.from_previous(received);
+        }
+    }
+
+    std::vector<std::byte> converted;
+    crdt::byte_source bytes;
+};
+
+} // namespace
+
+object_store::object_store(const type_registry& types, const crdt::replica_id& self, const store_options& how)
+    : types_(types), self_(self), options_(how), clock_(how.clock), key_bytes_max_(how.key_bytes_max),
+      versions_(types) {
+    set_wall_time(0);
+}
+
+object_store::~object_store() = default;
+
+stored_object& object_store::find_or_create(const object_type& type, std::string_view key) {
+    const auto [object, is_new] = objects_.find_or_create(type, key);
+    if (is_new) {
+        object.is_watched_ = find_watch(type, key) != nullptr;
+        object.start_above(used_);
+    }
+    return object;
+}
+
+const object_type* object_store::find_or_skip(std::uint64_t id) {
+    const object_type* const found = types_.find(id);
+    if (found == nullptr) [[unlikely]] {
+        skip_type(id);
+    }
+    return found;
+}
+
+void object_store::skip_type(std::uint64_t id) {
+    const auto place = std::ranges::lower_bound(skipped_types_, id);
+    if (place != skipped_types_.end() && *place == id) {
+        return;
+    }
+    if (skipped_types_.size() >= skipped_types_max) {
+        throw_error(errc::limit_exceeded, "skipping type " + type_to_text(id) + ": expected at most " +
+                                              std::to_string(skipped_types_max) + " skipped types");
+    }
+    skipped_types_.insert(place, id);
+}
+
+template <class Change>
+stored_object* object_store::change_from_bytes(const object_type& type, std::string_view key,
+                                               Change&& change) {
+    const std::size_t before = objects_.size();
+    stored_object& object = find_or_create(type, key);
+    bool changed = false;
+    try {
+        changed = change(object);
+    } catch (...) {
+        if (objects_.size() > before) {
+            objects_.erase(object);
+        } else {
+            // The object may have changed before the exception.
+            note_change(object);
+            note_removal(object, object.shows_nothing());
+        }
+        throw;
+    }
+    if (!changed) {
+        if (objects_.size() > before) {
+            objects_.erase(object);
+        }
+        return nullptr;
+    }
+    if (!PHOENIX_PLANTED(change_left_out_of_digest)) {
+        note_change(object);
+    }
+    note_removal(object, object.shows_nothing());
+    return &object;
+}
+
+std::optional<std::size_t> object_store::notify_elsewhere(const stored_object* changed) noexcept {
+    if (changed == nullptr) {
+        return std::nullopt;
+    }
+    if (deadlines_.is_recording()) [[unlikely]] {
+        deadlines_.changed_elsewhere(*changed);
+    }
+    for (change_observer* const each : observers_) {
+        each->changed_elsewhere(*changed);
+    }
+    return changed->place();
+}
+
+std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view key,
+                                              std::span<const std::byte> delta) {
+    const object_type* const type = find_or_skip(id);
+    if (type == nullptr) [[unlikely]] {
+        return std::nullopt;
+    }
+    const latest_version latest(*type, id, delta);
+    const stored_object* const changed = change_from_bytes(*type, key, [&](stored_object& object) {
+        object.join(latest.bytes.base, news_of(object));
+        return true;
+    });
+    if (delta_observer_ != nullptr) [[unlikely]] {
+        delta_observer_->joined(*changed, latest.bytes.base);
+    }
+    return notify_elsewhere(changed);
+}
+
+std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view key,
+                                              const crdt::byte_rope& delta) {
+    const std::optional<std::size_t> place = join_state(id, key, delta);
+    const object_type* const type = types_.find(id);
+    if (place || type == nullptr) {
+        return place;
+    }
+    // Unlike a state, a delta counts as a change even if it contains nothing new.
+    return notify_elsewhere(change_from_bytes(*type, key, [](stored_object&) { return true; }));
+}
+
+std::optional<std::size_t> object_store::join_state(std::uint64_t id, std::string_view key,
+                                                    const crdt::byte_source& state) {
+    const object_type* const type = find_or_skip(id);
+    if (type == nullptr) [[unlikely]] {
+        return std::nullopt;
+    }
+    const latest_version latest(*type, id, state);
+    return notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
+        return object.join_if_new(latest.bytes, news_of(object));
+    }));
+}
+
+std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::span<const std::byte> state) {
+    const object_type* const type = types_.find(id);
+    if (type == nullptr) {
+        throw_error(errc::unknown_type,
+                    "restoring an object: no type with id " + type_to_text(id) + " is registered here");
+    }
+    const latest_version latest(*type, id, state);
+    return *notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
+        object.restore(latest.bytes.base, self_);
+        return true;
+    }));
+}
+
+void object_store::add_watch(object_watch& added) {
+    PHOENIX_ASSERT(find_watch(added.type(), added.key()) == nullptr, "an object has at most one watch",
+                   added.key());
+    watches_.make_room();
+    watches_.insert(object_table::hash_of(added.type(), added.key()), &added);
+    if (stored_object* const found = objects_.find(added.type(), added.key())) {
+        found->is_watched_ = true;
+    }
+}
+
+void object_store::remove_watch(object_watch& gone) noexcept {
+    watches_.erase(object_table::hash_of(gone.type(), gone.key()), &gone);
+    if (stored_object* const found = objects_.find(gone.type(), gone.key())) {
+        found->is_watched_ = false;
+    }
+}
+
+object_watch* object_store::find_watch(const object_type& type, std::string_view key) const noexcept {
+    if (watches_.size() == 0) {
+        return nullptr;
+    }
+    object_watch* const* const found =
+        watches_.find(object_table::hash_of(type, key),
+                      [&](const object_watch* each) { return &each->type() == &type && each->key() == key; });
+    return found != nullptr ? *found : nullptr;
+}
+
+object_news* object_store::watched_news(const stored_object& object) const noexcept {
+    const object_watch* const watch = find_watch(object.type(), object.key());
+    return watch != nullptr ? watch->news_.get() : nullptr;
+}
+
+void object_store::publish(std::size_t place, const stored_object& part) {
+    stored_object& object = objects_.at(place);
+    note_pending(object);
+    note_change(object);
+    note_removal(object, object.is_removed());
+    object.publish(part);
+}
+
+void object_store::set_wall_time(std::uint64_t wall_us) {
+    set_wall_clock([wall_us] { return wall_us; });
+}
+
+void object_store::set_self(const crdt::replica_id& self) noexcept {
+    PHOENIX_ASSERT(self.node == self_.node && self.incarnation > self_.incarnation,
+                   "a node continues in a later incarnation", self.node, self_.node, self.incarnation,
+                   self_.incarnation);
+    PHOENIX_ASSERT(pending_.empty(), "pending changes are sent in the incarnation that made them",
+                   pending_.size());
+    self_ = self;
+    used_ = {};
+}
+
+void object_store::freeze(errc why) noexcept {
+    frozen_by_ = why;
+    update_restriction();
+}
+
+void object_store::thaw() noexcept {
+    frozen_by_.reset();
+    update_restriction();
+}
+
+void object_store::set_reloading(bool is_reloading) noexcept {
+    is_reloading_ = is_reloading;
+    update_restriction();
+}
+
+void object_store::set_absence_error(std::string reason) noexcept {
+    absence_error_ = std::move(reason);
+    update_restriction();
+}
+
+void object_store::set_disk_full(bool is_full) noexcept {
+    is_disk_full_ = is_full;
+    update_restriction();
+}
+
+bool object_store::can_change(const object_type& type, std::string_view key) const noexcept {
+    return !is_frozen() && !is_reloading_ && !(is_disk_full_ && type.kept() != durability::memory) &&
+           versions_.unknown_to(type) == 0 && key.size() <= key_bytes_max_ && absence_error_.empty();
+}
+
+void object_store::update_restriction() noexcept {
+    is_restricted_ = is_frozen() || is_reloading_ || is_disk_full_ || versions_.is_any_unknown() ||
+                     !absence_error_.empty();
+}
+
+void object_store::check_change(const object_type& type, std::string_view key) const {
+    const std::string node = "node " + std::to_string(self_.node);
+    if (frozen_by_ == errc::stopping) {
+        throw_error(errc::stopping,
+                    "changing an object: " + node + " is stopping, send your changes to another node");
+    }
+    if (is_frozen()) {
+        throw_error(errc::overtaken, "changing an object: another process with the id of " + node +
+                                         " has started later, so this process accepts no more changes");
+    }
+    if (is_reloading_) {
+        throw_error(errc::reloading,
+                    "changing an object: " + node +
+                        " was away for too long, and hands over its changes before it loads again");
+    }
+    if (!absence_error_.empty()) {
+        throw_error(errc::members_absent, "changing an object: " + absence_error_);
+    }
+    if (is_disk_full_ && type.kept() != durability::memory) {
+        throw_error(errc::storage_full,
+                    "changing an object: the disk of " + node +
+                        " is full or has failed, or is far behind, so the change could be lost");
+    }
+    if (const std::uint64_t unknown_to = versions_.unknown_to(type)) {
+        throw_error(errc::unsupported_type,
+                    "changing an object of type \"" + type.name() + "\": node " + std::to_string(unknown_to) +
+                        " does not know this type yet: upgrade that node, or forget it if "
+                        "it has left the cluster");
+    }
+    if (key.size() > key_bytes_max_) {
+        throw_error(errc::limit_exceeded,
+                    "changing an object: expected a key of at most " + std::to_string(key_bytes_max_) +
+                        " bytes (the limit that all nodes accept), found " + std::to_string(key.size()));
+    }
+}
+
+bool object_store::is_current_everywhere(const object_type& type) const noexcept {
+    return versions_.id_of(type) == type.id() && versions_.unknown_to(type) == 0;
+}
+
+void object_store::select_versions(const wire_versions::member_search& find_without) {
+    const std::vector<const object_type*> upgraded = versions_.select(find_without);
+    update_restriction();
+    std::erase_if(upgraded_, [&](const object_type* each) {
+        return versions_.id_of(*each) != each->id() || std::ranges::count(upgraded, each) > 0;
+    });
+    if (!upgraded.empty()) {
+        upgraded_.insert(upgraded_.end(), upgraded.begin(), upgraded.end());
+        unchecked_ = 0;
+    }
+}
+
+void object_store::find_unsent(std::size_t count, std::vector<std::size_t>& places) {
+    if (upgraded_.empty()) {
+        return;
+    }
+    for (; count > 0 && unchecked_ < objects_.places(); ++unchecked_, --count) {
+        const stored_object* const object = objects_.find_at(unchecked_);
+        if (object != nullptr && std::ranges::count(upgraded_, &object->type()) > 0 &&
+            !object->type().fits_previous(*object)) {
+            places.push_back(unchecked_);
+        }
+    }
+    if (unchecked_ >= objects_.places()) {
+        upgraded_.clear();
+    }
+}
+
+std::uint64_t object_store::write_pending(const stored_object& object, crdt::byte_writer& out) const {
+    return write(object, &stored_object::write_pending, out);
+}
+
+std::uint64_t object_store::write_state(const stored_object& object, crdt::byte_writer& out) const {
+    return write(object, &stored_object::write_state, out);
+}
+
+void object_store::write_state(const stored_object& object, std::uint64_t version, crdt::byte_writer& out) {
+    write(object, &stored_object::write_state, version, out);
+}
+
+std::uint64_t object_store::write(const stored_object& object, writer write, crdt::byte_writer& out) const {
+    const std::uint64_t version = versions_.id_of(object.type());
+    object_store::write(object, write, version, out);
+    return version;
+}
+
+void object_store::write(const stored_object& object, writer write, std::uint64_t version,
+                         crdt::byte_writer& out) {
+    if (version == object.type().id()) [[likely]] {
+        (object.*write)(out);
+        return;
+    }
+    crdt::byte_writer latest;
+    (object.*write)(latest);
+    out.write_raw(object.type().to_previous(latest.bytes()));
+}
+
+void object_store::note_pending(stored_object& object) {
+    ++pending_changes_;
+    if (!object.is_pending_ || PHOENIX_PLANTED(violates_pending_list)) {
+        pending_.push_back(&object);
+        object.is_pending_ = true;
+    }
+}
+
+std::span<stored_object* const> object_store::sorted_pending() {
+    if (pending_.size() <= 1) {
+        return pending_;
+    }
+    PHOENIX_ASSERT(pending_.size() <= objects_.size(), "an object is pending at most once", pending_.size(),
+                   objects_.size());
+    const std::string_view first = pending_.front()->key();
+    std::size_t common = first.size();
+    for (std::size_t at = 0; at < pending_.size(); ++at) {
+        prefetch_ahead(pending_, at);
+        const std::string_view key = pending_[at]->key().substr(0, common);
+        common = static_cast<std::size_t>(std::ranges::mismatch(key, first).in1 - key.begin());
+    }
+    order_.clear();
+    for (std::size_t at = 0; at < pending_.size(); ++at) {
+        prefetch_ahead(pending_, at);
+        stored_object* const each = pending_[at];
+        order_.push_back(
+            {versions_.id_of(each->type()), crdt::detail::rank_bytes(each->key(), common), each});
+    }
+    std::ranges::sort(order_, std::less<>());
+    std::ranges::transform(order_, pending_.begin(), &object_order::object);
+    return pending_;
+}
+
+void object_store::settle(stored_object& object) noexcept {
+    if (delta_observer_ != nullptr) [[unlikely]] {
+        delta_observer_->settling(object);
+    }
+    object.clear_pending();
+    object.is_pending_ = false;
+}
+
+void object_store::set_aside(stored_object& object) noexcept {
+    object.is_pending_ = false;
+}
+
+void object_store::resume(std::size_t place) {
+    note_pending(objects_.at(place));
+    note_change(objects_.at(place));
+}
+
+void object_store::sweep_pending() noexcept {
+    std::erase_if(pending_, [](const stored_object* each) { return !each->is_pending_; });
+    pending_changes_ = pending_.size();
+    is_kept_together_ = is_kept_together_ && !pending_.empty();
+}
+
+} // namespace phoenix::replication

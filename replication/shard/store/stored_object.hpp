@@ -1,0 +1,149 @@
+// A replicated object in the store: its state, and its pending changes (local changes that are not yet in a batch).
+//
+// This interface does not depend on the C++ type of the state. The derived class typed_object holds the state.
+// Only object_store::relocate() moves an object in memory. Use objects only on the store's thread.
+#pragma once
+
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/short_string.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <string_view>
+
+namespace phoenix::replication {
+
+class object_type;
+
+/// The changes to an object that its subscribers have not received yet: one delta, in the derived class typed_news.
+class object_news {
+public:
+    object_news() = default;
+    object_news(const object_news&) = delete;
+    object_news& operator=(const object_news&) = delete;
+    virtual ~object_news() = default;
+};
+
+/// The two writes of a fold (crdt::foldable).
+enum class fold_step : std::uint8_t { prepare, complete };
+
+class stored_object {
+public:
+    stored_object(const object_type& type, std::string_view key) : type_(type), key_(key) {}
+
+    stored_object(const stored_object&) = delete;
+    stored_object& operator=(const stored_object&) = delete;
+    virtual ~stored_object() = default;
+
+    [[nodiscard]] const object_type& type() const noexcept { return type_; }
+
+    [[nodiscard]] std::string_view key() const noexcept { return key_; }
+
+    /// Joins a delta, and adds its effect to `news` if that is not null. Throws crdt::decode_error before any change.
+    virtual void join(std::span<const std::byte> delta, object_news* news) = 0;
+
+    /// Joins a state unless all of it is known already. Returns true if it was joined.
+    virtual bool join_if_new(const crdt::byte_source& state, object_news* news) = 0;
+
+    /// Replaces the state with the join of `state` and the pending changes, which stay pending. Later writes by the
+    /// replica `here` never reuse a dot or a counter total of the replaced state.
+    virtual void restore(std::span<const std::byte> state, const crdt::replica_id& here) = 0;
+
+    /// Drops data that is kept only for nodes that lag behind. object_store::compact() describes `stable`.
+    virtual void compact(std::span<const std::byte> stable) = 0;
+
+    /// Like the overload above, with the object's current state as `stable`.
+    virtual void compact() = 0;
+
+    /// Clears `out`, and writes the part of the state that compact() never drops. Returns false if that part is empty.
+    virtual bool write_content(crdt::byte_writer& out) const = 0;
+
+    /// Writes the whole state, including its causal context.
+    virtual void write_state(crdt::byte_writer& out) const = 0;
+
+    /// Writes a digest of the state (crdt::decomposable), from which another node can tell what this node lacks. `seed`
+    /// determines the digest's hashes. Returns false and writes nothing if the type has no digests.
+    virtual bool write_digest(std::uint64_t seed, crdt::byte_writer& out) const = 0;
+
+    /// Given the `digest` of another node's state, writes a delta with everything that is missing there. Both nodes
+    /// must have the same version of the type. Returns false and writes nothing if the type has no digests. Throws
+    /// crdt::decode_error.
+    virtual bool write_delta_since(std::span<const std::byte> digest, crdt::byte_writer& out) const = 0;
+
+    /// Writes the join of all local changes since clear_pending(); bottom if there were none.
+    virtual void write_pending(crdt::byte_writer& out) const = 0;
+
+    virtual void clear_pending() noexcept = 0;
+
+    /// Adds the state of `part` to the pending changes. `part` is this object, or a result of part_of().
+    virtual void publish(const stored_object& part) = 0;
+
+    // --- Forgetting (crdt/gc.hpp). Each function does nothing if the type lacks support.
+    // `stable` is an encoded state; empty means the current state.
+
+    /// True if readers see nothing. The store caches the result in is_removed().
+    [[nodiscard]] virtual bool shows_nothing() const noexcept = 0;
+
+    [[nodiscard]] virtual crdt::used_numbers start() const noexcept = 0;
+    virtual void start_above(const crdt::used_numbers& used) noexcept = 0;
+    [[nodiscard]] virtual bool has_garbage() const = 0;
+    [[nodiscard]] virtual bool has_writes_of(const crdt::replica_id& writer) const = 0;
+
+    /// Returns true if the state is bottom afterwards.
+    virtual bool forget(const crdt::byte_source& stable, const crdt::replica_id& here) = 0;
+
+    /// retire() and fold() return true if they have made a change, which is then pending.
+    virtual bool retire(const crdt::replica_id& here, const crdt::byte_source& stable) = 0;
+    virtual bool fold(const crdt::replica_id& here, fold_step step) = 0;
+
+    /// Adds the change to `news` if that is not null.
+    virtual void remove_all(const crdt::replica_id& here, object_news* news) = 0;
+
+    /// Returns a copy with all removals, and with only the live data that `writers` wrote. It has no pending changes.
+    /// Returns null if the type is not removable.
+    [[nodiscard]] virtual std::unique_ptr<stored_object>
+    part_of(std::span<const crdt::replica_id> writers) const = 0;
+
+    /// Returns a new object with the same type, key and state. Returns null if this object has pending changes.
+    [[nodiscard]] virtual std::unique_ptr<stored_object> clone() const = 0;
+
+    /// Replaces the state with bottom, without a delta.
+    virtual void drop() = 0;
+
+    /// The time at which a crdt::expiring state expires; 2^64 - 1 if it has no deadline or is of another type.
+    [[nodiscard]] virtual std::uint64_t deadline() const = 0;
+
+    /// True if deadline() has passed at this cluster time, in microseconds. A type that implements expiry by itself can
+    /// have a function of the same name, so that its expired objects count as pinned (shard/gc/memory_census.hpp).
+    [[nodiscard]] virtual bool is_expired(std::uint64_t cluster_time) const = 0;
+
+    // --- The entry in the store.
+
+    /// True if readers see nothing. A removed object stays in the store until the node has forgotten it.
+    [[nodiscard]] bool is_removed() const noexcept { return is_removed_; }
+
+    /// The object's index in the store, for object_store::at().
+    [[nodiscard]] std::size_t place() const noexcept { return place_; }
+
+    [[nodiscard]] bool is_watched() const noexcept { return is_watched_; }
+
+    /// The number of the object's last change (object_store::changes).
+    [[nodiscard]] std::uint64_t changed() const noexcept { return changed_; }
+
+private:
+    friend class object_store;
+    friend class object_table;
+
+    const object_type& type_;
+    const crdt::short_string key_;
+    std::uint64_t changed_ = 0;
+    std::uint32_t place_ = 0;
+    bool is_pending_ = false;
+    bool is_watched_ = false;
+    bool is_removed_ = false;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,77 @@
+#include <phoenix/replication/shard/store/type_registry.hpp>
+
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/type_id.hpp>
+
+#include <algorithm>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+constexpr std::size_t name_bytes_max = 200;
+
+} // namespace
+
+object_type::object_type(std::string name, std::uint32_t version, durability kept, const traits& of)
+    : name_(std::move(name)), version_(version), id_(type_id(name_, version_)),
+      previous_id_(of.has_previous ? type_id(name_, version_ - 1) : 0),
+      fingerprint_(type_fingerprint(name_, version_)), traits_(of), kept_(kept) {
+    if (version_ == 0 || (of.has_previous && version_ == 1)) {
+        throw_error(errc::invalid_options,
+                    "registering type " + name_ +
+                        ": expected a version of at least 1 (2 if it reads the previous version), found " +
+                        std::to_string(version_));
+    }
+    if (name_.empty() || name_.size() > name_bytes_max) {
+        throw_error(errc::invalid_options, "registering a type: expected a name of 1 to " +
+                                               std::to_string(name_bytes_max) + " bytes, found " +
+                                               std::to_string(name_.size()));
+    }
+}
+
+void type_registry::insert(std::unique_ptr<const object_type> added) {
+    for (const auto& each : types_) {
+        if (each->name_ == added->name_ || each->traits_.tag == added->traits_.tag) {
+            throw_error(errc::invalid_options,
+                        "registering type " + added->name_ + ": it is registered already, as " + each->name_);
+        }
+        if (each->id_ == added->id_) {
+            throw_error(errc::invalid_options, "registering type " + added->name_ +
+                                                   ": it has the same hash as " + each->name_ +
+                                                   ": choose another name");
+        }
+    }
+    const auto place =
+        std::ranges::upper_bound(types_, added->id_, {}, [](const auto& each) { return each->id_; });
+    types_.insert(place, std::move(added));
+}
+
+const object_type* type_registry::find(std::uint64_t id) const noexcept {
+    const auto found = std::ranges::lower_bound(types_, id, {}, [](const auto& each) { return each->id_; });
+    if (found != types_.end() && (*found)->id_ == id) {
+        return found->get();
+    }
+    const auto previous = std::ranges::find(types_, id, [](const auto& each) { return each->previous_id_; });
+    return previous != types_.end() && id != 0 ? previous->get() : nullptr;
+}
+
+std::vector<std::uint64_t> type_registry::ids() const {
+    std::vector<std::uint64_t> all;
+    for (const auto& each : types_) {
+        all.push_back(each->id_);
+        if (each->previous_id_ != 0) {
+            all.push_back(each->previous_id_);
+        }
+    }
+    std::ranges::sort(all);
+    return all;
+}
+
+void type_registry::throw_unregistered() {
+    throw_error(errc::unknown_type,
+                "opening an object: its C++ type is not registered: call type_registry::add first");
+}
+
+} // namespace phoenix::replication

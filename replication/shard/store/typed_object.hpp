@@ -1,0 +1,324 @@
+// The implementation of stored_object for one C++ type.
+#pragma once
+
+#include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/lattice.hpp>
+#include <phoenix/net/core/frame_pool.hpp>
+#include <phoenix/replication/shard/store/stored_object.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <limits>
+#include <memory>
+#include <span>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+template <crdt::delta_crdt T>
+struct typed_news final : object_news {
+    T delta;
+};
+
+/// True if T has digests (crdt::decomposable). A digest that is just a copy of the state does not count.
+template <class T>
+inline constexpr bool has_digests = [] {
+    if constexpr (crdt::decomposable<T>) {
+        return !std::is_same_v<typename T::digest_type, T>;
+    }
+    return false;
+}();
+
+/// True for crdt::expiring.
+template <class T>
+concept expirable =
+    crdt::removable<T> && requires(T& state, const crdt::replica_id& here, std::uint64_t time) {
+        { state.expire_at(here, time) } -> std::same_as<T>;
+    };
+
+template <crdt::delta_crdt T>
+class typed_object final : public stored_object {
+public:
+    using stored_object::stored_object;
+
+    [[nodiscard]] const T& state() const noexcept { return state_; }
+
+    /// True if the pending delta is not bottom.
+    [[nodiscard]] bool has_delta() const { return pending_ != nullptr && !crdt::is_bottom(pending_->state); }
+
+    /// Calls `change(state, pending)`, which changes the state and joins the effect into `pending`. If `change` throws,
+    /// other nodes get whatever `pending` contains by then. If `news` is not null, also adds the effect to `news`.
+    template <class Change>
+    void change(Change&& change, object_news* news) {
+        pending_state* earlier = nullptr;
+        if (news != nullptr) [[unlikely]] {
+            // Starts with an empty pending delta, to collect the effect of this change alone.
+            earlier = pending_.release();
+        }
+        try {
+            std::forward<Change>(change)(state_, pending());
+        } catch (...) {
+            if (news != nullptr) {
+                add_news(std::unique_ptr<pending_state>(earlier), *news);
+            }
+            throw;
+        }
+        if (news != nullptr) [[unlikely]] {
+            add_news(std::unique_ptr<pending_state>(earlier), *news);
+        }
+    }
+
+    void join(std::span<const std::byte> delta, object_news* news) override {
+        join_state(crdt::decode<T>(delta), news);
+    }
+
+    bool join_if_new(const crdt::byte_source& state, object_news* news) override {
+        T theirs = crdt::decode<T>(state);
+        if (theirs.leq(state_)) {
+            return false;
+        }
+        join_state(std::move(theirs), news);
+        return true;
+    }
+
+    [[gnu::cold]] void restore(std::span<const std::byte> state, const crdt::replica_id& here) override {
+        T restored = crdt::decode<T>(state);
+        if (pending_ != nullptr) {
+            restored.join(pending_->state);
+        }
+        crdt::used_numbers used;
+        if constexpr (crdt::removable<T>) {
+            // Don't reuse the old state's dots, even those that `state` lacks: other nodes may treat them as removed.
+            T old;
+            old.join(state_);
+            (void)old.remove_all(here);
+            old.forget(old, here);
+            // A dot counter above this limit must be corrupt. Continuing from such a value could exhaust the counter.
+            constexpr std::uint64_t dots_max = std::uint64_t{1} << 40;
+            used = {.dots = old.start().dots <= dots_max ? old.start().dots : 0,
+                    .totals = old.start().totals};
+        }
+        replace(std::move(restored));
+        start_above(used);
+    }
+
+    void compact(std::span<const std::byte> stable) override {
+        if constexpr (crdt::compactable<T>) {
+            crdt::compact(state_, crdt::decode<T>(stable));
+        }
+    }
+
+    void compact() override { crdt::compact(state_, state_); }
+
+    bool write_content(crdt::byte_writer& out) const override {
+        static const std::vector<std::byte> nothing = [] {
+            crdt::byte_writer bottom;
+            crdt::write_content(bottom, T());
+            return std::vector<std::byte>(bottom.bytes().begin(), bottom.bytes().end());
+        }();
+        out.clear();
+        crdt::write_content(out, state_);
+        const std::size_t size = nothing.size();
+        return out.size() != size || (size > 0 && std::memcmp(out.bytes().data(), nothing.data(), size) != 0);
+    }
+
+    void write_state(crdt::byte_writer& out) const override { crdt::encode(out, state_); }
+
+    bool write_digest(std::uint64_t seed, crdt::byte_writer& out) const override {
+        if constexpr (has_digests<T>) {
+            crdt::encode_digest(out, state_, seed);
+        }
+        return has_digests<T>;
+    }
+
+    bool write_delta_since(std::span<const std::byte> digest, crdt::byte_writer& out) const override {
+        if constexpr (has_digests<T>) {
+            crdt::encode_delta_since(out, state_, digest);
+        }
+        return has_digests<T>;
+    }
+
+    void write_pending(crdt::byte_writer& out) const override {
+        if (pending_ != nullptr) {
+            crdt::encode(out, pending_->state);
+        } else {
+            crdt::encode(out, T());
+        }
+    }
+
+    void clear_pending() noexcept override { pending_.reset(); }
+
+    [[gnu::cold]] void publish(const stored_object& part) override {
+        pending().join(static_cast<const typed_object&>(part).state_);
+    }
+
+    [[nodiscard]] bool shows_nothing() const noexcept override {
+        if constexpr (crdt::removable<T>) {
+            return state_.is_removed();
+        } else if constexpr (requires { state_.is_bottom(); }) {
+            return state_.is_bottom();
+        }
+        return false;
+    }
+
+    [[nodiscard]] crdt::used_numbers start() const noexcept override {
+        if constexpr (crdt::removable<T>) {
+            return state_.start();
+        }
+        return {};
+    }
+
+    void start_above(const crdt::used_numbers& used) noexcept override {
+        if constexpr (crdt::removable<T>) {
+            state_.start_above(used);
+        }
+    }
+
+    [[nodiscard]] bool has_garbage() const override {
+        if constexpr (crdt::forgetful<T>) {
+            return state_.has_garbage();
+        }
+        return false;
+    }
+
+    [[nodiscard, gnu::cold]] bool has_writes_of(const crdt::replica_id& writer) const override {
+        if constexpr (crdt::attributable<T>) {
+            return state_.has_writes_of(writer);
+        }
+        return false;
+    }
+
+    bool forget(const crdt::byte_source& stable, const crdt::replica_id& here) override {
+        if constexpr (crdt::forgetful<T>) {
+            with_state(stable, [&](const T& earlier) { state_.forget(earlier, here); });
+        }
+        return crdt::is_bottom(state_);
+    }
+
+    bool retire(const crdt::replica_id& here, const crdt::byte_source& stable) override {
+        if constexpr (crdt::retiring<T>) {
+            return with_state(stable,
+                              [&](const T& earlier) { return add_pending(state_.retire(here, earlier)); });
+        }
+        return false;
+    }
+
+    bool fold(const crdt::replica_id& here, fold_step step) override {
+        if constexpr (crdt::foldable<T>) {
+            return add_pending(step == fold_step::prepare ? state_.prepare_fold(here)
+                                                          : state_.complete_fold(here));
+        }
+        return false;
+    }
+
+    [[gnu::cold]] void remove_all(const crdt::replica_id& here, object_news* news) override {
+        if constexpr (crdt::removable<T>) {
+            change([&](T& state, T& delta) { delta.join(state.remove_all(here)); }, news);
+        }
+    }
+
+    [[nodiscard, gnu::cold]] std::unique_ptr<stored_object>
+    part_of(std::span<const crdt::replica_id> writers) const override {
+        std::unique_ptr<stored_object> part;
+        if constexpr (crdt::removable<T>) {
+            part = copy();
+            static_cast<typed_object&>(*part).state_.keep_only(writers);
+        }
+        return part;
+    }
+
+    [[nodiscard]] std::unique_ptr<stored_object> clone() const override {
+        return pending_ == nullptr ? copy() : nullptr;
+    }
+
+    [[gnu::cold]] void drop() override { state_ = T(); }
+
+    [[nodiscard]] std::uint64_t deadline() const override {
+        if constexpr (expirable<T>) {
+            return state_.deadline();
+        }
+        return std::numeric_limits<std::uint64_t>::max();
+    }
+
+    [[nodiscard]] bool is_expired(std::uint64_t cluster_time) const override {
+        if constexpr (requires { state_.is_expired(cluster_time); }) {
+            return state_.is_expired(cluster_time);
+        }
+        return deadline() <= cluster_time;
+    }
+
+private:
+    struct pending_state;
+
+    /// Returns a new object with the same state and without pending changes.
+    [[nodiscard]] std::unique_ptr<stored_object> copy() const {
+        std::unique_ptr<stored_object> made(new typed_object(type(), key()));
+        static_cast<typed_object&>(*made).state_.join(state_);
+        made->start_above(start());
+        return made;
+    }
+
+    /// Replaces the state, but keeps start(), the lower bound for new dots and counter totals.
+    void replace(T&& other) {
+        const crdt::used_numbers used = start();
+        state_ = std::move(other);
+        start_above(used);
+    }
+
+    /// Calls `use` with the decoded state, or with the current state if `encoded` is empty.
+    template <class Use>
+    auto with_state(const crdt::byte_source& encoded, Use&& use) {
+        return encoded.empty() ? use(state_) : use(crdt::decode<T>(encoded));
+    }
+
+    /// Returns false if the delta is bottom.
+    bool add_pending(const T& delta) {
+        if (crdt::is_bottom(delta)) {
+            return false;
+        }
+        pending().join(delta);
+        return true;
+    }
+
+    void join_state(T&& theirs, object_news* news) {
+        if (news == nullptr && changed() == 0) {
+            replace(std::move(theirs)); // the object is new
+        } else if (news == nullptr) {
+            state_.join(theirs);
+        } else {
+            static_cast<typed_news<T>*>(news)->delta.join(crdt::delta_and_merge(state_, theirs));
+        }
+    }
+
+    [[gnu::cold, gnu::noinline]] void add_news(std::unique_ptr<pending_state> earlier, object_news& news) {
+        const std::unique_ptr<pending_state> latest = std::exchange(pending_, std::move(earlier));
+        if (latest != nullptr) {
+            // Update the pending delta first, so that other nodes get the change even if updating `news` throws.
+            pending().join(latest->state);
+            static_cast<typed_news<T>&>(news).delta.join(latest->state);
+        }
+    }
+
+    [[nodiscard]] T& pending() {
+        if (pending_ == nullptr) {
+            pending_ = std::make_unique<pending_state>();
+        }
+        return pending_->state;
+    }
+
+    /// Pooled, since an object frees its pending state with each batch, and allocates a new one on the next write.
+    struct pending_state : net::detail::pooled {
+        pending_state() : state() {}
+
+        T state;
+    };
+
+    /// Null if nothing is pending. Declared first to be near the base class's members, which every change also reads.
+    std::unique_ptr<pending_state> pending_;
+    T state_;
+};
+
+} // namespace phoenix::replication

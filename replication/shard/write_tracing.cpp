@@ -1,0 +1,114 @@
+#include <phoenix/replication/shard/write_tracing.hpp>
+
+#include <phoenix/net/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
+
+#include <algorithm>
+#include <exception>
+#include <new>
+#include <set>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+/// While this observer exists, it collects the places of all objects that are changed locally.
+class changed_places final : private change_observer {
+public:
+    explicit changed_places(object_store& objects) : objects_(objects) { objects_.add_observer(*this); }
+
+    changed_places(const changed_places&) = delete;
+    changed_places& operator=(const changed_places&) = delete;
+
+    ~changed_places() override { objects_.remove_observer(*this); }
+
+    [[nodiscard]] std::set<std::size_t> take() noexcept { return std::exchange(places_, {}); }
+
+private:
+    void changed_here(const stored_object& object) noexcept override {
+        try {
+            places_.insert(object.place());
+        } catch (const std::bad_alloc&) {
+            return; // the change is still replicated, but not traced
+        }
+    }
+
+    void changed_elsewhere(const stored_object& /*object*/) noexcept override {}
+
+    object_store& objects_;
+    std::set<std::size_t> places_;
+};
+
+} // namespace
+
+void node_tracing::trace(const trace_context& context, const std::function<void()>& change) {
+    if (!context.is_sampled()) {
+        return change();
+    }
+    const net::monotonic_time began = now();
+    std::exception_ptr failure;
+    std::set<std::size_t> places;
+    {
+        changed_places changed(objects_);
+        const bool was_in_callback = std::exchange(is_in_callback_, true);
+        try {
+            change();
+        } catch (...) {
+            // The changes that were made before the exception are replicated, so they are traced, too.
+            failure = std::current_exception();
+        }
+        is_in_callback_ = was_in_callback;
+        places = changed.take();
+    }
+    if (!places.empty()) {
+        tracer_.add_write(context, began, std::move(places));
+        if (objects_.pending() == 0) {
+            // change() has closed the batch by calling node::mark(). This call only tells the tracer the batch number.
+            delta_.close_batch(loop_.now());
+        }
+        notify();
+    }
+    if (failure) {
+        std::rethrow_exception(failure);
+    }
+}
+
+void node_tracing::deliver() {
+    if (std::exchange(is_in_callback_, true)) {
+        return;
+    }
+    const scope_exit at_end([this] { is_in_callback_ = false; });
+    const callback_list<trace_event>::error_handler log_failure = [this](const std::exception_ptr& thrown) {
+        const std::string error = net::message_of(thrown);
+        loop_.log(net::log_level::error, node_component, "trace_hook_failed", "a trace hook failed: " + error,
+                  {{"node", objects_.self().node}, {"reason", error}});
+    };
+    tracer_.deliver([&](const trace_event& event) { hooks_.call(event, log_failure); });
+}
+
+void node_tracing::stop() noexcept {
+    try {
+        tracer_.stop();
+        notify();
+    } catch (const std::bad_alloc&) {
+        loop_.log(net::log_level::error, node_component, "out_of_memory",
+                  "out of memory: the trace hooks were not told that the node has stopped");
+    }
+}
+
+std::uint64_t node_tracing::acknowledged(link_id link, const crdt::replica_id& peer,
+                                         const crdt::replica_id& origin) const noexcept {
+    // The table of peers outlasts a link, but knows only the latest process of each node.
+    const known_peer* const known = delta_.reports().peers().find(peer);
+    const auto linked = delta_.links().find(link);
+    return std::max(known != nullptr ? known->has.at(origin) : 0,
+                    linked != delta_.links().end() ? linked->second.peer.has.at(origin) : 0);
+}
+
+std::uint64_t node_tracing::in_transfer(link_id link, const crdt::replica_id& origin) const noexcept {
+    const auto linked = delta_.links().find(link);
+    return linked != delta_.links().end() ? linked->second.transfer.covered(origin) : 0;
+}
+
+} // namespace phoenix::replication::detail

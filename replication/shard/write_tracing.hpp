@@ -1,0 +1,75 @@
+// Connects the tracing of writes (telemetry/write_tracer.hpp) to a node's store, its delta machine and its hooks.
+#pragma once
+
+#include <phoenix/net/loop.hpp>
+#include <phoenix/replication/core/callback_list.hpp>
+#include <phoenix/replication/core/subscription.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/telemetry/write_tracer.hpp>
+
+#include <functional>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+class node_tracing final : private batch_progress {
+public:
+    /// `owner`, `objects` and `delta` must outlive this object.
+    node_tracing(net::loop& owner, object_store& objects, delta_machine& delta, const trace_options& how)
+        : loop_(owner), objects_(objects), delta_(delta), tracer_(*this, how, delta.options().frames) {}
+
+    /// The protocol, which must be added to the node before the delta machine.
+    [[nodiscard]] protocol& tracer() noexcept { return tracer_; }
+
+    [[nodiscard]] subscription subscribe(callback_list<trace_event>::callback hook) {
+        return hooks_.add(std::move(hook));
+    }
+
+    /// Implements node::traced().
+    void trace(const trace_context& context, const std::function<void()>& change);
+
+    /// Calls the hooks for all queued events. Must be called after each tick of the protocols.
+    void notify() {
+        if (tracer_.has_events()) [[unlikely]] {
+            deliver();
+        }
+    }
+
+    /// Ends all spans, and calls the hooks. May be called repeatedly.
+    void stop() noexcept;
+
+private:
+    void deliver();
+
+    // --- batch_progress
+    void set_listener(batch_listener* listener) noexcept override { delta_.set_listener(listener); }
+
+    [[nodiscard]] std::uint64_t joined(const crdt::replica_id& origin) const noexcept override {
+        return delta_.joined().at(origin);
+    }
+
+    [[nodiscard]] std::uint64_t acknowledged(link_id link, const crdt::replica_id& peer,
+                                             const crdt::replica_id& origin) const noexcept override;
+    [[nodiscard]] std::uint64_t in_transfer(link_id link,
+                                            const crdt::replica_id& origin) const noexcept override;
+
+    [[nodiscard]] bool is_held_by_all(const crdt::replica_id& origin,
+                                      std::uint64_t number) const noexcept override {
+        return delta_.reports().is_held_by_all(origin, number);
+    }
+
+    [[nodiscard]] net::monotonic_time now() const noexcept override { return loop_.backend().now(); }
+
+    [[nodiscard]] net::wall_time wall_now() const noexcept override { return loop_.wall_now(); }
+
+    net::loop& loop_;
+    object_store& objects_;
+    delta_machine& delta_;
+    write_tracer tracer_;
+    callback_list<trace_event> hooks_;
+    /// True while a hook runs, or while the function of a traced write runs. Events then stay in the queue.
+    bool is_in_callback_ = false;
+};
+
+} // namespace phoenix::replication::detail

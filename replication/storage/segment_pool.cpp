@@ -1,0 +1,265 @@
+#include <phoenix/replication/storage/segment_pool.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/sleep.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <iterator>
+#include <span>
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication {
+
+namespace {
+
+constexpr std::string_view segments_component = "replication.journal";
+/// Minimum number of free files: the next one to write to, and the reserved one.
+constexpr std::size_t spares_min = 2;
+constexpr std::size_t spares_max = 3;
+constexpr net::nanoseconds until_next_attempt = std::chrono::seconds(1);
+
+/// Overwrites a file with its own content, and makes it durable. A sync alone is not enough: if an earlier sync failed,
+/// the kernel does not write the data again.
+[[nodiscard]] net::task<> rewrite(std::string path) {
+    net::file_options how;
+    how.access = net::file_access::read_write;
+    net::file file = co_await net::file::open(std::move(path), how);
+    std::vector<std::byte> part(std::size_t{1024} * 1024);
+    for (std::uint64_t at = 0;;) {
+        const std::size_t taken = co_await file.read_at(at, part);
+        if (taken == 0) {
+            break;
+        }
+        co_await file.write_at(at, std::span(part).first(taken));
+        at += taken;
+    }
+    co_await file.sync_data();
+}
+
+} // namespace
+
+segment_pool::segment_pool(net::loop& owner, std::string folder, std::uint64_t segment_bytes,
+                           const journal_content& before, std::uint64_t first, std::function<void()> changed)
+    : loop_(owner), folder_(std::move(folder)), segment_bytes_(segment_bytes), changed_(std::move(changed)),
+      used_(before.used.begin(), before.used.end()), free_(before.free),
+      repeated_(before.repeated.begin(), before.repeated.end()),
+      repeated_until_(before.next - 1 + (before.is_tail_contiguous ? 0 : before.tail.size())),
+      files_made_(last_segment_number(before)), spare_bytes_(segment_bytes) {
+    // Files of the wrong size are deleted: an earlier process may have ended while it was allocating them.
+    const auto unusable = std::ranges::partition(
+        free_, [&](const journal_file& each) { return !each.has_failed && each.bytes == segment_bytes_; });
+    for (const journal_file& each : unusable) {
+        unwanted_.push_back(each.path);
+    }
+    free_.erase(unusable.begin(), unusable.end());
+    const auto first_repeated =
+        std::ranges::find_if(used_, [&](const journal_file& each) { return each.first >= first; });
+    if (first < before.next && first_repeated != used_.end()) {
+        // If several files are moved to `repeated_` here, the last file may lack records that the others have.
+        may_free_duplicates_ = used_.end() - first_repeated == 1;
+        std::move(first_repeated, used_.end(), std::back_inserter(repeated_));
+        used_.erase(first_repeated, used_.end());
+    }
+    spare_wanted_.set();
+}
+
+net::task<> segment_pool::run() {
+    if (may_free_duplicates_ && free_.empty() && repeated_.size() > 1) {
+        co_await free_duplicates();
+    }
+    for (;;) {
+        co_await spare_wanted_.wait();
+        spare_wanted_.reset();
+        co_await delete_unwanted();
+        co_await keep_spares();
+        if (std::exchange(is_full_, false)) {
+            loop_.log(net::log_level::info, segments_component, "journal_has_room",
+                      "the journal can grow again", {{"directory", folder_}});
+            changed_();
+        }
+        has_spare_.set();
+    }
+}
+
+void segment_pool::note_failure() noexcept {
+    if (!used_.empty()) {
+        used_.back().has_failed = true;
+    }
+}
+
+void segment_pool::note_durable(std::uint64_t last) {
+    if (!repeated_.empty() && last >= repeated_until_) {
+        for (journal_file& each : std::exchange(repeated_, {})) {
+            release(std::move(each));
+        }
+    }
+}
+
+std::uint64_t segment_pool::bytes() const noexcept {
+    std::uint64_t sum = 0;
+    for (const journal_file& each : used_) {
+        sum += each.bytes;
+    }
+    return sum;
+}
+
+net::task<> segment_pool::free_duplicates() {
+    const journal_file last = repeated_.back();
+    std::string failure;
+    try {
+        co_await rewrite(last.path);
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        failure = e.what();
+    }
+    if (!failure.empty()) {
+        loop_.log(net::log_level::warning, segments_component, "journal_rewrite_failed", failure,
+                  {{"directory", folder_}, {"reason", failure}});
+        co_return;
+    }
+    if (repeated_.empty()) {
+        co_return; // the journal was interrupted meanwhile, or has repeated the records
+    }
+    repeated_.pop_back();
+    const auto others =
+        std::ranges::partition(repeated_, [&](const journal_file& each) { return each.first < last.first; });
+    for (journal_file& each : others) {
+        release(std::move(each));
+    }
+    repeated_.erase(others.begin(), others.end());
+    repeated_.push_back(last);
+}
+
+std::size_t segment_pool::spares(std::uint64_t bytes) const noexcept {
+    return static_cast<std::size_t>(
+        std::ranges::count_if(free_, [&](const journal_file& each) { return each.bytes >= bytes; }));
+}
+
+bool segment_pool::may_enter(std::uint64_t bytes) const noexcept {
+    return spares(bytes) > (is_full_ && !may_use_reserve_ ? 1U : 0U);
+}
+
+void segment_pool::use_reserve(bool may) noexcept {
+    may_use_reserve_ = may;
+    has_spare_.set();
+}
+
+net::task<std::optional<segment_writer>> segment_pool::enter(std::uint64_t bytes, std::uint64_t first) {
+    spare_bytes_ = std::max(segment_bytes_, bytes);
+    is_interrupted_ = false;
+    while (!may_enter(bytes) && !is_interrupted_) {
+        has_spare_.reset();
+        spare_wanted_.set();
+        co_await has_spare_.wait();
+    }
+    spare_bytes_ = segment_bytes_;
+    if (is_interrupted_) {
+        co_return std::nullopt;
+    }
+    const auto found =
+        std::ranges::find_if(free_, [&](const journal_file& each) { return each.bytes >= bytes; });
+    journal_file next = std::move(*found);
+    free_.erase(found);
+    spare_wanted_.set();
+    next.first = first;
+    used_.push_back(next);
+    co_return co_await segment_writer::open(next.path, bytes);
+}
+
+void segment_pool::interrupt() {
+    is_interrupted_ = true;
+    has_spare_.set();
+    for (journal_file& each : std::exchange(repeated_, {})) {
+        const auto place = std::ranges::lower_bound(used_, each.first, {}, &journal_file::first);
+        used_.insert(place, std::move(each));
+    }
+}
+
+void segment_pool::forget_before(std::uint64_t number) {
+    while (used_.size() > 1 && used_[1].first <= number) {
+        release(std::move(used_.front()));
+        used_.pop_front();
+    }
+}
+
+void segment_pool::release(journal_file&& unneeded) {
+    if (!unneeded.has_failed && unneeded.bytes == segment_bytes_ && free_.size() < spares_max) {
+        free_.push_back(std::move(unneeded));
+        has_spare_.set();
+    } else {
+        unwanted_.push_back(std::move(unneeded.path));
+    }
+    spare_wanted_.set();
+}
+
+net::task<> segment_pool::keep_spares() {
+    while (spares(spare_bytes_) < (spare_bytes_ > segment_bytes_ ? 1 : spares_min)) {
+        std::string failure;
+        try {
+            journal_file made = co_await allocate(spare_bytes_);
+            free_.push_back(std::move(made));
+            has_spare_.set();
+        } catch (const std::system_error& e) {
+            if (net::is_canceled(e.code())) {
+                throw;
+            }
+            failure = e.what();
+        }
+        if (!failure.empty()) {
+            if (!std::exchange(is_full_, true)) {
+                loop_.log(net::log_level::error, segments_component, "journal_full",
+                          "changes that must be durable are refused until the journal can grow: " + failure,
+                          {{"directory", folder_}, {"reason", failure}});
+            }
+            changed_();
+            co_await net::sleep_for(until_next_attempt);
+            co_await delete_unwanted();
+        }
+    }
+}
+
+net::task<> segment_pool::delete_unwanted() {
+    for (const std::string& each : std::exchange(unwanted_, {})) {
+        try {
+            co_await net::remove_file(each);
+        } catch (const std::system_error& e) {
+            if (net::is_canceled(e.code())) {
+                throw;
+            }
+            loop_.log(net::log_level::warning, segments_component, "journal_remove_failed", e.what(),
+                      {{"directory", folder_}, {"reason", e.what()}});
+        }
+    }
+}
+
+net::task<journal_file> segment_pool::allocate(std::uint64_t bytes) {
+    journal_file made{folder_ + "/segment-" + std::to_string(++files_made_), bytes};
+    net::file_options how;
+    how.access = net::file_access::read_write;
+    how.creation = net::file_creation::must_be_new;
+    net::file opened = co_await net::file::open(made.path, how);
+    std::exception_ptr failure;
+    try {
+        co_await allocate_segment(opened, bytes);
+        if (!PHOENIX_PLANTED(directory_not_synced)) {
+            co_await net::sync_directory(folder_);
+        }
+    } catch (...) {
+        failure = std::current_exception();
+    }
+    if (failure) {
+        opened.close();
+        unwanted_.push_back(made.path);
+        std::rethrow_exception(failure);
+    }
+    co_return made;
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,140 @@
+// Runs the handshake on new connections, and limits strangers (peers that have not authenticated yet).
+//
+//   greeter doorman(loop, handshake_options, session_options, view, counters);
+//   const greeting met = co_await doorman.greet(frames, handshake::side::acceptor, 0, admit);
+//   if (met.welcomed) { ... }                        // `frames` can carry a session with *met.welcomed
+//
+// A stranger can send only small frames, and has to finish the handshake in time. If too many strangers connect to this
+// node, the oldest of their connections is closed. Both limits include the TLS handshake, which comes first if
+// security_options::tls calls for it. Use only on the loop's thread.
+#pragma once
+
+#include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/replication/transport/close_reason.hpp>
+#include <phoenix/replication/transport/frame_stream.hpp>
+#include <phoenix/replication/transport/handshake.hpp>
+#include <phoenix/replication/transport/mesh_counters.hpp>
+#include <phoenix/replication/transport/session_options.hpp>
+#include <phoenix/replication/transport/transport.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <functional>
+#include <list>
+#include <optional>
+
+namespace phoenix::replication {
+
+class link_credentials;
+
+/// The facts about the cluster that a handshake needs.
+class cluster_view {
+public:
+    virtual ~cluster_view() = default;
+
+    /// Returns the latest known incarnation of a node, or 0.
+    [[nodiscard]] virtual std::uint64_t highest_incarnation(std::uint64_t node) const = 0;
+
+    /// Returns the cluster time in microseconds since 1970; 0 until the node has caught up with its peers.
+    [[nodiscard]] virtual std::uint64_t kept_time() const = 0;
+
+    /// Returns the conditions for a link with a node (admission.hpp). `side` is the local node's side.
+    [[nodiscard]] virtual codec::admission_terms terms_for(std::uint64_t /*node*/,
+                                                           handshake::side /*side*/) const {
+        return {};
+    }
+};
+
+struct greeting {
+    /// The identity that the peer claimed; `peer.node` is 0 if the peer sent none.
+    crdt::replica_id peer{};
+    /// True if the peer has proved that it belongs to the cluster, by the secret or by its certificate.
+    bool is_proven = false;
+    /// True if this node dialled itself.
+    bool is_self = false;
+    /// The peer, if the handshake succeeded.
+    std::optional<session_peer> welcomed{};
+    /// The reason, if one side refused the other.
+    std::optional<handshake_refused> refusal{};
+    /// The exception that ended the handshake; null if it succeeded.
+    std::exception_ptr failure{};
+
+    /// True if the handshake was refused only because another connection is used instead. A stranger's claim of that
+    /// does not count: it would hide a failure from the log.
+    [[nodiscard]] bool is_duplicate() const noexcept {
+        return refusal && refusal->reason() == close_reason::replaced &&
+               (is_proven || !refusal->is_by_peer());
+    }
+};
+
+class greeter {
+public:
+    /// A check of an authenticated peer. Throws handshake_refused to refuse the peer.
+    using admission = std::function<void(const crdt::replica_id& peer)>;
+
+    /// All arguments must outlive the greeter. If `who.self` changes, handshakes in progress fail. `credentials`
+    /// is null if TLS is off, and must also outlive the connections.
+    greeter(net::loop& owner, const handshake_options& who, const session_options& how,
+            const cluster_view& view, mesh_counters& counters,
+            const link_credentials* credentials = nullptr) noexcept
+        : loop_(owner), who_(who), options_(how), view_(view), counters_(counters),
+          credentials_(credentials) {}
+
+    greeter(const greeter&) = delete;
+    greeter& operator=(const greeter&) = delete;
+
+    /// Runs a handshake, and tells a refused peer the reason. `secret` selects the secret that a dialer authenticates
+    /// with: 0 for `handshake_options::secret`, `n` for `secret_fallbacks[n - 1]`. `frames` must live until the await
+    /// returns. Throws only errc::canceled.
+    [[nodiscard]] net::task<greeting> greet(frame_stream& frames, handshake::side side, std::size_t secret,
+                                            admission admit);
+
+    /// Number of accepted connections whose handshakes are in progress.
+    [[nodiscard]] std::size_t strangers() const noexcept { return strangers_.size(); }
+
+private:
+    class stranger {
+    public:
+        stranger(greeter& owner, frame_stream& frames);
+        stranger(const stranger&) = delete;
+        stranger& operator=(const stranger&) = delete;
+        ~stranger();
+
+        /// Closes the connection. Precondition: the greeter has removed this stranger from its list.
+        void evict() noexcept;
+
+        /// Ends a TLS handshake, during which the transport does not own the socket.
+        net::event evicted;
+
+    private:
+        greeter& owner_;
+        frame_stream& frames_;
+        std::list<stranger*>::iterator place_;
+    };
+
+    struct attempt;
+
+    [[nodiscard]] net::task<> shake_hands(attempt& with);
+    /// Puts TLS below the frames, if this node's mode and the peer's first bytes call for it.
+    [[nodiscard]] net::task<> secure(attempt& with);
+    [[nodiscard]] net::task<> exchange_frames(attempt& with);
+    void evict_oldest_stranger();
+
+    net::loop& loop_;
+    const handshake_options& who_;
+    const session_options& options_;
+    const cluster_view& view_;
+    mesh_counters& counters_;
+    const link_credentials* credentials_;
+    /// Oldest first; at most session_options::strangers_max.
+    std::list<stranger*> strangers_;
+    /// See codec::admission_terms::was_refused.
+    bool was_refused_ = false;
+};
+
+} // namespace phoenix::replication

@@ -1,0 +1,29 @@
+#include <phoenix/replication/transport/mesh_state.hpp>
+
+#include <phoenix/replication/core/number_max.hpp>
+
+#include <cstdint>
+#include <utility>
+
+namespace phoenix::replication {
+
+mesh_state::mesh_state(net::loop& owner, handshake_options identity, session_options how, mesh_handler& user)
+    : loop(owner), who(std::move(identity)), options(std::move(how)), handler(user),
+      sessions(who.self.node, options.clients_max) {
+    who.validate();
+    options.validate();
+    if (options.compression == link_compression::none) {
+        who.compressions = 0;
+    }
+    credentials = credentials_of(who);
+}
+
+void mesh_state::check_overtaken(const session_closed& closed) const {
+    const std::uint64_t highest = closed.highest_incarnation();
+    // An incarnation above number_max is invalid, so such a report is ignored.
+    if (closed.is_by_peer() && highest >= who.self.incarnation && highest <= number_max) {
+        handler.overtaken(highest);
+    }
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,268 @@
+#include <phoenix/replication/transport/protocol_host.hpp>
+
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/number_max.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <utility>
+#include <variant>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+/// Frame kinds below this value are handled by the session, not by protocols.
+constexpr auto first_kind = static_cast<std::uint8_t>(codec::frame_kind::report);
+
+/// Kinds at or above this value are for protocols that are not part of Phoenix.
+constexpr std::uint8_t first_own_kind = 192;
+
+constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
+
+[[nodiscard]] bool is_acknowledgement(codec::frame_kind kind) noexcept {
+    using enum codec::frame_kind;
+    return kind == report || kind == batch_ack || kind == transfer_ack;
+}
+
+[[nodiscard]] link_peer describe_peer(session& with) {
+    const session_peer& peer = with.peer();
+    return {peer.replica, peer.window_bytes, peer.features, peer.abilities, [&with] {
+                return with.queued_control_bytes();
+            }};
+}
+
+} // namespace
+
+protocol_host::~protocol_host() {
+    for (const hosted& each : protocols_) {
+        each.self->set_host({});
+    }
+}
+
+void protocol_host::add(protocol& added) {
+    for (const codec::frame_kind kind : added.kinds()) {
+        const auto number = static_cast<std::uint8_t>(kind);
+        const bool is_known = number >= first_own_kind || !codec::to_text(kind).empty();
+        if (number < first_kind || !is_known || by_kind_[number] != nullptr) {
+            throw_error(errc::invalid_options,
+                        "adding a protocol: expected unused frame kinds of 192 or above, found " +
+                            std::to_string(number));
+        }
+    }
+    protocols_.push_back({&added});
+    for (const codec::frame_kind kind : added.kinds()) {
+        by_kind_[static_cast<std::uint8_t>(kind)] = &added;
+    }
+}
+
+void protocol_host::link_up(net::monotonic_time now, session& added, bool is_held_back) {
+    const link_id link = link_of(added);
+    const link_peer peer = describe_peer(added);
+    std::uint64_t windows = 0;
+    for (const hosted& each : protocols_) {
+        windows += capped(each.self->bulk_window());
+    }
+    added.set_bulk_window(windows);
+    try {
+        for (const hosted& each : protocols_) {
+            if (peer.is_visitor() ? each.self->serves_visitors()
+                                  : !is_held_back || each.self->serves_outsiders()) {
+                each.self->link_up(now, link, peer);
+            }
+        }
+        links_.emplace(link, &added);
+    } catch (...) {
+        for (const hosted& each : protocols_) {
+            each.self->link_down(now, link);
+        }
+        throw;
+    }
+}
+
+void protocol_host::open(net::monotonic_time now, session& held) {
+    const link_peer peer = describe_peer(held);
+    try {
+        for (const hosted& each : protocols_) {
+            if (!each.self->serves_outsiders()) {
+                each.self->link_up(now, link_of(held), peer);
+            }
+        }
+    } catch (...) {
+        for (const hosted& each : protocols_) {
+            if (!each.self->serves_outsiders()) {
+                each.self->link_down(now, link_of(held));
+            }
+        }
+        throw;
+    }
+}
+
+void protocol_host::link_down(net::monotonic_time now, const session& gone) noexcept {
+    const link_id link = link_of(gone);
+    if (links_.erase(link) > 0) {
+        for (const hosted& each : protocols_) {
+            each.self->link_down(now, link);
+        }
+    }
+}
+
+void protocol_host::receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
+                            bool is_held_back) {
+    protocol* const owner = by_kind_[static_cast<std::uint8_t>(frame.kind())];
+    if (owner != nullptr && from.peer().is_visitor() && !owner->serves_visitors()) {
+        throw_error(errc::protocol_violation,
+                    "expected only questions from a visitor, found a frame of kind " +
+                        std::to_string(static_cast<int>(frame.kind())));
+    }
+    if (is_held_back && owner != nullptr && !owner->serves_outsiders()) {
+        throw_error(errc::protocol_violation,
+                    "expected no data before both nodes have admitted each other, found a frame of kind " +
+                        std::to_string(static_cast<int>(frame.kind())));
+    }
+    if (owner != nullptr) {
+        received_by_kind_[static_cast<std::uint8_t>(frame.kind())].add(
+            {1, codec::frame_bytes(frame.payload().size())});
+        owner->receive(now, link_of(from), frame);
+    } else if (!codec::is_optional(frame.kind())) {
+        throw_error(errc::protocol_violation,
+                    "expected a frame of a protocol that this node has, found kind " +
+                        std::to_string(static_cast<int>(frame.kind())));
+    }
+}
+
+bool protocol_host::tick(net::monotonic_time now, const closer& close) {
+    bool has_sent = false;
+    for (hosted& each : protocols_) {
+        each.retry = net::no_deadline;
+        try {
+            each.self->tick(now, out_);
+        } catch (const std::exception& e) {
+            each.retry = net::later(now, retry_pause);
+            ++each.failures;
+            loop_.log(net::log_level::error, node_component, "protocol_failed",
+                      std::string("a protocol failed, and is called again within a second: ") + e.what(),
+                      {{"node", node_}, {"reason", e.what()}});
+        }
+        if (out_.empty()) {
+            continue;
+        }
+        has_sent = has_sent || std::ranges::any_of(out_.frames, [](const protocol_output::outgoing& sent) {
+                       return !is_acknowledgement(sent.frame.kind());
+                   });
+        flush(close, each.sent);
+        out_.clear();
+    }
+    return has_sent;
+}
+
+void protocol_host::flush(const closer& close, traffic& sent) {
+    for (protocol_output::outgoing& each : out_.frames) {
+        session* const to = find(each.link);
+        if (to == nullptr) {
+            continue;
+        }
+        const std::uint32_t bytes = each.frame.header().length;
+        const std::uint32_t bytes_max = to->peer().abilities.frame_bytes_max;
+        if (bytes_max != 0 && bytes > bytes_max) {
+            // The peer would close the session on receiving this frame, and that would affect all protocols.
+            loop_.log(net::log_level::error, node_component, "frame_too_large",
+                      "a frame of kind " + std::to_string(static_cast<int>(each.frame.kind())) +
+                          " is not sent: node " + std::to_string(to->peer().replica.node) +
+                          " accepts at most " + std::to_string(bytes_max) + " bytes, found " +
+                          std::to_string(bytes),
+                      {{"node", node_}, {"peer", to->peer().replica.node}, {"bytes", std::uint64_t{bytes}}});
+            continue;
+        }
+        sent.add({1, each.frame.bytes().size()});
+        to->send(std::move(each.frame));
+    }
+    for (const protocol_output::log_record& each : out_.records) {
+        log(each);
+    }
+    for (const protocol_output::failed_link& each : out_.failed) {
+        if (session* const broken = find(each.link)) {
+            close(*broken, each);
+        }
+    }
+}
+
+void protocol_host::log(const protocol_output::log_record& record) {
+    if (!loop_.log_messages().enabled(record.level)) {
+        return;
+    }
+    std::vector<net::log_field> fields{{"node", node_}};
+    for (const protocol_output::log_field& each : record.fields) {
+        std::visit([&](const auto& value) { fields.push_back({each.name, value}); }, each.value);
+    }
+    loop_.log(record.level, node_component, record.key, record.text, fields);
+}
+
+net::monotonic_time protocol_host::next_tick() const noexcept {
+    net::monotonic_time next = net::no_deadline;
+    for (const hosted& each : protocols_) {
+        next = std::min(next, each.retry != net::no_deadline ? each.retry : each.self->next_tick());
+    }
+    return next;
+}
+
+bool protocol_host::delays_stop() const noexcept {
+    return std::ranges::any_of(protocols_, [](const hosted& each) { return each.self->delays_stop(); });
+}
+
+void protocol_host::set_leaving(leaving_step step) {
+    for (const hosted& each : protocols_) {
+        each.self->set_leaving(step);
+    }
+}
+
+std::string protocol_host::leaving_obstacle() const {
+    for (const hosted& each : protocols_) {
+        if (std::string found = each.self->leaving_obstacle(); !found.empty()) {
+            return found;
+        }
+    }
+    return {};
+}
+
+bool protocol_host::has_unsent() const noexcept {
+    return std::ranges::any_of(links_, [](const auto& each) { return each.second->has_unsent(); });
+}
+
+void protocol_host::write_metrics(telemetry::metric_writer& out) const {
+    struct totals {
+        traffic sent;
+        traffic received;
+        std::uint64_t failures = 0;
+    };
+
+    std::map<std::string_view, totals> by_name;
+    for (const hosted& each : protocols_) {
+        totals& sum = by_name[each.self->name()];
+        sum.sent.add(each.sent);
+        sum.failures += each.failures;
+        for (const codec::frame_kind kind : each.self->kinds()) {
+            sum.received.add(received_by_kind_[static_cast<std::uint8_t>(kind)]);
+        }
+    }
+    auto frames = out.counter("phoenix_protocol_frames_total", "Frames of a protocol, on all links.");
+    auto bytes = out.counter("phoenix_protocol_bytes_total", "Size of these frames, without compression.");
+    auto failures =
+        out.counter("phoenix_protocol_failures_total", "Exceptions that a protocol's tick() threw.");
+    for (const auto& [name, sum] : by_name) {
+        const telemetry::label named{"protocol", std::string(name)};
+        frames.add({{"direction", "out"}, named}, sum.sent.frames);
+        frames.add({{"direction", "in"}, named}, sum.received.frames);
+        bytes.add({{"direction", "out"}, named}, sum.sent.bytes);
+        bytes.add({{"direction", "in"}, named}, sum.received.bytes);
+        failures.add({named}, sum.failures);
+    }
+}
+
+session* protocol_host::find(link_id link) const noexcept {
+    const auto found = links_.find(link);
+    return found != links_.end() ? found->second : nullptr;
+}
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,125 @@
+// Passes frames between the protocols of a node and its sessions.
+//
+//   protocol_host protocols(loop);
+//   protocols.add(delta);
+//   protocols.link_up(now, opened);                 // a session
+//   protocols.receive(now, session, frame);
+//   protocols.tick(now, close);
+//
+// Use it only on the loop's thread.
+#pragma once
+
+#include <phoenix/codec/frame.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/transport/session.hpp>
+#include <phoenix/replication/telemetry/metric_writer.hpp>
+
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication::detail {
+
+/// The component name in the log records of a node and its protocols.
+inline constexpr std::string_view node_component = "replication.node";
+
+class protocol_host {
+public:
+    /// Closes a session for which a protocol has called protocol_output::fail().
+    using closer = std::function<void(session& which, const protocol_output::failed_link& why)>;
+
+    /// `node` is the id of this node, for the log.
+    explicit protocol_host(net::loop& owner, std::uint64_t node = 0) noexcept : loop_(owner), node_(node) {}
+
+    protocol_host(const protocol_host&) = delete;
+    protocol_host& operator=(const protocol_host&) = delete;
+    ~protocol_host();
+
+    /// Adds a protocol, which must outlive the host. Throws errc::invalid_options if one of its frame kinds
+    /// is in use already, or would be refused by peers.
+    void add(protocol& added);
+
+    /// Adds a session to all protocols. If one of them throws, removes the session from every protocol and rethrows.
+    /// If `is_held_back` is true, only the protocols that serve outsiders get the session until open() is called.
+    void link_up(net::monotonic_time now, session& added, bool is_held_back = false);
+
+    /// Adds a session that was held back to the remaining protocols. If one of them throws, removes the session from
+    /// these protocols and rethrows.
+    void open(net::monotonic_time now, session& held);
+
+    /// Removes a session from all protocols. Does nothing if the session is not up.
+    void link_down(net::monotonic_time now, const session& gone) noexcept;
+
+    /// Passes a frame to its protocol. Propagates the protocol's exceptions. Throws errc::protocol_violation if a
+    /// visitor (admin_client.hpp) or a session that is held back may not send this kind of frame, or if the kind is unknown
+    /// and not optional. Frames of unknown optional kinds are skipped.
+    void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
+                 bool is_held_back = false);
+
+    /// Calls tick() of all protocols, and sends their output. Returns true if the output contained frames other than
+    /// reports and acknowledgements. An exception of one protocol does not affect the others.
+    bool tick(net::monotonic_time now, const closer& close);
+
+    [[nodiscard]] net::monotonic_time next_tick() const noexcept;
+
+    /// True if delays_stop() is true for any protocol.
+    [[nodiscard]] bool delays_stop() const noexcept;
+
+    void set_leaving(leaving_step step);
+
+    /// Returns the first protocol::leaving_obstacle() that is not empty, if any.
+    [[nodiscard]] std::string leaving_obstacle() const;
+
+    /// True if some outgoing frames have not been handed to the kernel yet.
+    [[nodiscard]] bool has_unsent() const noexcept;
+
+    /// Returns null if the link is not up.
+    [[nodiscard]] session* find(link_id link) const noexcept;
+
+    [[nodiscard]] static link_id link_of(const session& which) noexcept {
+        return link_id{static_cast<std::uint64_t>(which.id())};
+    }
+
+    /// Writes the frames, bytes and failures of each protocol.
+    void write_metrics(telemetry::metric_writer& out) const;
+
+private:
+    struct traffic {
+        std::uint64_t frames = 0;
+        /// Including headers, before compression.
+        std::uint64_t bytes = 0;
+
+        void add(const traffic& more) noexcept {
+            frames += more.frames;
+            bytes += more.bytes;
+        }
+    };
+
+    struct hosted {
+        protocol* self;
+        /// The time to call tick() again after an exception; `no_deadline` if there was no exception.
+        net::monotonic_time retry = net::no_deadline;
+        traffic sent = {};
+        std::uint64_t failures = 0;
+    };
+
+    void flush(const closer& close, traffic& sent);
+    void log(const protocol_output::log_record& record);
+
+    net::loop& loop_;
+    const std::uint64_t node_;
+    std::vector<hosted> protocols_;
+    std::array<protocol*, 256> by_kind_{};
+    std::array<traffic, 256> received_by_kind_{};
+    std::map<link_id, session*> links_;
+    /// The output of one protocol in tick(). Kept between the calls only to reuse its memory.
+    protocol_output out_;
+};
+
+} // namespace phoenix::replication::detail

@@ -1,0 +1,363 @@
+#include <phoenix/replication/transport/session.hpp>
+
+#include <phoenix/codec/frame_compression.hpp>
+#include <phoenix/codec/session_messages.hpp>
+#include <phoenix/config.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/identity.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// After a compressed block of at least this size, the session lets other tasks run.
+constexpr std::size_t long_block_bytes = 32 * 1024;
+
+/// Limit on the bytes of large objects that a session transfers per turn of the loop, in each direction. Other frames
+/// are not limited: a node can produce megabytes of such frames in one turn, and its links must keep up.
+constexpr std::size_t part_bytes_a_turn = 512 * 1024;
+
+[[nodiscard]] bool is_object_part(codec::frame_kind kind) noexcept {
+    return kind == codec::frame_kind::batch_part || kind == codec::frame_kind::transfer_part;
+}
+
+/// Minimum size of a sample that shows how well a method compresses.
+constexpr std::size_t sample_bytes_min = 16 * 1024;
+
+/// True for the session's own frames, such as pings. They are sent at once, so they never wait for compression.
+[[nodiscard]] bool is_urgent(const codec::frame& which) noexcept {
+    return which.kind() < codec::frame_kind::report;
+}
+
+[[nodiscard]] std::uint32_t payload_limit_of(const session_peer& peer) noexcept {
+    const std::uint32_t accepted = peer.abilities.frame_bytes_max;
+    return accepted != 0 ? accepted : codec::limits().frame_bytes_max;
+}
+
+/// True if a frame_stream has failed to unpack a frame, as opposed to having received damaged bytes.
+[[nodiscard]] bool is_unpacking_error(const std::error_code& code) noexcept {
+    return code == codec::errc::bad_compression || code == codec::errc::unsupported_compression ||
+           code == codec::errc::malformed_message;
+}
+
+} // namespace
+
+session::session(net::loop& owner, session_id id, frame_stream connection, session_peer peer,
+                 handshake::side which, std::string address, const session_options& how)
+    : loop_(owner), id_(id), frames_(std::move(connection)), peer_(std::move(peer)), side_(which),
+      address_(std::move(address)), options_(how),
+      shortens_(how.compression != link_compression::none &&
+                (peer_.compressions & codec::short_forms_bit) != 0),
+      shortener_(to_wire(peer_.local_replica), to_wire(peer_.replica), payload_limit_of(peer_)),
+      expander_(to_wire(peer_.replica), to_wire(peer_.local_replica), frames_.limits()),
+      packer_(std::min(how.packing_window_bytes, peer_.packing_window_bytes),
+              codec::packable_bytes(payload_limit_of(peer_))),
+      choice_(how.compression, peer_.compressions & codec::supported_compressions(),
+              std::min(how.packing_window_bytes, peer_.packing_window_bytes)),
+      heard_(owner.now()) {
+    if (how.compression != link_compression::none) {
+        frames_.accept_packed(how.packing_window_bytes);
+    }
+}
+
+void session::send(codec::frame frame) {
+    if (ending_) {
+        return;
+    }
+    frames_.record_sent(frame);
+    if (shortens_) {
+        frame = shortener_.shorten(std::move(frame));
+    }
+    (frame.on() == codec::lane::control ? control_ : bulk_).push(std::move(frame));
+    has_output_.set();
+    if (control_.bytes > options_.control_bytes_max && !PHOENIX_PLANTED(violates_control_limit)) {
+        end(session_closed(close_reason::too_slow, "more than " + std::to_string(options_.control_bytes_max) +
+                                                       " bytes of control frames were left unread"));
+    }
+    if (bulk_.bytes > bulk_window_ && bulk_.bytes - bulk_window_ > options_.bulk_bytes_max) {
+        end(session_closed(close_reason::too_slow,
+                           "more than " + std::to_string(bulk_window_ + options_.bulk_bytes_max) +
+                               " bytes of bulk frames were left unread"));
+    }
+    PHOENIX_ASSERT(ending_ || control_.bytes <= options_.control_bytes_max,
+                   "the backlog of control frames stays within its limit", control_.bytes,
+                   options_.control_bytes_max);
+}
+
+void session::queue::push(codec::frame frame) {
+    bytes += frame.bytes().size();
+    frames.push_back(std::move(frame));
+}
+
+codec::frame session::queue::pop() {
+    codec::frame first = std::move(frames.front());
+    frames.pop_front();
+    bytes -= first.bytes().size();
+    return first;
+}
+
+void session::end(const session_closed& why) {
+    if (ending_) {
+        return;
+    }
+    ending_.emplace(why);
+    bulk_ = {};
+    packer_.clear();
+    control_.push(ending_->bye());
+    frames_.record_sent(control_.frames.back());
+    has_output_.set();
+    is_ending_.set();
+}
+
+bool session::is_silent() const noexcept {
+    return connection().received_bytes() == heard_bytes_ &&
+           (loop_.now() - heard_) / 2 >= options_.ping_interval;
+}
+
+void session::throw_end() const {
+    throw session_closed(*ending_);
+}
+
+net::task<> session::run(session_receiver& receiver) {
+    std::exception_ptr failure;
+    try {
+        co_await net::with_scope(&session::serve, this, &receiver);
+    } catch (...) {
+        failure = std::current_exception();
+    }
+    if (net::loop::is_cancellation(failure)) {
+        // A stopped coroutine cannot wait, so try_write() copies the frame into the send buffer, if there is room.
+        const codec::frame bye =
+            session_closed(close_reason::leaving, "the program is stopping the node").bye();
+        frames_.record_sent(bye);
+        static_cast<void>(frames_.try_write(bye));
+    } else if (ending_) {
+        throw_end(); // the peer may have closed the connection for the same reason, before the bye was sent
+    }
+    std::rethrow_exception(failure);
+}
+
+net::task<> session::serve(net::scope& children, session* self, session_receiver* receiver) {
+    children.spawn(self->write());
+    children.spawn(self->watch(*receiver));
+    children.spawn(self->enforce_close_timeout());
+    try {
+        co_await self->read(*receiver);
+    } catch (const std::system_error& e) {
+        if (!is_unpacking_error(e.code())) {
+            throw;
+        }
+        self->end(session_closed(close_reason::protocol_violation, e.what()));
+    }
+    // Nothing more can be read, but the bye still has to be written.
+    co_await self->enforce_close_timeout();
+}
+
+net::task<> session::read(session_receiver& receiver) {
+    net::turn_budget budget(loop_, part_bytes_a_turn);
+    for (;;) {
+        std::optional<codec::received_frame> received = frames_.next();
+        if (!received) {
+            received = co_await frames_.read();
+        }
+        if (!received) {
+            net::throw_error(net::errc::end_of_stream, "the peer gave no reason");
+        }
+        try {
+            handle(receiver, expand(*received));
+        } catch (const session_closed&) {
+            throw;
+        } catch (const std::exception& e) {
+            end(session_closed(close_reason::protocol_violation, e.what()));
+        }
+        if (is_object_part(received->kind()) && budget.spend(received->header().length)) [[unlikely]] {
+            co_await net::next_turn();
+        } else if (frames_.unpacked_bytes() - yielded_at_ >= long_block_bytes) {
+            // A few compressed bytes can expand into many frames, so yield to other tasks after each large block.
+            yielded_at_ = frames_.unpacked_bytes();
+            co_await net::yield();
+        }
+    }
+}
+
+codec::received_frame session::expand(const codec::received_frame& frame) {
+    const bool expands = options_.compression != link_compression::none;
+    const codec::received_frame plain = expands ? expander_.expand(frame) : frame;
+    if (codec::is_compressed(plain.kind())) [[unlikely]] {
+        codec::throw_error(codec::errc::unsupported_compression,
+                           "expected only the compressions that the welcome lists, found a frame of kind " +
+                               std::string(codec::to_text(plain.kind())));
+    }
+    return plain;
+}
+
+void session::handle(session_receiver& receiver, const codec::received_frame& frame) {
+    frames_.record_received(frame);
+    if (ending_) {
+        return;
+    }
+    if (frame.kind() == codec::frame_kind::ping) {
+        send(codec::encode(codec::pong{codec::decode<codec::ping>(frame.payload(), {}).token}));
+        receiver.ping_received(*this);
+    } else if (frame.kind() == codec::frame_kind::pong) {
+        if (codec::decode<codec::pong>(frame.payload(), {}).token == pings_) {
+            round_trip_ = loop_.now() - pinged_;
+        }
+    } else if (frame.kind() == codec::frame_kind::bye) {
+        auto told = codec::decode<codec::bye>(frame.payload(), {});
+        if (peer_.is_visitor()) {
+            // Only a node may tell this node that it is overtaken, or not a member.
+            told.code = static_cast<std::uint16_t>(close_reason::leaving);
+            told.highest_incarnation = 0;
+        }
+        throw session_closed(told);
+    } else {
+        receiver.received(*this, frame);
+    }
+}
+
+void session::update_choice() {
+    transport_progress progress = connection().progress();
+    progress.write_time = write_time_;
+    choice_.observe(loop_.now(), raw_bytes_, progress);
+    if (!choice_.wants_sample()) {
+        return;
+    }
+    std::vector<std::byte> sample;
+    for (const codec::frame& each : bulk_.frames) {
+        if (sample.size() == codec::packed_bytes_max) {
+            break;
+        }
+        const codec::frame packable = codec::compressible(each);
+        const std::span<const std::byte> bytes = packable.bytes();
+        const std::size_t taken = std::min(bytes.size(), codec::packed_bytes_max - sample.size());
+        sample.insert(sample.end(), bytes.begin(), bytes.begin() + static_cast<std::ptrdiff_t>(taken));
+    }
+    if (sample.size() >= sample_bytes_min) {
+        choice_.try_methods(sample, [this] { return loop_.backend().now(); });
+    }
+}
+
+codec::frame session::next_output() {
+    // Between two blocks, control frames overtake the rest of a large bulk frame.
+    const bool may_overtake = !packer_.empty() && packer_.last_lane() == codec::lane::bulk;
+    if (!control_.frames.empty() && (may_overtake || is_urgent(control_.frames.front()))) {
+        return control_.pop();
+    }
+    const codec::compression method = choice_.method();
+    if (method == codec::compression::none && packer_.empty()) {
+        return (!control_.frames.empty() ? control_ : bulk_).pop();
+    }
+    fill_block();
+    return pack_block(method != codec::compression::none ? method : packer_.method());
+}
+
+void session::fill_block() {
+    while (!packer_.is_full()) {
+        if (!control_.frames.empty()) {
+            if (is_urgent(control_.frames.front())) {
+                return;
+            }
+            packer_.add(control_.pop());
+        } else if (!bulk_.frames.empty()) {
+            packer_.add(bulk_.pop());
+        } else {
+            return;
+        }
+    }
+}
+
+codec::frame session::pack_block(codec::compression method) {
+    // loop::now() does not advance during a turn of the loop, so the time is read from the backend.
+    const net::monotonic_time begun = loop_.backend().now();
+    codec::frame packed = packer_.pack(method);
+    packing_.time += loop_.backend().now() - begun;
+    packing_.raw_bytes += packed.header().raw_length;
+    packing_.packed_bytes += packed.bytes().size();
+    return packed;
+}
+
+net::task<> session::write() {
+    net::turn_budget budget(loop_, part_bytes_a_turn);
+    bool is_sending_parts = false;
+    for (;;) {
+        while (queued_bytes() > 0) {
+            if (choice_.is_due(loop_.now(), raw_bytes_)) {
+                update_choice();
+            }
+            if (!bulk_.frames.empty()) {
+                is_sending_parts = is_object_part(bulk_.frames.front().kind());
+            }
+            const codec::frame next = next_output();
+            if (!frames_.try_write(next)) {
+                const net::monotonic_time begun = loop_.now();
+                is_blocked_ = true;
+                co_await frames_.write(next);
+                is_blocked_ = false;
+                write_time_ += loop_.now() - begun;
+            }
+            raw_bytes_ += next.header().raw_length;
+            // Compressing a long block takes up to a millisecond, so count its bytes twice, and let other tasks run.
+            const std::size_t bytes = next.header().raw_length;
+            const bool is_long_block = bytes >= long_block_bytes && next.kind() == codec::frame_kind::packed;
+            if (is_sending_parts && budget.spend(is_long_block ? 2 * bytes : bytes)) [[unlikely]] {
+                co_await net::next_turn();
+            } else if (is_long_block) {
+                co_await net::yield();
+            }
+        }
+        if (ending_) {
+            co_await frames_.connection().flush();
+            throw_end();
+        }
+        co_await has_output_.wait();
+        has_output_.reset();
+    }
+}
+
+net::task<> session::watch(session_receiver& receiver) {
+    pinged_ = loop_.now();
+    for (;;) {
+        // With a recovery time, the session checks for silence more often than it sends pings.
+        const net::nanoseconds recovery = options_.recovery_time;
+        const bool is_hurried = recovery.count() > 0;
+        const net::nanoseconds until_ping = options_.ping_interval - (loop_.now() - pinged_);
+        const net::nanoseconds pause = is_hurried ? std::min(until_ping, recovery / 20) : until_ping;
+        co_await net::sleep_for(pause);
+        const net::monotonic_time now = loop_.now();
+        if (const std::uint64_t received = connection().received_bytes(); received != heard_bytes_) {
+            heard_bytes_ = received;
+            heard_ = now;
+        }
+        if (now - heard_ >= options_.silence_max || (is_hurried && now - heard_ >= recovery * 2 / 5)) {
+            // end() is not used, since a silent peer would not read the reason.
+            throw session_closed(close_reason::too_slow,
+                                 "nothing came from the peer for " +
+                                     std::to_string((now - heard_) / std::chrono::milliseconds(1)) + " ms");
+        }
+        // An idle link gets further pings, so that a healthy peer is never silent for long.
+        if (!is_hurried || now - pinged_ >= options_.ping_interval ||
+            now - std::max(heard_, pinged_) >= recovery / 10) {
+            pinged_ = now;
+            send(codec::encode(codec::ping{++pings_}));
+            receiver.ping_sent(*this);
+        }
+    }
+}
+
+net::task<> session::enforce_close_timeout() {
+    co_await is_ending_.wait();
+    co_await net::sleep_for(options_.close_timeout);
+    throw_end();
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,204 @@
+// One authenticated connection to a peer: two outgoing lanes, incoming frames, and a liveness check.
+//
+//   session talk(loop, id, std::move(frames), peer, side, address, options);
+//   talk.send(frame);                       // never waits
+//   co_await talk.run(receiver);            // until it ends; throws the reason
+//
+// Each frame belongs to the control lane or to the bulk lane. Control frames overtake the bulk frames in the session's
+// queue, but not those that were passed to the transport already. The session handles pings, pongs and the peer's
+// reason for closing; every other frame goes to the receiver. The session ends if the backlog of a lane exceeds its
+// limit: session_options::control_bytes_max or bulk_bytes_max. Use only on the loop's thread.
+//
+// Frames can be compressed in two steps, which neither the sender nor the receiver sees: they are shortened when they are
+// queued (codec/frame_shortener.hpp), and packed when they are written (compression_choice.hpp). Pings, pongs and the reason
+// for closing are never compressed.
+#pragma once
+
+#include <phoenix/codec/frame.hpp>
+#include <phoenix/codec/frame_shortener.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/transport/frame_compressor.hpp>
+#include <phoenix/replication/transport/frame_stream.hpp>
+#include <phoenix/replication/transport/handshake.hpp>
+#include <phoenix/replication/transport/link_compression.hpp>
+#include <phoenix/replication/transport/compression_choice.hpp>
+#include <phoenix/replication/transport/session_options.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <string>
+
+namespace phoenix::replication {
+
+/// The number of a session: a node numbers its sessions in the order of their creation, and never reuses a number.
+enum class session_id : std::uint64_t {};
+
+class session;
+
+class session_receiver {
+public:
+    virtual ~session_receiver() = default;
+
+    /// Handles a frame, which is valid during the call. An exception ends the session, and what() is sent to the peer.
+    virtual void received(session& from, const codec::received_frame& frame) = 0;
+
+    /// Called for each ping that arrives, and for each ping that the session sends.
+    virtual void ping_received(const session& /*from*/) noexcept {}
+
+    virtual void ping_sent(const session& /*to*/) noexcept {}
+};
+
+class session {
+public:
+    /// `how` must outlive the session.
+    session(net::loop& owner, session_id id, frame_stream connection, session_peer peer,
+            handshake::side which, std::string address, const session_options& how);
+
+    session(const session&) = delete;
+    session& operator=(const session&) = delete;
+
+    [[nodiscard]] session_id id() const noexcept { return id_; }
+
+    [[nodiscard]] const session_peer& peer() const noexcept { return peer_; }
+
+    [[nodiscard]] handshake::side side() const noexcept { return side_; }
+
+    /// The address at which the peer was dialled, or from which it connected.
+    [[nodiscard]] const std::string& address() const noexcept { return address_; }
+
+    /// Queues a frame. Does nothing if the session is ending.
+    void send(codec::frame frame);
+
+    /// Shares the work of shortening batches with other sessions. `cache` must outlive all calls of send().
+    void use_cache(codec::short_batch_cache& cache) noexcept { shortener_.use_cache(cache); }
+
+    /// Lets this many bytes of bulk frames wait, in addition to session_options::bulk_bytes_max.
+    void set_bulk_window(std::uint64_t bytes) noexcept { bulk_window_ = bytes; }
+
+    /// Ends the session: drops queued bulk frames, and tries for at most session_options::close_timeout to
+    /// send the reason to the peer. run() then throws. Does nothing if the session is ending already.
+    void end(const session_closed& why);
+
+    [[nodiscard]] bool is_ending() const noexcept { return ending_.has_value(); }
+
+    /// Serves until the session ends, and then throws the reason: session_closed if one side closed the session,
+    /// errc::canceled if this coroutine was cancelled, or the error of the transport or of a malformed frame.
+    [[nodiscard]] net::task<> run(session_receiver& receiver);
+
+    [[nodiscard]] const transport& connection() const noexcept { return frames_.connection(); }
+
+    [[nodiscard]] transport& connection() noexcept { return frames_.connection(); }
+
+    struct traffic {
+        std::uint64_t received_bytes = 0;
+        std::uint64_t sent_bytes = 0;
+    };
+
+    /// The traffic of this session, plus that of earlier sessions with the same peer process.
+    [[nodiscard]] traffic total() const noexcept {
+        return {earlier_.received_bytes + connection().received_bytes(),
+                earlier_.sent_bytes + connection().sent_bytes()};
+    }
+
+    void set_earlier(const traffic& earlier) noexcept { earlier_ = earlier; }
+
+    /// The latest round-trip time of a ping; zero if none was measured yet. A pong is ignored if a newer ping was sent.
+    [[nodiscard]] net::nanoseconds round_trip() const noexcept { return round_trip_; }
+
+    [[nodiscard]] std::size_t queued_control_bytes() const noexcept { return control_.bytes; }
+
+    /// Number of queued bytes in both lanes, before packing. Bytes that were passed to the transport do not count.
+    [[nodiscard]] std::size_t queued_bytes() const noexcept {
+        return control_.bytes + bulk_.bytes + packer_.waiting_bytes();
+    }
+
+    /// The compression of the frames that this session has sent.
+    [[nodiscard]] packing_figures packing() const noexcept {
+        packing_figures found = packing_;
+        found.method = choice_.method();
+        return found;
+    }
+
+    /// True while a frame waits for room in the transport.
+    [[nodiscard]] bool is_blocked() const noexcept { return is_blocked_; }
+
+    /// True if nothing has arrived for two ping intervals, although a healthy peer answers each ping.
+    [[nodiscard]] bool is_silent() const noexcept;
+
+    /// True if the kernel has not taken all frames yet.
+    [[nodiscard]] bool has_unsent() const noexcept {
+        return queued_bytes() + connection().queued_bytes() > 0;
+    }
+
+private:
+    [[nodiscard]] static net::task<> serve(net::scope& children, session* self, session_receiver* receiver);
+    [[nodiscard]] net::task<> read(session_receiver& receiver);
+    [[nodiscard]] net::task<> write();
+    [[nodiscard]] net::task<> watch(session_receiver& receiver);
+    [[nodiscard]] net::task<> enforce_close_timeout();
+
+    void update_choice();
+    [[nodiscard]] codec::frame next_output();
+    [[nodiscard]] codec::frame pack_block(codec::compression method);
+    void fill_block();
+    [[nodiscard]] codec::received_frame expand(const codec::received_frame& frame);
+    void handle(session_receiver& receiver, const codec::received_frame& frame);
+    [[noreturn]] void throw_end() const;
+
+    net::loop& loop_;
+    session_id id_;
+    frame_stream frames_;
+    session_peer peer_;
+    handshake::side side_;
+    std::string address_;
+    const session_options& options_;
+
+    struct queue {
+        std::deque<codec::frame> frames;
+        std::size_t bytes = 0;
+
+        void push(codec::frame frame);
+        [[nodiscard]] codec::frame pop();
+    };
+
+    /// At most session_options::control_bytes_max bytes, unless the session is ending.
+    queue control_;
+    /// At most `bulk_window_` plus session_options::bulk_bytes_max bytes.
+    queue bulk_;
+    std::uint64_t bulk_window_ = 0;
+    net::event has_output_;
+
+    bool shortens_;
+    codec::frame_shortener shortener_;
+    codec::frame_expander expander_;
+    frame_packer packer_;
+    packing_choice choice_;
+    packing_figures packing_;
+    /// Total of bytes that were passed to the transport, before compression.
+    std::uint64_t raw_bytes_ = 0;
+    /// Total time for which frames had to wait for the transport.
+    net::nanoseconds write_time_{0};
+    bool is_blocked_ = false;
+
+    traffic earlier_;
+    std::optional<session_closed> ending_;
+    net::event is_ending_;
+
+    /// The time of the last check that found new data, and the total of received bytes at that time.
+    net::monotonic_time heard_{};
+    std::uint64_t heard_bytes_ = 0;
+    /// The total of unpacked bytes when read() last yielded to other tasks.
+    std::uint64_t yielded_at_ = 0;
+    /// The number of sent pings. Each ping carries its own number as its token.
+    std::uint64_t pings_ = 0;
+    /// The time of the last ping.
+    net::monotonic_time pinged_{};
+    net::nanoseconds round_trip_{0};
+};
+
+} // namespace phoenix::replication

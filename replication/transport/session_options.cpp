@@ -1,0 +1,31 @@
+#include <phoenix/replication/transport/session_options.hpp>
+
+#include <phoenix/codec/compressor.hpp>
+#include <phoenix/replication/core/options_check.hpp>
+
+namespace phoenix::replication {
+
+void session_options::validate() const {
+    constexpr options_check expect("session_options");
+    expect(handshake_deadline.count() > 0, "handshake_deadline", "more than zero");
+    expect(strangers_max > 0, "strangers_max", "at least 1");
+    expect(ping_interval.count() > 0, "ping_interval", "more than zero");
+    expect(silence_max > ping_interval, "silence_max", "more than ping_interval");
+    expect(recovery_time.count() == 0 ||
+               (recovery_time >= std::chrono::milliseconds(100) && recovery_time <= std::chrono::hours(1)),
+           "recovery_time", "zero, or from 100 ms to 1 h");
+    expect(close_timeout.count() > 0, "close_timeout", "more than zero");
+    expect(control_bytes_max > 0, "control_bytes_max", "at least 1");
+    expect(bulk_bytes_max > 0, "bulk_bytes_max", "at least 1");
+    expect(connect_deadline.count() > 0, "connect_deadline", "more than zero");
+    expect(first_pause.count() > 0, "first_pause", "more than zero");
+    expect(longest_pause >= first_pause, "longest_pause", "at least first_pause");
+    expect(recheck_interval.count() > 0, "recheck_interval", "more than zero");
+    expect(resolve_interval.count() > 0, "resolve_interval", "more than zero");
+    expect(packing_window_bytes >= codec::packing_window_min &&
+               packing_window_bytes <= codec::packing_window_max,
+           "packing_window_bytes", "4 KiB to 8 MiB");
+    stream.validate();
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,67 @@
+# checks.txt lists the "laws": scripts that first test themselves, and then check a convention in the source tree.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/checks.txt")
+file(STRINGS checks.txt laws)
+foreach(law IN LISTS laws)
+  phoenix_command_test(lint/${law} "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/${law}.py")
+endforeach()
+set_tests_properties(lint/formatting PROPERTIES SKIP_RETURN_CODE 77)
+
+# Each header must compile alone: for each one, a source file is generated that includes only this header, twice.
+# A header is skipped if it is the first include of another file in the tree, since that file already proves that the
+# header compiles alone.
+if(PHOENIX_HEADER_CHECKS)
+  set(headers "")
+  set(included_first "")
+  foreach(folder IN LISTS PHOENIX_FOLDERS)
+    file(GLOB_RECURSE files CONFIGURE_DEPENDS RELATIVE "${PROJECT_SOURCE_DIR}"
+      "${PROJECT_SOURCE_DIR}/${folder}/*.hpp" "${PROJECT_SOURCE_DIR}/${folder}/*.cpp")
+    if(NOT PHOENIX_HAS_URING)
+      list(FILTER files EXCLUDE REGEX "^net/uring/")
+    endif()
+    foreach(file IN LISTS files)
+      file(STRINGS "${PROJECT_SOURCE_DIR}/${file}" first LIMIT_COUNT 1 REGEX "^#include")
+      if(first MATCHES "^#include <phoenix/(.*)>")
+        list(APPEND included_first "${CMAKE_MATCH_1}")
+      endif()
+    endforeach()
+    list(FILTER files INCLUDE REGEX "\\.hpp$")
+    list(APPEND headers ${files})
+  endforeach()
+  list(REMOVE_ITEM headers ${included_first})
+  set(sources "")
+  foreach(header IN LISTS headers)
+    set(source "${CMAKE_CURRENT_BINARY_DIR}/headers/${header}.cpp")
+    file(CONFIGURE OUTPUT "${source}" CONTENT "#include <phoenix/${header}>\n#include <phoenix/${header}>\n" @ONLY)
+    list(APPEND sources "${source}")
+  endforeach()
+  add_library(phoenix_headers_alone OBJECT ${sources})
+  target_compile_options(phoenix_headers_alone PRIVATE -O0 -g0)
+  target_link_libraries(phoenix_headers_alone PRIVATE phoenix_warnings phoenix_asio Boost::headers phoenix::net phoenix::codec phoenix::crdt)
+endif()
+
+# Frequent mistakes must produce helpful compiler errors.
+phoenix_command_test(lint/mistakes "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/mistakes/try_mistakes.py"
+  "${CMAKE_CXX_COMPILER}" "${PHOENIX_INCLUDE_DIR}")
+phoenix_command_test(lint/char_order_differs_on_arm "${Python3_EXECUTABLE}" -B
+  "${CMAKE_CURRENT_SOURCE_DIR}/mistakes/try_mistakes.py" "${CMAKE_CXX_COMPILER}" "${PHOENIX_INCLUDE_DIR}"
+  char_order_differs_on_arm.cpp)
+
+# A compiler's memory use is nearly the same in every run, but differs between versions. So the limit is checked only
+# for g++ 12.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
+  phoenix_command_test(lint/compile_memory "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/compile_memory.py"
+    "${CMAKE_CXX_COMPILER}" "${PHOENIX_INCLUDE_DIR}")
+endif()
+
+# Installs this build, and builds a program that uses only find_package(phoenix).
+if(PHOENIX_INSTALL)
+  phoenix_command_test(lint/package "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/package/try_package.py"
+    --cmake "${CMAKE_COMMAND}" --build "${PROJECT_BINARY_DIR}" --compiler "${CMAKE_CXX_COMPILER}"
+    --work "${CMAKE_CURRENT_BINARY_DIR}/package")
+  phoenix_command_test(lint/service "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/service/try_service.py"
+    "${PROJECT_BINARY_DIR}" "-DCMAKE_CXX_COMPILER=${CMAKE_CXX_COMPILER}")
+  # lint/package deletes and rebuilds a library.
+  set_tests_properties(lint/package lint/service PROPERTIES RESOURCE_LOCK installation)
+endif()
+
+phoenix_command_test(lint/dependencies "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/dependencies.py")

@@ -1,0 +1,553 @@
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/agents/cache/cache_service.hpp>
+
+#include "../from_environment.hpp"
+#include "../node/sim_lab.hpp"
+#include "../telemetry/scrape.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <deque>
+#include <map>
+#include <memory>
+#include <optional>
+#include <random>
+
+namespace phoenix::replication::state {
+
+using namespace std::chrono_literals;
+
+namespace {
+
+[[nodiscard]] std::vector<std::byte> cached_bytes(std::string_view text) {
+    const auto bytes = key_bytes_of(text);
+    return {bytes.begin(), bytes.end()};
+}
+
+[[nodiscard]] std::string cached_text(const std::optional<cache_entry>& found) {
+    return found ? std::string(key_text(found->value)) : "miss";
+}
+
+/// Machines 1, 2, ... in a full mesh. Each process has a new cache_service.
+class cache_lab {
+public:
+    struct member {
+        /// The options for the next process. Without `cache`, it has no cache.
+        node_options how;
+        std::optional<cache_options> cache;
+        net::sim::node* machine = nullptr;
+        node* running = nullptr;
+        std::vector<std::unique_ptr<cache_service>> services = {};
+    };
+
+    template <class Result>
+    using pending = std::shared_ptr<std::optional<Result>>;
+
+    explicit cache_lab(std::uint64_t nodes = 3, const cache_options& how = {}, std::uint64_t seed = 1)
+        : world(seed), founders_(nodes) {
+        while (members_.size() < nodes) {
+            add(members_.size() + 1, how);
+        }
+    }
+
+    void add(std::uint64_t id, const cache_options& how = {}) {
+        std::vector<std::string> addresses;
+        for (std::uint64_t other = 1; other <= founders_; ++other) {
+            addresses.push_back("10.0.0." + std::to_string(other) + ":7000");
+        }
+        member& added = members_.emplace_back(member{testing::sim_lab::options(id, addresses), how});
+        added.machine = &world.add_node([&added](net::sim::node& self) { return run(self, added); });
+    }
+
+    [[nodiscard]] member& at(std::uint64_t id) { return members_.at(id - 1); }
+
+    [[nodiscard]] net::sim::node& machine(std::uint64_t id) { return *at(id).machine; }
+
+    [[nodiscard]] cache_service& operator[](std::uint64_t id) { return *at(id).services.back(); }
+
+    /// Lets the nodes link, load, and pass their grace periods.
+    void settle() { world.run_for(5s); }
+
+    void run_until(const std::function<bool()>& is_done) {
+        BOOST_TEST_REQUIRE(world.run_until(is_done, 30s));
+    }
+
+    /// Returns a key that this node owns, according to its own list.
+    [[nodiscard]] std::string key_of(std::uint64_t id, int skipped = 0) {
+        for (int number = 100; number < 1000; ++number) {
+            std::string key = "k" + std::to_string(number);
+            if ((*this)[id].owner_of(key) == id && skipped-- == 0) {
+                return key;
+            }
+        }
+        throw std::logic_error("the node owns no key");
+    }
+
+    template <class Result>
+    [[nodiscard]] pending<Result> begin(std::uint64_t id, net::task<Result> work) {
+        auto result = std::make_shared<std::optional<Result>>();
+        machine(id).here().spawn(keep(std::move(work), result));
+        return result;
+    }
+
+    template <class Result>
+    [[nodiscard]] Result finish(const pending<Result>& result) {
+        run_until([&] { return result->has_value(); });
+        return **result;
+    }
+
+    [[nodiscard]] std::string put(std::uint64_t id, const std::string& key, std::string_view value,
+                                  net::nanoseconds ttl = 0s, net::nanoseconds timeout = 5s) {
+        return to_text(finish(begin(id, (*this)[id].put(key, cached_bytes(value), ttl, timeout))));
+    }
+
+    [[nodiscard]] std::string put_if(std::uint64_t id, const std::string& key, std::uint64_t version,
+                                     std::string_view value) {
+        const auto result = finish(begin(id, (*this)[id].put_if(key, version, cached_bytes(value), 0s, 5s)));
+        return result ? to_text(*result) : "conflict";
+    }
+
+    [[nodiscard]] std::string invalidate(std::uint64_t id, const std::string& key) {
+        return to_text(finish(begin(id, (*this)[id].invalidate(key, 5s))));
+    }
+
+    [[nodiscard]] std::string get(std::uint64_t id, const std::string& key) {
+        return cached_text(finish(begin(id, (*this)[id].get(key, 100ms))));
+    }
+
+    [[nodiscard]] std::string find(std::uint64_t id, const std::string& key) {
+        const cache_entry* const found = (*this)[id].find(key);
+        return found != nullptr ? cached_text(*found) : "miss";
+    }
+
+    /// Stores "old" under a key of node 1, gives node 3 a copy, and returns the key.
+    [[nodiscard]] std::string lease_to_third() {
+        settle();
+        std::string key = key_of(1);
+        BOOST_TEST_REQUIRE(put(1, key, "old") == "done");
+        BOOST_TEST_REQUIRE(get(3, key) == "old");
+        BOOST_TEST_REQUIRE(find(3, key) == "old");
+        return key;
+    }
+
+private:
+    template <class Result>
+    [[nodiscard]] static net::task<> keep(net::task<Result> work, pending<Result> result) {
+        Result found = co_await std::move(work);
+        result->emplace(std::move(found));
+    }
+
+    [[nodiscard]] static net::task<> run(net::sim::node& machine, member& own) {
+        const type_registry types;
+        node self(machine.here(), types, own.how);
+        if (own.cache) {
+            self.add(*own.services.emplace_back(std::make_unique<cache_service>(machine.here(), *own.cache)));
+        }
+        own.running = &self;
+        const scope_exit guard([&own] { own.running = nullptr; });
+        co_await self.run();
+    }
+
+    // Declared before `world`, whose tasks use the services until they have ended.
+    std::deque<member> members_;
+
+public:
+    net::sim::world world;
+
+private:
+    std::uint64_t founders_;
+};
+
+/// Returns true if the call was cancelled.
+[[nodiscard]] net::task<bool> cancel_cache_call(net::task<std::optional<cache_entry>> call) {
+    try {
+        const auto found = co_await net::with_deadline(std::move(call), 10ms);
+    } catch (const std::system_error& e) {
+        co_return e.code() == net::errc::timed_out;
+    }
+    co_return false;
+}
+
+/// The calls of a randomized run. Each put stores its own index in `updates`.
+struct cache_history {
+    struct update {
+        std::string key;
+        net::nanoseconds began;
+        net::nanoseconds ttl;
+        net::nanoseconds ended = net::nanoseconds::max();
+        update_outcome outcome = update_outcome::unknown;
+    };
+
+    [[nodiscard]] net::task<> write(cache_service& cache, std::string key, net::nanoseconds ttl,
+                                    bool is_put) {
+        const std::size_t index = updates.size();
+        updates.push_back({key, world.elapsed(), ttl});
+        net::task<update_result> work =
+            is_put ? cache.put(key, cached_bytes(std::to_string(index)), ttl, 1s) : cache.invalidate(key, 1s);
+        const update_result result = co_await std::move(work);
+        updates[index].outcome = result.outcome;
+        if (result.outcome != update_outcome::unknown) {
+            updates[index].ended = world.elapsed();
+        }
+        if (result) {
+            ++done;
+            last_done[key] = std::max(last_done[key], updates[index].began);
+        }
+    }
+
+    [[nodiscard]] net::task<> read(cache_service& cache, std::string key) {
+        // Every update that had ended before this time has been replaced.
+        const net::nanoseconds floor = last_done[key];
+        const std::optional<cache_entry> found = co_await cache.get(key, 1s);
+        if (found) {
+            const std::size_t index = std::stoul(cached_text(found));
+            const update& source = updates.at(index);
+            const bool has_expired = source.ttl > 0s && world.elapsed() - source.ttl > source.ended;
+            const bool is_reused = versions.try_emplace(found->version, index).first->second != index;
+            violations += source.key != key || source.ended < floor || has_expired || is_reused ||
+                          source.outcome == update_outcome::rejected;
+            ++hits;
+        }
+    }
+
+    net::sim::world& world;
+    std::vector<update> updates = {};
+    std::map<std::string, net::nanoseconds> last_done = {};
+    std::map<std::uint64_t, std::size_t> versions = {};
+    int done = 0;
+    int hits = 0;
+    int violations = 0;
+};
+
+/// Injects one fault, which ends within 600 ms.
+void disturb_cache(cache_lab& lab, std::mt19937_64& random) {
+    const std::uint64_t first = random() % 4;
+    net::sim::node& one = lab.machine(1 + first);
+    net::sim::node& other = lab.machine(1 + (first + 1 + random() % 3) % 4);
+    net::sim::world& world = lab.world;
+    const std::chrono::milliseconds time(random() % 600);
+    switch (random() % 6) {
+    case 0:
+        world.cut(one, other);
+        return world.after(time, [&] { world.heal(one, other); });
+    case 1:
+        world.clog(one, other);
+        return world.after(time, [&] { world.unclog(one, other); });
+    case 2:
+        world.isolate(one);
+        return world.after(time, [&] { world.rejoin(one); });
+    case 3:
+        return world.pause(one, time);
+    case 4:
+        return static_cast<void>(world.reset_connection(one, other));
+    default:
+        world.kill(one);
+        return world.after(time / 8, [&] { world.start(one); });
+    }
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_SUITE(cache_tier)
+
+BOOST_AUTO_TEST_CASE(concurrent_misses_share_a_request_and_leave_a_copy) {
+    cache_lab lab(5);
+    lab.settle();
+    BOOST_TEST(lab[1].owner_of("price") == 2U); // the example in WIRE.md
+    const std::string key = lab.key_of(1);
+    BOOST_TEST(lab.put(2, key, "tea") == "done");
+    const auto first = lab.begin(3, lab[3].get(key, 1s));
+    const auto second = lab.begin(3, lab[3].get(key, 1s));
+    BOOST_TEST(cached_text(lab.finish(first)) == "tea");
+    BOOST_TEST(cached_text(lab.finish(second)) == "tea");
+    BOOST_TEST(lab.get(3, key) == "tea");
+    const testing::scrape metrics(*lab.at(3).running);
+    BOOST_TEST(metrics.value("phoenix_cache_requests_total") == 1);
+    BOOST_TEST(metrics.value("phoenix_cache_reads_total", {{"outcome", "hit"}}) == 3);
+
+    lab.world.run_for(10s);
+    BOOST_TEST(lab.find(1, key) == "tea");
+    BOOST_TEST(lab.find(3, key) == "miss");
+}
+
+// Hazelcast issue 2065: a near cache returned a value that its client had just removed.
+BOOST_AUTO_TEST_CASE(an_update_removes_all_copies_without_waiting_for_their_leases) {
+    cache_lab lab;
+    const std::string key = lab.lease_to_third();
+    BOOST_TEST(lab.get(2, key) == "old");
+    const net::nanoseconds began = lab.world.elapsed();
+    BOOST_TEST(lab.invalidate(2, key) == "done");
+    BOOST_TEST((lab.world.elapsed() - began < 100ms));
+    for (const std::uint64_t id : {2, 3, 1}) {
+        BOOST_TEST(lab.find(id, key) == "miss");
+    }
+}
+
+// Hazelcast issue 11671: a client missed an invalidation while it was disconnected, and kept the old value.
+BOOST_AUTO_TEST_CASE(updates_wait_for_the_lease_of_a_disconnected_holder) {
+    cache_lab lab;
+    lab.at(3).cache->lease = 1h; // the shorter lease of the owner applies
+    const std::string key = lab.lease_to_third();
+    lab.world.isolate(lab.machine(3));
+    BOOST_TEST(lab.world.reset_connection(lab.machine(1), lab.machine(3)));
+    BOOST_TEST(lab.put(2, key, "new", 0s, 100ms).starts_with("unconfirmed"));
+    BOOST_TEST(lab.put(1, key, "newer", 0s, 0s).starts_with("unconfirmed"));
+    BOOST_TEST(lab.find(3, key) == "old");
+    BOOST_TEST(lab.put(2, key, "newest") == "done");
+    BOOST_TEST(lab.find(3, key) == "miss");
+}
+
+// Lettuce issue 3481: the reply to a read crossed an invalidation, and its value stayed in the client's cache.
+BOOST_AUTO_TEST_CASE(a_late_reply_serves_no_read_that_began_after_an_update) {
+    cache_lab lab;
+    lab.settle();
+    const std::string key = lab.key_of(1);
+    BOOST_TEST(lab.put(1, key, "old") == "done");
+    lab.world.clog(lab.machine(1), lab.machine(3));
+    const auto early = lab.begin(3, lab[3].get(key, 5s));
+    lab.run_until([&] { return lab[1].status().leases == 1; });
+    BOOST_TEST(lab.put(2, key, "new") == "done");
+    const auto late = lab.begin(3, lab[3].get(key, 5s));
+    lab.world.run_for(1ms);
+    lab.world.unclog(lab.machine(1), lab.machine(3));
+    BOOST_TEST(cached_text(lab.finish(early)) == "old");
+    BOOST_TEST(cached_text(lab.finish(late)) == "new");
+}
+
+// Hazelcast issue 9669: a near cache served an entry after its TTL.
+BOOST_AUTO_TEST_CASE(a_ttl_ends_on_all_nodes_and_frees_the_memory) {
+    cache_lab lab;
+    lab.settle();
+    BOOST_TEST((lab[1].next_tick() == net::no_deadline));
+    const std::string key = lab.key_of(1);
+    BOOST_TEST(lab.put(1, key, "tea", 300ms) == "done");
+    BOOST_TEST(lab.get(3, key) == "tea");
+    lab.world.clog(lab.machine(1), lab.machine(2));
+    const auto delayed = lab.begin(2, lab[2].get(key, 5s));
+    lab.world.run_for(300ms);
+    BOOST_TEST(lab.find(1, key) == "miss");
+    BOOST_TEST(lab.find(3, key) == "miss");
+    lab.world.unclog(lab.machine(1), lab.machine(2));
+    BOOST_TEST(cached_text(lab.finish(delayed)) == "miss");
+    lab.settle();
+    for (const std::uint64_t id : {1, 2, 3}) {
+        BOOST_TEST(lab[id].status().bytes == 0U);
+        BOOST_TEST((lab[id].next_tick() == net::no_deadline));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_restarted_owner_outwaits_the_leases_that_it_forgot) {
+    cache_lab lab(3, {.lease = 4s});
+    const std::string key = lab.lease_to_third();
+    const std::uint64_t version = lab[3].find(key)->version;
+    // Node 1 gets its next promise from node 2, which must not remember the previous one.
+    for (const std::uint64_t id : {1, 2}) {
+        lab.world.kill(lab.machine(id));
+        lab.at(id).cache = {.lease = 100ms, .previous_lease = 4s};
+    }
+    lab.world.run_for(1ms);
+    lab.world.start(lab.machine(1));
+    lab.world.start(lab.machine(2));
+    lab.world.run_for(1ms);
+    BOOST_TEST(lab.put(1, key, "new", 0s, 10s) == "done");
+    BOOST_TEST(lab.find(3, key) == "miss");
+    BOOST_TEST(lab.put_if(3, key, version, "newer") == "conflict");
+}
+
+BOOST_AUTO_TEST_CASE(a_removed_owner_serves_nothing_and_returns_empty) {
+    cache_lab lab;
+    const std::string key = lab.lease_to_third();
+    lab.world.isolate(lab.machine(1));
+    lab.run_until([&] { return lab.at(2).running->status().links.size() == 1; });
+    lab.world.run_for(2s);
+    BOOST_TEST_REQUIRE(lab.at(2).running->forget(1));
+    BOOST_TEST(lab.put(2, key, "new") == "done");
+    BOOST_TEST(lab[1].owner_of(key) == 1U);
+    BOOST_TEST(lab.find(1, key) == "miss");
+    BOOST_TEST(lab.put(1, key, "lost", 0s, 100ms).starts_with("rejected"));
+
+    lab.world.rejoin(lab.machine(1));
+    lab.run_until([&] { return lab[2].owner_of(key) == 1 && lab[3].owner_of(key) == 1; });
+    BOOST_TEST(lab.put(2, lab.key_of(1, 1), "other", 0s, 20s) == "done");
+    for (const std::uint64_t id : {1, 2, 3}) {
+        BOOST_TEST(lab.get(id, key) == "miss");
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_stalled_owner_drops_its_entries) {
+    cache_lab lab;
+    const std::string key = lab.lease_to_third();
+    lab.world.pause(lab.machine(1), 1500ms);
+    lab.world.run_for(1400ms);
+    BOOST_TEST(lab.find(1, key) == "miss");
+    BOOST_TEST(lab.put(2, lab.key_of(1, 1), "other") == "done");
+    BOOST_TEST(lab.find(1, key) == "miss");
+    BOOST_TEST(lab[1].status().flushes == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_new_member_takes_over_a_key_only_after_its_former_owner_has_lost_authority) {
+    // The new member's own grace period is too short to matter.
+    cache_lab lab(3, {.lease = 20s});
+    lab.world.run_for(25s);
+    std::vector<std::string> keys;
+    for (int number = 0; number < 12; ++number) {
+        BOOST_TEST(lab.put(1, keys.emplace_back(lab.key_of(1, number)), "old") == "done");
+    }
+    lab.world.isolate(lab.machine(1));
+    lab.add(4, {.lease = 100ms});
+    lab.world.cut(lab.machine(1), lab.machine(4));
+    lab.world.run_for(1s);
+    const auto moved = std::ranges::find(keys, 4U, [&](const auto& key) { return lab[4].owner_of(key); });
+    BOOST_TEST_REQUIRE((moved != keys.end()));
+    BOOST_TEST(lab.find(1, *moved) == "old");
+    BOOST_TEST(lab.put(4, *moved, "new", 0s, 29s) == "done");
+    BOOST_TEST(lab.find(1, *moved) == "miss");
+}
+
+BOOST_AUTO_TEST_CASE(an_overtaken_process_stops_serving_before_its_successor_begins) {
+    cache_lab lab(3, {.lease = 20s});
+    lab.world.run_for(20s);
+    const std::string key = lab.lease_to_third();
+    lab.add(1, {.lease = 100ms});
+    // Node 1 hears nothing of its successor, and relies on the promises that it already has.
+    for (const std::uint64_t id : {2, 3, 4}) {
+        lab.world.clog(lab.machine(id), lab.machine(1));
+    }
+    lab.world.run_for(1ms);
+    BOOST_TEST(lab.put(4, key, "new", 0s, 29s) == "done");
+    BOOST_TEST(lab.find(1, key) == "miss");
+    BOOST_TEST(lab.find(3, key) == "miss");
+}
+
+BOOST_AUTO_TEST_CASE(a_lease_outlives_its_evicted_entry) {
+    cache_lab lab(3, {.entries_max = 3});
+    const std::string key = lab.lease_to_third();
+    BOOST_TEST(lab.get(2, key) == "old");
+    BOOST_TEST(lab.find(2, key) == "miss"); // there is no room for a second lease
+    BOOST_TEST(lab.put(1, lab.key_of(1, 1), "a") == "done");
+    BOOST_TEST(lab.put(1, lab.key_of(1, 2), "b") == "done");
+    BOOST_TEST(lab.find(1, key) == "miss");
+    BOOST_TEST(lab.find(3, key) == "old");
+    BOOST_TEST(lab.invalidate(1, key) == "done");
+    BOOST_TEST(lab.find(3, key) == "miss");
+}
+
+BOOST_AUTO_TEST_CASE(the_least_recently_used_entry_makes_room) {
+    cache_lab lab(1, {.bytes_max = 4096, .value_bytes_max = 1024});
+    lab.settle();
+    const std::string large(1024, 'x');
+    for (const char* const key : {"a", "b", "c"}) {
+        BOOST_TEST(lab.put(1, key, large) == "done");
+    }
+    BOOST_TEST(lab.find(1, "a") == large);
+    BOOST_TEST(lab.put(1, "d", large) == "done");
+    BOOST_TEST(lab.find(1, "a") == large);
+    BOOST_TEST(lab.find(1, "b") == "miss");
+    BOOST_TEST(lab[1].status().bytes == 3U * (256 + 1 + 1024));
+    BOOST_TEST(lab[1].status().evictions == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_conflict_drops_the_outdated_copy) {
+    cache_lab lab;
+    const std::string key = lab.lease_to_third();
+    const std::uint64_t version = lab[3].find(key)->version;
+    BOOST_TEST(lab.put_if(3, key, 0, "new") == "conflict");
+    BOOST_TEST(lab.find(3, key) == "miss");
+    BOOST_TEST(lab.put_if(2, key, version, "new") == "done");
+    BOOST_TEST(lab.put_if(3, key, version, "newer") == "conflict");
+    BOOST_TEST(lab.get(3, key) == "new");
+    BOOST_TEST(lab.invalidate(3, key) == "done");
+    BOOST_TEST(lab.put_if(3, key, 0, "first") == "done");
+}
+
+BOOST_AUTO_TEST_CASE(an_update_that_fails_says_why) {
+    cache_lab lab;
+    lab.at(1).cache->value_bytes_max = 10;
+    lab.at(3).cache.reset();
+    lab.settle();
+    const std::string key = lab.key_of(1);
+    BOOST_TEST(lab.put(2, key, "a long value") ==
+               "rejected: the key's owner, node 1, has a lower cache_options::value_bytes_max");
+    BOOST_TEST(lab.put(1, key, "a long value").starts_with("rejected: expected a value of at most 10 bytes"));
+    BOOST_TEST(lab.put(1, std::string(513, 'k'), "").starts_with("rejected: expected a key of at most 512"));
+    BOOST_TEST(lab.put(1, key, "", -1s).starts_with("rejected: expected a TTL"));
+    std::string orphan = "k";
+    while (lab[1].owner_of(orphan) != 3) {
+        orphan += 'k';
+    }
+    BOOST_TEST(lab.put(1, orphan, "", 0s, 100ms) ==
+               "rejected: the key's owner, node 3, is not linked, or has no cache");
+    BOOST_TEST(lab.put(2, key, "tea") == "done");
+    lab.world.cut(lab.machine(1), lab.machine(2));
+    BOOST_TEST(lab.put(2, key, "", 0s, 100ms) == "unknown: the key's owner, node 1, did not answer in time");
+    BOOST_CHECK_THROW(cache_options{.bytes_max = 4096}.validate(), std::system_error);
+}
+
+BOOST_AUTO_TEST_CASE(a_cancelled_get_keeps_its_request_for_other_calls) {
+    cache_lab lab(3, {.requests_max = 1});
+    const std::string key = lab.lease_to_third();
+    lab.world.clog(lab.machine(1), lab.machine(2));
+    BOOST_TEST(lab.finish(lab.begin(2, cancel_cache_call(lab[2].get(key, 1s)))));
+    BOOST_TEST(lab.get(2, lab.key_of(1, 1)) == "miss");
+    const auto second = lab.begin(2, lab[2].get(key, 1s));
+    lab.world.unclog(lab.machine(1), lab.machine(2));
+    BOOST_TEST(cached_text(lab.finish(second)) == "old");
+    BOOST_TEST(lab[2].status().requests == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_stopping_owner_finishes_its_waiting_updates) {
+    cache_lab lab(3, {.lease = 500ms});
+    const std::string key = lab.lease_to_third();
+    lab.world.clog(lab.machine(1), lab.machine(3));
+    const auto update = lab.begin(2, lab[2].invalidate(key, 5s));
+    lab.run_until([&] { return lab[1].status().waiting_updates == 1; });
+    lab.world.stop(lab.machine(1));
+    BOOST_TEST(to_text(lab.finish(update)) == "done");
+    BOOST_TEST(lab.find(3, key) == "miss");
+}
+
+BOOST_AUTO_TEST_CASE(no_read_is_stale_under_random_faults) {
+    const std::uint64_t first = testing::from_environment("PHOENIX_TEST_SEED", 1);
+    for (std::uint64_t seed = first; seed < first + testing::from_environment("PHOENIX_TEST_CASES", 4);
+         ++seed) {
+        BOOST_TEST_INFO_SCOPE("PHOENIX_TEST_SEED=" << seed);
+        std::mt19937_64 random(seed);
+        cache_lab lab(4, {.entries_max = 8}, seed);
+        for (const std::uint64_t id : {1, 2, 3, 4}) {
+            lab.at(id).how.members = {1, 2, 3};
+            lab.at(id).cache->lease = 100ms * (1 + random() % 4);
+        }
+        lab.at(4).how.members.push_back(4);
+        lab.settle();
+        cache_history history{lab.world};
+        for (int step = 0; step < 3000; ++step) {
+            // A rolling restart adds node 4 to the lists, so the nodes disagree about owners for a long time.
+            if (const std::uint64_t next = step / 500; step % 500 == 0 && next >= 1 && next <= 3) {
+                lab.at(next).how.members.push_back(4);
+                lab.world.kill(lab.machine(next));
+                lab.world.after(1ms, [&lab, next] { lab.world.start(lab.machine(next)); });
+            }
+            const std::uint64_t id = 1 + random() % 4;
+            const std::string key = "k" + std::to_string(random() % 6);
+            const std::uint64_t choice = random() % 100;
+            if (choice == 0) {
+                disturb_cache(lab, random);
+            } else if (lab.at(id).running != nullptr) {
+                lab.machine(id).here().spawn(
+                    choice < 15 ? history.write(lab[id], key, choice < 5 ? 150ms : 0ms, choice < 12)
+                                : history.read(lab[id], key));
+            }
+            lab.world.run_for(5ms);
+        }
+        lab.settle();
+        BOOST_TEST(history.violations == 0);
+        BOOST_TEST(history.hits > 100);
+        BOOST_TEST(history.done > 50);
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::state

@@ -1,0 +1,231 @@
+// Corner cases of fields: full disks, lost replies, moves, the upkeep of the Raft group, and nodes that cannot run.
+#include <phoenix/replication/agents/core/raft_fields.hpp>
+#include <phoenix/replication/telemetry/registry.hpp>
+
+#include "state_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+namespace phoenix::replication::state::corner_tests {
+
+using namespace std::chrono_literals;
+using testing::error_of;
+using testing::says;
+using testing::state_lab;
+
+struct worker {
+    field<counter> request_count{policy::request_count};
+    field<log<std::string>> audit{policy::audit_log};
+    field<std::string> last_result{policy::cache_data};
+    field<std::string> page{policy::cache};
+    field<int> scratch{policy::local};
+    field<int> sequence{policy::consensus};
+    field<std::string> lease{policy::consensus.with_ttl(10s)};
+    field<std::string> on_disk{policy::persistent};
+    field<std::string> name;
+    field<set<std::string>> tags;
+    field<map<std::string, int>> scores;
+};
+
+struct in_memory {
+    field<std::string> name;
+};
+
+constexpr auto increment = [](auto count) {
+    count.increment();
+};
+constexpr auto add_one = [](int& number) {
+    ++number;
+};
+constexpr auto append_entry = [](auto all) {
+    all.append("entry");
+};
+
+[[nodiscard]] std::string metrics_of(state_node& self) {
+    auto all = self.base().metrics().collect();
+    std::erase_if(all, [](const auto& each) { return !each.name.starts_with("phoenix_field"); });
+    return telemetry::to_text(all);
+}
+
+net::task<bool> found_again(state_node* self) {
+    co_await self->found();
+    co_return true;
+}
+
+struct worker_lab : state_lab<worker> {
+    worker_lab() { found(); }
+
+    [[nodiscard]] agent<worker>& on(std::uint64_t id) { return (*this)[id]; }
+};
+
+BOOST_AUTO_TEST_SUITE(state_corners_test)
+
+BOOST_FIXTURE_TEST_SUITE(founded, worker_lab)
+
+BOOST_AUTO_TEST_CASE(a_full_disk_rejects_only_the_updates_that_need_it) {
+    world.change_disk(machine(1), {.capacity_bytes = 1});
+    for (int round = 0; round < 20 && !node(1).base().objects().is_disk_full(); ++round) {
+        (void)finish(1, on(1).on_disk.set(std::string(50'000, 'x'), 100ms));
+    }
+    BOOST_TEST(says(outcome(1, on(1).audit.update(append_entry)), {"rejected", "is full"}));
+    BOOST_TEST(finish(1, on(1).audit.read()).empty());
+    apply(1, on(1).name.set("ann"));
+}
+
+BOOST_AUTO_TEST_CASE(an_update_that_may_still_be_committed_is_unknown) {
+    apply(1, on(1).sequence.set(1));
+    world.clog(machine(2), machine(1));
+    world.clog(machine(3), machine(1));
+    BOOST_TEST(says(outcome(1, on(1).sequence.set(2, 50ms)), {"unknown: worker.sequence/7"}));
+    world.unclog(machine(2), machine(1));
+    world.unclog(machine(3), machine(1));
+    settle();
+    BOOST_TEST(finish(2, on(2).sequence.read()) == 2);
+    BOOST_TEST(says(metrics_of(node(1)), {R"({outcome="unknown",tier="consensus"} 1)",
+                                          R"({outcome="rejected",tier="consensus"} 0)"}));
+}
+
+BOOST_AUTO_TEST_CASE(the_last_writer_of_a_key_in_a_map_wins) {
+    world.isolate(machine(1));
+    apply(2, on(2).scores.update([](auto scores, crdt::timestamp now) { scores.put("ann", 5, now); }));
+    world.run_for(500ms);
+    apply(1, on(1).scores.update([](auto scores, crdt::timestamp now) { scores.put("ann", 3, now); }));
+    world.rejoin(machine(1));
+    BOOST_TEST(*finish(2, on(2).scores.read(level::all, 20s)).find("ann") == 3);
+}
+
+BOOST_AUTO_TEST_CASE(copies_of_fields_and_agents_are_handles) {
+    field<int> copy = on(1).scratch;
+    apply(1, copy.set(7));
+    agent<worker> other = open<worker>(1, "8");
+    BOOST_TEST(finish(1, other.scratch.read()) == 0);
+    other = on(1);
+    BOOST_TEST(finish(1, other.scratch.read()) == 7);
+}
+
+BOOST_AUTO_TEST_CASE(a_computed_value_follows_a_local_field) {
+    auto size = on(1).last_result.computed([](const std::string& text) { return text.size(); });
+    for (const std::string text : {"ann", "carol"}) {
+        apply(1, on(1).last_result.set(text));
+        BOOST_TEST(finish(1, size.read()) == text.size());
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_moved_field_has_the_durability_of_its_new_tier) {
+    apply(1, on(1).name.promote(tier::persistent));
+    apply(1, on(1).audit.demote(tier::crdt));
+    settle();
+    world.stall_disk(machine(1), 10s);
+    BOOST_TEST(says(outcome(1, on(1).name.set("ann", 1s)), {"unconfirmed", "1 disk"}));
+    apply(1, on(1).audit.update(append_entry, 1ms));
+}
+
+BOOST_AUTO_TEST_CASE(a_snapshot_includes_the_changes_that_a_promotion_has_not_committed_yet) {
+    apply(1, on(1).request_count.update(increment));
+    apply(1, on(1).request_count.promote(tier::consensus));
+    world.isolate(machine(1));
+    BOOST_TEST(finish(1, on(1).snapshot())[&worker::request_count].value() == 1);
+}
+
+BOOST_AUTO_TEST_CASE(a_local_copy_does_not_bring_back_an_element_that_was_removed_during_its_demotion) {
+    apply(1, on(1).tags.update([](auto tags) { tags.add("old"); }, level::all));
+    world.isolate(machine(3));
+    apply(1, on(1).tags.demote(tier::local));
+    apply(3, on(3).tags.update([](auto tags) { tags.remove("old"); }));
+    apply(1, on(1).tags.update([](auto tags) { tags.add("new"); }));
+    world.rejoin(machine(3));
+    world.run_for(60s);
+    BOOST_TEST(finish(1, on(1).tags.read()).contains("old"));
+    apply(1, on(1).tags.promote(tier::crdt));
+    settle();
+    const set<std::string> tags = finish(2, on(2).tags.read());
+    BOOST_TEST(tags.contains("new"));
+    BOOST_TEST(!tags.contains("old"));
+}
+
+BOOST_AUTO_TEST_CASE(a_member_of_the_group_does_not_found_it_again) {
+    apply(1, on(1).sequence.set(1));
+    BOOST_TEST(error_of([&] { finish(2, found_again(&node(2))); }) == "no error");
+    BOOST_TEST(finish(2, on(2).sequence.read()) == 1);
+}
+
+BOOST_AUTO_TEST_CASE(commands_that_would_leave_a_field_unusable_are_invalid) {
+    using state::detail::agreed_fields;
+    using state::detail::move_command;
+    const agreed_fields fields([](std::string_view /*key*/) {});
+    const auto validate = [&](const auto& command) {
+        fields.validate(agreed_fields::encode(command));
+    };
+    BOOST_CHECK_NO_THROW(validate(move_command{"tea", {1}, tier::local, {1, 2}}));
+    BOOST_CHECK_THROW(validate(move_command{"tea", {1}, tier::local, {2, 1}}), crdt::decode_error);
+    BOOST_CHECK_THROW(validate(move_command{"tea", {~std::uint64_t{0}}, tier::local, {1}}),
+                      crdt::decode_error);
+    state::detail::write_command write;
+    BOOST_CHECK_NO_THROW(validate(write));
+    write.ttl = ~std::uint64_t{0};
+    BOOST_CHECK_THROW(validate(write), crdt::decode_error);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+BOOST_AUTO_TEST_CASE(a_snapshot_of_the_group_keeps_deadlines_and_unconfirmed_moves) {
+    state_lab<worker> lab;
+    for (const std::uint64_t id : {1, 2, 3}) {
+        lab.at(id).more.raft.snapshot_after_entries = 10;
+    }
+    lab.found();
+    lab.world.isolate(lab.machine(3));
+    lab.apply(1, lab[1].lease.set("ann"));
+    lab.apply(1, lab[1].name.promote(tier::consensus));
+    const raft::group group = lab.node(1).group();
+    for (const std::uint64_t before = group.status().applied.value; group.status().snapshot.value < before;) {
+        lab.apply(1, lab[1].sequence.update(add_one));
+    }
+    lab.restart(1);
+    lab.settle();
+    BOOST_TEST(lab.finish(1, lab[1].lease.read()) == "ann");
+    BOOST_TEST(says(metrics_of(lab.node(1)), {"phoenix_fields_moving 1"}));
+    lab.world.run_for(15s);
+    BOOST_TEST(!lab.finish(1, lab[1].lease.find()));
+}
+
+BOOST_AUTO_TEST_CASE(a_former_member_leaves_the_group_and_holds_up_no_move) {
+    state_lab<in_memory> lab;
+    for (const std::uint64_t id : {1, 2, 3}) {
+        lab.at(id).how.members = {};
+    }
+    lab.found();
+    lab.world.kill(lab.machine(3));
+    lab.apply(1, lab[1].name.promote(tier::consensus));
+    lab.settle();
+    BOOST_TEST(says(metrics_of(lab.node(1)), {"phoenix_fields_moving 1"}));
+    BOOST_TEST_REQUIRE(lab.node(1).base().forget(3));
+    lab.settle();
+    BOOST_TEST(says(metrics_of(lab.node(1)), {"phoenix_fields_moving 0"}));
+    BOOST_TEST(lab.node(1).group().status().members.all().size() == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(a_field_cannot_become_persistent_while_a_member_has_no_disk) {
+    state_lab<in_memory> lab;
+    lab.at(3).how.directory = {};
+    lab.found();
+    BOOST_TEST(
+        says(lab.outcome(1, lab[1].name.promote(tier::persistent)), {"rejected", "directory on node 3"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_is_not_running_or_lacks_its_directory_says_so) {
+    net::loop here;
+    node_options how = testing::sim_lab::options(1, {"127.0.0.1:1"});
+    how.listen = {};
+    how.directory = "/no/such/directory";
+    state_node self(here, schema().add<worker>("worker"), how);
+    agent<worker> state = self.open<worker>("7");
+    for (const auto member : {&worker::name, &worker::on_disk, &worker::lease, &worker::page}) {
+        BOOST_TEST(says(to_text(here.run((state.*member).set("ann", 1ms))), {"rejected", "run()"}));
+    }
+    BOOST_TEST(says(error_of([&] { here.run(self.run()); }), {"/no/such/directory", "create it"}));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::state::corner_tests

@@ -1,0 +1,601 @@
+// Tests the protocols of fields with policies, between nodes on simulated machines.
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/agents/conflict_client.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
+#include <phoenix/replication/agents/exchange/commit_exchange.hpp>
+#include <phoenix/replication/agents/exchange/conflict_server.hpp>
+#include <phoenix/replication/agents/exchange/schema_exchange.hpp>
+
+#include "../node/sim_lab.hpp"
+#include "../telemetry/scrape.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <stdexcept>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::state {
+
+BOOST_AUTO_TEST_SUITE(state_exchange)
+
+namespace {
+
+using namespace std::chrono_literals;
+
+using ids = std::vector<std::uint64_t>;
+
+bool has_text(std::string_view text, std::string_view part) {
+    return text.find(part) != std::string_view::npos;
+}
+
+class empty_machine final : public raft::state_machine {
+    std::vector<std::byte> apply(const raft::command& /*next*/) override { return {}; }
+
+    void snapshot(crdt::byte_writer& /*out*/) const override {}
+
+    void restore(crdt::byte_reader& /*in*/) override {}
+};
+
+/// Records decisions. Each task takes `delay`, and then throws if `is_broken`.
+struct scripted_source final : conflict_source {
+    net::task<std::vector<field_conflict>> conflicts() override {
+        co_await work();
+        co_return listed;
+    }
+
+    net::task<update_result> resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                     std::size_t write) override {
+        co_await work();
+        decisions.push_back(field + " " + agent + " " + std::to_string(ticket) + " " + std::to_string(write));
+        co_return result;
+    }
+
+    net::task<> work() {
+        most_at_once = std::max(most_at_once, ++at_once);
+        const scope_exit leave([this] { --at_once; });
+        co_await net::sleep_for(delay);
+        if (is_broken) {
+            throw std::runtime_error("the source is broken");
+        }
+    }
+
+    std::vector<field_conflict> listed;
+    update_result result;
+    net::nanoseconds delay = 1ms;
+    bool is_broken = false;
+    std::vector<std::string> decisions;
+    int at_once = 0;
+    int most_at_once = 0;
+};
+
+struct agent_process;
+
+/// A machine. Changes of the first four members take effect at the next start of its process.
+struct agent_host {
+    node_options how;
+    std::vector<field_description> fields;
+    bool has_group = true;
+    bool has_disk = true;
+
+    scripted_source source;
+    std::vector<std::string> errors;
+    std::vector<std::string> infos;
+    net::sim::node* machine = nullptr;
+    agent_process* running = nullptr;
+
+    agent_process* operator->() const noexcept { return running; }
+};
+
+raft::service_options raft_options_of(const agent_host& host) {
+    raft::service_options how;
+    how.directory = host.has_disk ? "/" : "";
+    how.log.journal.segment_bytes = 65'536;
+    return how;
+}
+
+struct agent_process {
+    agent_process(net::loop& here, agent_host& host)
+        : service(here, host.how.id, raft_options_of(host)), group(service.open("state", machine)),
+          schema(host.fields, host.has_group, host.has_disk),
+          commits(here, host.has_group ? std::optional(group) : std::nullopt), server(host.source),
+          self(here, type_registry(), host.how) {
+        // In this order, the group applies an entry only after the exchange's tick.
+        self.add(commits);
+        self.add(service);
+        self.add(schema);
+        self.add(server);
+    }
+
+    static net::task<> serve(net::scope& children, agent_process* own) {
+        children.spawn(own->service.run());
+        children.spawn(own->server.run());
+        children.spawn(own->self.run());
+        co_await children.join();
+    }
+
+    static net::task<> run(net::sim::node* on, agent_host* host) {
+        agent_process own(on->here(), *host);
+        host->running = &own;
+        const scope_exit leave([host] { host->running = nullptr; });
+        co_await net::with_scope(&serve, &own);
+    }
+
+    empty_machine machine;
+    raft::raft_service service;
+    raft::group group;
+    schema_exchange schema;
+    commit_exchange commits;
+    conflict_server server;
+    node self;
+};
+
+template <class Result>
+using pending = std::shared_ptr<std::optional<Result>>;
+
+class exchange_lab {
+public:
+    /// Adds a node that dials all earlier ones. Its process starts when time passes.
+    agent_host& add(std::vector<field_description> fields = {}) {
+        agent_host& host = hosts_.emplace_back();
+        host.how = replication::testing::sim_lab::options(hosts_.size());
+        for (std::size_t id = 1; id < hosts_.size(); ++id) {
+            host.how.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
+        }
+        host.fields = std::move(fields);
+        net::loop_options logged;
+        logged.log.sink = [&host](const net::log_record& each) {
+            (each.level == net::log_level::error ? host.errors : host.infos).emplace_back(each.message);
+        };
+        host.machine =
+            &all.add_node([&host](net::sim::node& on) { return agent_process::run(&on, &host); }, logged);
+        return host;
+    }
+
+    void restart(agent_host& host) {
+        all.kill(*host.machine);
+        all.start(*host.machine);
+        all.run_for(5s);
+    }
+
+    template <class Result>
+    pending<Result> begin(agent_host& on, net::task<Result> work) {
+        auto result = std::make_shared<std::optional<Result>>();
+        on.machine->here().spawn(store(std::move(work), result));
+        return result;
+    }
+
+    template <class Result>
+    Result finish(const pending<Result>& result) {
+        BOOST_TEST_REQUIRE(all.run_until([&] { return result->has_value(); }, 60s));
+        return **result;
+    }
+
+    template <class Result>
+    Result await(agent_host& on, net::task<Result> work) {
+        return finish(begin(on, std::move(work)));
+    }
+
+private:
+    template <class Result>
+    static net::task<> store(net::task<Result> work, pending<Result> result) {
+        *result = co_await std::move(work);
+    }
+
+    // Declared before `all`, because the simulated nodes use the hosts until `all` is destroyed.
+    std::deque<agent_host> hosts_;
+
+public:
+    net::sim::world all{1};
+};
+
+std::size_t count_lines(const std::vector<std::string>& lines, std::string_view part) {
+    return static_cast<std::size_t>(
+        std::ranges::count_if(lines, [&](const std::string& each) { return has_text(each, part); }));
+}
+
+const field_description agreed_settings{"worker.settings", "configuration", "consensus"};
+const field_description merged_settings{"worker.settings", "configuration", "crdt"};
+const field_description request_count{"worker.requests", "pn_counter", "crdt"};
+
+} // namespace
+
+// --- Schemas.
+
+BOOST_AUTO_TEST_CASE(nodes_with_the_same_fields_know_each_other_and_have_no_dispute) {
+    exchange_lab here;
+    agent_host& one = here.add({agreed_settings, request_count});
+    agent_host& two = here.add({request_count, agreed_settings});
+    agent_host& three = here.add({request_count, agreed_settings});
+    two.has_disk = false;
+    three.has_group = false;
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return two.running != nullptr; }, 1s));
+    BOOST_TEST(two->schema.members() == ids{2});
+    BOOST_TEST(!two->schema.knows_members());
+
+    here.all.run_for(5s);
+    using participants = std::vector<schema_exchange::participant>;
+    BOOST_TEST((one->schema.linked() == participants{{2, true, false}, {3, false, true}}));
+    BOOST_TEST((two->schema.members() == ids{1, 2, 3} && two->schema.knows_members()));
+    BOOST_TEST((one->schema.disputes().empty() && one->schema.why_disputed(0).empty() && one.errors.empty()));
+
+    here.all.kill(*three.machine);
+    here.all.run_for(1s);
+    BOOST_TEST((one->schema.linked() == participants{{2, true, false}}));
+    BOOST_TEST((one->schema.members() == ids{1, 2, 3}));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_has_met_none_of_its_peers_does_not_take_itself_for_the_only_member) {
+    exchange_lab here;
+    const agent_host& one = here.add({request_count});
+    const agent_host& two = here.add({request_count});
+    here.all.isolate(*two.machine);
+    here.all.run_for(15s);
+    BOOST_TEST_REQUIRE(!two->self.is_loading());
+    BOOST_TEST(!two->schema.knows_members());
+
+    here.all.rejoin(*two.machine);
+    here.all.run_for(15s);
+    BOOST_TEST((one->schema.knows_members() && two->schema.knows_members()));
+}
+
+BOOST_AUTO_TEST_CASE(a_field_is_disputed_if_it_differs_or_is_missing_unless_it_is_local_everywhere) {
+    exchange_lab here;
+    agent_host& one = here.add({{"w.same", "int", "crdt"},
+                                {"w.type", "int", "crdt"},
+                                {"w.policy", "int", "crdt"},
+                                {"w.only_one", "int", "crdt"},
+                                {"w.local", "int", "local", true},
+                                {"w.local_on_one", "int", "local", true},
+                                {"w.shared_on_two", "int", "local", true}});
+    agent_host& two = here.add({{"w.same", "int", "crdt"},
+                                {"w.type", "string", "crdt"},
+                                {"w.policy", "int", "consensus"},
+                                {"w.only_two", "int", "crdt"},
+                                {"w.local", "string", "local, ttl", true},
+                                {"w.shared_on_two", "int", "crdt"}});
+    here.all.run_for(5s);
+
+    const std::vector<std::string> expected{"w.only_one", "w.only_two", "w.policy", "w.shared_on_two",
+                                            "w.type"};
+    for (agent_host* const host : {&one, &two}) {
+        std::vector<std::string> found;
+        for (const dispute& each : (*host)->schema.disputes()) {
+            found.push_back(each.field);
+            BOOST_TEST(each.node == 3 - host->how.id);
+            BOOST_TEST(count_lines(host->errors, each.reason) == 1U);
+        }
+        BOOST_TEST(found == expected, boost::test_tools::per_element());
+        for (std::size_t field = 0; field < host->fields.size(); ++field) {
+            BOOST_TEST((*host)->schema.is_disputed(field) ==
+                       (std::ranges::count(expected, host->fields[field].name) == 1));
+        }
+    }
+    BOOST_TEST(
+        one->schema.why_disputed(2) ==
+        "field w.policy is disputed: node 1 declares it as int (crdt), but node 2 declares it as int "
+        "(consensus). Give both nodes the same declaration and restart the one that you change, or remove "
+        "one of them from the members");
+    BOOST_TEST(has_text(one->schema.why_disputed(3), "but node 2 does not declare it"));
+    BOOST_TEST(replication::testing::scrape(one->self).value("phoenix_state_disputes") == 5);
+    BOOST_TEST(one->self.status().links.size() == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_dispute_outlasts_the_link_and_ends_when_the_peer_announces_the_same_field) {
+    exchange_lab here;
+    agent_host& one = here.add({agreed_settings});
+    agent_host& two = here.add({merged_settings});
+    here.all.run_for(5s);
+    here.all.kill(*two.machine);
+    here.all.run_for(60s);
+    BOOST_TEST((one->schema.is_disputed(0) && one->schema.linked().empty()));
+    here.restart(two);
+    BOOST_TEST((one->schema.is_disputed(0) && two->schema.is_disputed(0)));
+    BOOST_TEST(count_lines(one.errors, "worker.settings is disputed") == 1U);
+    BOOST_TEST(count_lines(one.infos, "about field worker.settings has ended") == 0U);
+
+    two.fields = {agreed_settings};
+    here.restart(two);
+    BOOST_TEST((!one->schema.is_disputed(0) && !two->schema.is_disputed(0)));
+    BOOST_TEST(count_lines(one.infos, "the dispute with node 2 about field worker.settings has ended") == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_dispute_ends_when_the_last_node_that_disagrees_is_no_longer_a_member) {
+    exchange_lab here;
+    agent_host& one = here.add({agreed_settings});
+    agent_host& two = here.add({merged_settings});
+    agent_host& three = here.add();
+    here.all.run_for(5s);
+    here.all.kill(*two.machine);
+    here.all.kill(*three.machine);
+    here.all.run_for(60s);
+    BOOST_TEST_REQUIRE(one->self.forget(2));
+    here.all.run_for(1ms);
+    BOOST_TEST((one->schema.is_disputed(0) && has_text(one->schema.why_disputed(0), "node 3 does not")));
+    BOOST_TEST_REQUIRE(one->self.forget(3));
+    here.all.run_for(1ms);
+    BOOST_TEST((!one->schema.is_disputed(0) && one->schema.members() == ids{1}));
+    BOOST_TEST(count_lines(one.infos, "about field worker.settings has ended") == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(the_log_counts_the_disputes_that_it_does_not_name) {
+    std::vector<field_description> many;
+    for (std::size_t number = 0; number < schema_exchange::logged_max + 100; ++number) {
+        many.push_back({"w.field" + std::to_string(number), "int", "crdt"});
+    }
+    exchange_lab here;
+    agent_host& one = here.add();
+    here.add(many);
+    here.all.run_for(5s);
+    BOOST_TEST(one->schema.disputes().size() == many.size());
+    BOOST_TEST(count_lines(one.errors, "is disputed") == schema_exchange::logged_max);
+    BOOST_TEST(count_lines(one.errors, "further fields in dispute with node 2: 100") == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(fields_that_cannot_be_announced_are_refused_at_the_start) {
+    const auto error_of = [](std::vector<field_description> fields) {
+        try {
+            const schema_exchange schema(std::move(fields), false, false);
+        } catch (const std::system_error& e) {
+            return e.code();
+        }
+        return std::error_code();
+    };
+    BOOST_TEST((error_of({agreed_settings, request_count, merged_settings}) == errc::invalid_options));
+    BOOST_TEST((error_of({{"w.large", std::string(200'000, 't'), "crdt"}}) == errc::limit_exceeded));
+}
+
+// --- Commits.
+
+namespace {
+
+/// Three voters. Node 1 leads.
+struct commit_lab : exchange_lab {
+    static net::task<bool> found(raft::group group) {
+        co_await group.found();
+        co_await group.add_member(2);
+        co_await group.add_member(3);
+        co_return true;
+    }
+
+    void start() {
+        all.run_for(5s);
+        await(one, found(one->group));
+    }
+
+    raft::log_index write() {
+        const raft::outcome done = await(one, one->group.propose({std::byte{1}}));
+        BOOST_TEST_REQUIRE(done.is_committed());
+        return done.index;
+    }
+
+    double frames_sent(agent_host& host) {
+        return replication::testing::scrape(host->self)
+            .value("phoenix_protocol_frames_total", {{"direction", "out"}, {"protocol", "commits"}});
+    }
+
+    agent_host& one = add();
+    agent_host& two = add();
+    agent_host& three = add();
+};
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_writer_is_woken_as_soon_as_the_members_have_applied_its_entry) {
+    commit_lab here;
+    here.start();
+    const raft::log_index next = here.write().next();
+    const auto everywhere = here.begin(here.two, here.two->commits.until_applied(next, level::all, 10s));
+    const auto locally = here.begin(here.three, here.three->commits.until_applied(next, level::local, 10s));
+    here.all.run_for(1500ms);
+    BOOST_TEST((!everywhere->has_value() && !locally->has_value()));
+
+    BOOST_TEST_REQUIRE(here.write().value == next.value);
+    here.all.run_for(20ms);
+    BOOST_TEST_REQUIRE((everywhere->has_value() && locally->has_value()));
+    BOOST_TEST(to_text(**everywhere) == "level met: acknowledged by 1, 2, 3; missing none");
+    BOOST_TEST(((*everywhere)->others == 2U && (*locally)->is_met));
+}
+
+BOOST_AUTO_TEST_CASE(an_unreachable_member_is_missing_and_is_asked_again_when_it_returns) {
+    commit_lab here;
+    here.start();
+    here.all.isolate(*here.three.machine);
+    const raft::log_index index = here.write();
+    const auto patient = here.begin(here.one, here.one->commits.until_applied(index, level::all, 50s));
+    BOOST_TEST(here.await(here.one, here.one->commits.until_applied(index, level::majority, 1s)).is_met);
+
+    const net::nanoseconds began = here.all.elapsed();
+    const acknowledgements late =
+        here.await(here.one, here.one->commits.until_applied(index, level::all, 10s));
+    BOOST_TEST(to_text(late) == "level not met: acknowledged by 1, 2; missing 3");
+    BOOST_TEST((here.all.elapsed() - began >= 10s && here.all.elapsed() - began < 10100ms));
+
+    here.all.rejoin(*here.three.machine);
+    BOOST_TEST(here.finish(patient).is_met);
+}
+
+BOOST_AUTO_TEST_CASE(a_durable_level_counts_only_nodes_with_a_directory) {
+    commit_lab here;
+    here.three.has_disk = false;
+    here.start();
+    const raft::log_index index = here.write();
+    for (agent_host* const host : {&here.one, &here.three}) {
+        commit_exchange& commits = (*host)->commits;
+        BOOST_TEST(here.await(*host, commits.until_applied(index, level::all, 1s)).is_met);
+        BOOST_TEST(to_text(here.await(*host, commits.until_applied(index, level::all.durable(), 1s))) ==
+                   "level not met: acknowledged by 1, 2; missing 3");
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_node_without_the_group_never_counts) {
+    commit_lab here;
+    here.three.has_group = false;
+    here.start();
+    const raft::log_index index = here.write();
+    for (agent_host* const host : {&here.one, &here.three}) {
+        BOOST_TEST(to_text(here.await(*host, (*host)->commits.until_applied(index, level::all, 1s))) ==
+                   "level not met: acknowledged by 1, 2; missing 3");
+    }
+}
+
+BOOST_AUTO_TEST_CASE(writers_share_their_questions_and_none_waits_for_a_later_entry) {
+    commit_lab here;
+    here.start();
+    const raft::log_index index = here.write();
+    here.all.run_for(1s);
+    BOOST_TEST(here.frames_sent(here.one) == 0);
+
+    const raft::log_index distant(index.value + 1000);
+    for (int writer = 0; writer < 100; ++writer) {
+        here.begin(here.one, here.one->commits.until_applied(distant, level::all, 5s));
+    }
+    here.all.run_for(1s);
+    BOOST_TEST(here.frames_sent(here.one) == 2);
+    BOOST_TEST(here.await(here.one, here.one->commits.until_applied(index, level::all, 20ms)).is_met);
+
+    here.all.run_for(10s);
+    const double sent = here.frames_sent(here.one) + here.frames_sent(here.two);
+    here.write();
+    here.all.run_for(10s);
+    BOOST_TEST(here.frames_sent(here.one) + here.frames_sent(here.two) == sent);
+}
+
+// --- Conflicts.
+
+namespace {
+
+struct conflict_lab : exchange_lab {
+    conflict_lab() { all.run_for(1s); }
+
+    net::task<conflict_client> visit() {
+        conflict_client client(one.machine->here(), how);
+        co_await client.connect(net::endpoint::loopback_v4(7000));
+        co_return client;
+    }
+
+    net::task<conflict_list> list() {
+        conflict_client client = co_await visit();
+        co_return co_await client.list();
+    }
+
+    net::task<std::string> resolve() {
+        conflict_client client = co_await visit();
+        const update_result result = co_await client.resolve("worker.owner", "w1", 77, 1);
+        co_return to_text(result);
+    }
+
+    /// Sends two requests without waiting for a reply.
+    net::task<> ask_twice() {
+        visitor hasty(one.machine->here(), {.cluster = how.cluster, .secret = how.secret, .deadline = 100ms});
+        co_await hasty.connect(net::endpoint::loopback_v4(7000));
+        const codec::frame request = codec::encode(codec::conflict_request{});
+        const std::string first = co_await failure_of(hasty.ask(request, codec::frame_kind::conflict_reply));
+        BOOST_TEST(has_text(first, "deadline"), first);
+        co_await hasty.ask(request, codec::frame_kind::conflict_reply);
+    }
+
+    template <class Result>
+    static net::task<std::string> failure_of(net::task<Result> work) {
+        try {
+            co_await std::move(work);
+        } catch (const std::system_error& e) {
+            co_return e.what();
+        }
+        co_return "no failure";
+    }
+
+    agent_host& one = add();
+    visitor_options how{.cluster = one.how.cluster, .secret = one.how.secret};
+};
+
+field_conflict conflict_of(std::string agent, std::string value) {
+    return {"worker.owner",
+            std::move(agent),
+            77,
+            "manual",
+            {{1, {10, 2}, "ann"}, {2, {11, 0}, std::move(value)}}};
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_visitor_lists_and_resolves_conflicts_without_becoming_a_member) {
+    conflict_lab here;
+    here.one.source.listed = {conflict_of("w1", "bob")};
+    const conflict_list found = here.await(here.one, here.list());
+    BOOST_TEST_REQUIRE((found.conflicts.size() == 1U && found.omitted == 0U));
+    const field_conflict& first = found.conflicts[0];
+    BOOST_TEST((first.field == "worker.owner" && first.agent == "w1" && first.ticket == 77U));
+    BOOST_TEST_REQUIRE((first.reason == "manual" && first.writes.size() == 2U));
+    BOOST_TEST((first.writes[0].time == crdt::timestamp{10, 2}));
+    BOOST_TEST((first.writes[1].node == 2U && first.writes[1].value == "bob"));
+
+    for (const update_result& result :
+         {update_result{}, update_result::unconfirmed("few copies"), update_result::rejected("stale"),
+          update_result::unknown("no leader")}) {
+        here.one.source.result = result;
+        BOOST_TEST(here.await(here.one, here.resolve()) == to_text(result));
+    }
+    BOOST_TEST(here.one.source.decisions.at(0) == "worker.owner w1 77 1");
+    BOOST_TEST(here.one->schema.members() == ids{1});
+}
+
+BOOST_AUTO_TEST_CASE(a_long_list_is_cut_to_the_limit_of_the_visitor_and_counts_the_rest) {
+    conflict_lab here;
+    std::string long_value;
+    for (int letter = 0; letter < 1000; ++letter) {
+        long_value += "\xc3\xa4";
+    }
+    here.one.source.listed.assign(1000, conflict_of("w1", long_value));
+    here.one.source.listed[0].agent.assign(conflict_server::list_bytes_max, 'a');
+    const conflict_list found = here.await(here.one, here.list());
+    BOOST_TEST_REQUIRE((found.conflicts.size() > 300U && found.conflicts.size() < 512U));
+    BOOST_TEST(found.conflicts.size() + found.omitted == 1000U);
+    BOOST_TEST(found.conflicts[0].writes[1].value == long_value.substr(0, 508) + "...");
+
+    here.how.frames.frame_bytes_max = 1024;
+    BOOST_TEST(here.await(here.one, here.list()).omitted == 999U);
+}
+
+BOOST_AUTO_TEST_CASE(requests_are_served_one_at_a_time) {
+    conflict_lab here;
+    here.one.source.delay = 6s;
+    const auto first = here.begin(here.one, here.resolve());
+    const auto second = here.begin(here.one, here.resolve());
+    BOOST_TEST((here.finish(first) == "done" && here.finish(second) == "done"));
+    BOOST_TEST(here.one.source.most_at_once == 1);
+}
+
+BOOST_AUTO_TEST_CASE(the_server_outlasts_a_failing_source_and_visitors_that_leave_or_do_not_wait) {
+    conflict_lab here;
+    here.one.source.is_broken = true;
+    BOOST_TEST(here.await(here.one, here.resolve()) == "unknown: the source is broken");
+    BOOST_TEST(has_text(here.await(here.one, conflict_lab::failure_of(here.list())),
+                        "node 1 cannot list its conflicts: the source is broken"));
+    here.one.source.is_broken = false;
+
+    here.one.source.delay = 1h;
+    BOOST_TEST(here.await(here.one, here.resolve()).starts_with("unknown: the deadline passed"));
+    BOOST_TEST(
+        has_text(here.await(here.one, conflict_lab::failure_of(here.ask_twice())), "wait for a reply"));
+    // The server still works for the previous visitor, so this one leaves while its request is in the queue.
+    here.how.deadline = 1s;
+    BOOST_TEST(here.await(here.one, here.resolve()).starts_with("unknown: the node did not answer"));
+
+    here.one.source.delay = 1ms;
+    here.how.deadline = 20s;
+    BOOST_TEST(here.await(here.one, here.resolve()) == "done");
+    BOOST_TEST(here.one.source.decisions.size() == 1U);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::state

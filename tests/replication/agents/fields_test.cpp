@@ -1,0 +1,959 @@
+// Fields with policies. The suites `policies`, `tiers` and `strategies` have one test for each row of the specification.
+#include <phoenix/crdt/conflict/configuration.hpp>
+#include <phoenix/crdt/conflict/metrics.hpp>
+#include <phoenix/crdt/conflict/resource_allocation.hpp>
+#include <phoenix/crdt/conflict/state_machine.hpp>
+#include <phoenix/crdt/conflict/value.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/agents/cache/cache_status.hpp>
+#include <phoenix/replication/agents/exchange/schema_exchange.hpp>
+
+#include "state_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <map>
+#include <stdexcept>
+
+namespace phoenix::replication::state::field_tests {
+
+using namespace std::chrono_literals;
+using testing::error_of;
+using testing::says;
+using testing::state_lab;
+namespace conflict = crdt::conflict;
+using texts = std::vector<std::string>;
+
+struct tuning {
+    static constexpr bool is_memberwise = true;
+    std::string region;
+    int workers = 4;
+};
+
+constexpr policy on_two_disks =
+    policy::persistent.with_durability(durability_level::replicated).with_factor(2);
+
+[[nodiscard]] constexpr policy resolved_by(conflict_strategy chosen) {
+    return policy::crdt.with_conflicts(chosen);
+}
+
+struct worker {
+    field<counter> request_count{policy::request_count};
+    field<tuning> settings{policy::configuration};
+    field<log<std::string>> audit{policy::audit_log};
+    field<std::string> last_result{policy::cache_data};
+    field<std::string> page{policy::cache.with_ttl(30s)};
+    field<int> cached_count{policy::cache};
+    field<int> scratch{policy::local};
+    field<counter> local_count{policy::local};
+    field<int> sequence{policy::consensus};
+    field<counter> agreed_count{policy::consensus};
+    field<std::string> lease{policy::consensus.with_ttl(10s)};
+    field<std::string> session{policy::crdt.with_ttl(10s)};
+    field<std::string> on_disk{policy::crdt.with_durability(durability_level::disk)};
+    field<std::string> payment{on_two_disks};
+    field<std::string> name;
+    field<set<std::string>> tags;
+    field<map<std::string, int>> scores;
+    field<flag> is_active;
+    field<set<std::string>> visitors{policy::crdt.with_ttl(10s)};
+    field<std::string> draft{policy::local};
+    field<map<std::string, int>> jobs{policy::consensus};
+};
+
+[[nodiscard]] std::optional<std::string> check_workers(const int& workers) {
+    return workers <= 64 ? std::nullopt : std::optional<std::string>("expected at most 64 workers");
+}
+
+[[nodiscard]] conflict::strategy<int> highest() {
+    return {"highest", [](const conflict::context<int>& about) {
+                const int found = std::ranges::max(about.siblings, {}, &conflict::sibling<int>::value).value;
+                return found < 1000 ? conflict::outcome<int>::resolved(found, "the highest")
+                                    : conflict::outcome<int>::unresolved("a bid of 1000 needs approval");
+            }};
+}
+
+[[nodiscard]] conflict::strategy<std::string> door_rules() {
+    return conflict::legal_transition(
+        conflict::state_machine<std::string>{.transitions = {{"closed", "open"}, {"open", "closed"}}});
+}
+
+struct contested {
+    field<std::string> last;
+    field<std::string> first{resolved_by(conflict_strategy::first_writer)};
+    field<conflict::value> causal{resolved_by(conflict_strategy::vector_clock)};
+    field<conflict::value> merged{resolved_by(conflict_strategy::semantic)};
+    field<std::string> owner{resolved_by(conflict_strategy::manual)};
+    field<int> bid{policy::crdt, highest()};
+    field<int> workers{policy::crdt, conflict::configuration<int>(check_workers)};
+    field<conflict::metric> requests{policy::crdt, conflict::metrics()};
+    field<std::string> door{policy::crdt, door_rules()};
+    field<conflict::claims> cores{policy::crdt, conflict::resource_allocation({.available = 6})};
+};
+
+constexpr auto increment = [](auto count) {
+    count.increment();
+};
+constexpr auto add_one = [](int& number) {
+    ++number;
+};
+constexpr auto total = [](const counter& count) {
+    return count.value();
+};
+constexpr auto entries = [](const log<std::string>& all) {
+    return texts(all.begin(), all.end());
+};
+
+[[nodiscard]] auto append(const char* entry) {
+    return [entry](auto all) {
+        all.append(entry);
+    };
+}
+
+[[nodiscard]] auto put(const std::string& key, int value) {
+    return [&key, value](auto all, crdt::timestamp now) {
+        all.put(key, value, now);
+    };
+}
+
+[[nodiscard]] auto erase(const std::string& key) {
+    return [&key](auto all, crdt::timestamp now) {
+        all.remove(key, now);
+    };
+}
+
+struct worker_lab : state_lab<worker> {
+    worker_lab() { found(); }
+
+    [[nodiscard]] agent<worker>& on(std::uint64_t id) { return (*this)[id]; }
+
+    void lose_all_power() {
+        for (std::uint64_t id = 1; id <= 3; ++id) {
+            world.lose_power(machine(id));
+        }
+        world.run_for(10ms);
+    }
+
+    void restart_all() {
+        lose_all_power();
+        for (std::uint64_t id = 1; id <= 3; ++id) {
+            world.start(machine(id));
+        }
+    }
+
+    /// Returns true if the work takes no time.
+    [[nodiscard]] bool is_immediate(const std::function<void()>& work) {
+        const net::nanoseconds began = world.elapsed();
+        work();
+        return world.elapsed() - began < 1ms;
+    }
+};
+
+/// Nodes 1 and 2 write concurrently.
+struct conflict_lab : state_lab<contested> {
+    conflict_lab() { settle(); }
+
+    [[nodiscard]] agent<contested>& on(std::uint64_t id) { return (*this)[id]; }
+
+    /// Node 2 writes later than node 1. Returns the value that all nodes read afterwards.
+    template <class T>
+    T race(field<T> contested::* member, const std::type_identity_t<T>& one,
+           const std::type_identity_t<T>& two) {
+        settle();
+        world.isolate(machine(1));
+        apply(1, (on(1).*member).set(one));
+        world.run_for(500ms);
+        apply(2, (on(2).*member).set(two));
+        world.rejoin(machine(1));
+        world.run_for(10s);
+        const T found = finish(1, (on(1).*member).read());
+        BOOST_TEST((finish(2, (on(2).*member).read()) == found));
+        BOOST_TEST((finish(3, (on(3).*member).read()) == found));
+        return found;
+    }
+};
+
+BOOST_AUTO_TEST_SUITE(state_fields_test)
+
+BOOST_FIXTURE_TEST_SUITE(policies, worker_lab)
+
+BOOST_AUTO_TEST_CASE(defaults) {
+    BOOST_TEST(to_text(on(1).name.declared()) == "crdt, factor 3, last_writer, memory, no TTL");
+}
+
+BOOST_AUTO_TEST_CASE(request_count) {
+    BOOST_TEST(to_text(policy::request_count) == "crdt, factor 3, semantic, memory, no TTL");
+    world.isolate(machine(3));
+    for (const std::uint64_t id : {1, 2, 3}) {
+        BOOST_TEST(is_immediate([&] { apply(id, on(id).request_count.update(increment)); }));
+    }
+    world.rejoin(machine(3));
+    settle();
+    BOOST_TEST(finish(3, on(3).request_count.read(total)) == 3);
+}
+
+BOOST_AUTO_TEST_CASE(configuration) {
+    BOOST_TEST(to_text(policy::configuration) == "consensus, factor 3, last_writer, replicated, no TTL");
+    BOOST_TEST(finish(1, on(1).settings.read()).workers == 4);
+    apply(2, on(2).settings.update([](tuning& next) { next.region = "north"; }));
+    restart_all();
+    BOOST_TEST(finish(3, on(3).settings.read()).region == "north");
+}
+
+BOOST_AUTO_TEST_CASE(cache_data) {
+    BOOST_TEST(to_text(policy::cache_data) == "local, factor 3, last_writer, memory, TTL 300000 ms");
+    apply(1, on(1).last_result.set("41"));
+    world.run_for(10s);
+    apply(1, on(1).last_result.set("42"));
+    world.run_for(299s);
+    BOOST_TEST(finish(1, on(1).last_result.read()) == "42");
+    BOOST_TEST(!finish(2, on(2).last_result.find()));
+    world.run_for(2s);
+    BOOST_TEST(!finish(1, on(1).last_result.find()));
+}
+
+BOOST_AUTO_TEST_CASE(audit_log) {
+    BOOST_TEST(to_text(policy::audit_log) == "persistent, factor 3, last_writer, disk, no TTL");
+    world.isolate(machine(1));
+    apply(1, on(1).audit.update(append("started")));
+    apply(1, on(1).audit.update(append("paid")));
+    restart(1);
+    BOOST_TEST(finish(1, on(1).audit.read(entries, level::local, 20s)) == (texts{"started", "paid"}));
+}
+
+BOOST_AUTO_TEST_CASE(memory) {
+    world.stall_disk(machine(1), 10s);
+    BOOST_TEST(is_immediate([&] { apply(1, on(1).name.set("ann")); }));
+}
+
+BOOST_AUTO_TEST_CASE(disk) {
+    world.isolate(machine(1));
+    world.stall_disk(machine(1), 2s);
+    BOOST_TEST(
+        says(outcome(1, on(1).on_disk.set("early", 1s)), {"unconfirmed", "worker.on_disk/7", "1 disk"}));
+    apply(1, on(1).on_disk.set("kept"));
+    restart(1);
+    BOOST_TEST(finish(1, on(1).on_disk.read(20s)) == "kept");
+}
+
+BOOST_AUTO_TEST_CASE(replicated) {
+    world.isolate(machine(3));
+    BOOST_TEST(says(outcome(3, on(3).payment.set("alone", 1s)), {"unconfirmed", "2 disks", "missing 1, 2"}));
+    world.stall_disk(machine(2), 2s);
+    BOOST_TEST(says(outcome(1, on(1).payment.set("early", 1s)), {"unconfirmed", "missing 2, 3"}));
+    apply(1, on(1).payment.set("paid"));
+    lose_all_power();
+    world.start(machine(2));
+    BOOST_TEST(finish(2, on(2).payment.read(20s)) == "paid");
+}
+
+BOOST_AUTO_TEST_CASE(ttl) {
+    for (const auto member : {&worker::session, &worker::lease}) {
+        apply(1, (on(1).*member).set("ann"));
+        world.run_for(8s);
+        apply(2, (on(2).*member).update([](std::string& names) { names += ", bob"; }));
+        world.run_for(8s);
+        BOOST_TEST(finish(3, (on(3).*member).read()) == "ann, bob");
+        world.run_for(3s);
+        BOOST_TEST(!finish(3, (on(3).*member).find()));
+        apply(3, (on(3).*member).update([](std::string& names) { names += "carol"; }));
+        BOOST_TEST(finish(1, (on(1).*member).read(level::all)) == "carol");
+    }
+    world.run_for(60s);
+    BOOST_TEST(node(1).base().objects().size() == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(a_field_that_a_provisional_time_hides_is_not_started_anew) {
+    apply(1, on(1).session.set("ann"));
+    // The absence of a member keeps the expired field in the store.
+    world.isolate(machine(3));
+    world.run_for(11s);
+    node(1).base().objects().deadlines().set_trust(time_trust::provisional);
+    BOOST_TEST((finish(1, on(1).session.set("bob")).outcome == update_outcome::rejected));
+    // The node confirms its time again within a second.
+    world.run_for(2s);
+    apply(1, on(1).session.set("bob"));
+}
+
+BOOST_AUTO_TEST_CASE(counters_sets_registers_maps_and_flags) {
+    apply(1, on(1).request_count.update([](auto count) { count.decrement(2); }));
+    apply(1, on(1).tags.update([](auto tags) { tags.add("blue"); }));
+    apply(1, on(1).name.set("ann"));
+    apply(1, on(1).scores.update([](auto scores, crdt::timestamp now) { scores.put("ann", 3, now); }));
+    apply(1, on(1).is_active.update([](auto active) {
+        active.enable();
+        active.disable();
+    }));
+    settle();
+    apply(2, on(2).is_active.update([](auto active) { active.enable(); }));
+    apply(3, on(3).is_active.update([](auto active) { active.disable(); }));
+    settle();
+    const snapshot<worker> seen = finish(3, on(3).snapshot());
+    BOOST_TEST(seen[&worker::request_count].value() == -2);
+    BOOST_TEST(seen[&worker::tags].contains("blue"));
+    BOOST_TEST(seen[&worker::name] == "ann");
+    BOOST_TEST(seen[&worker::scores].size() == 1U);
+    BOOST_TEST(seen[&worker::is_active].is_enabled());
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+BOOST_FIXTURE_TEST_SUITE(tiers, worker_lab)
+
+BOOST_AUTO_TEST_CASE(local_state) {
+    apply(1, on(1).scratch.update(add_one));
+    apply(1, on(1).local_count.update(increment));
+    settle();
+    BOOST_TEST(finish(1, on(1).scratch.read()) == 1);
+    BOOST_TEST(finish(1, on(1).local_count.read(total)) == 1);
+    BOOST_TEST(finish(1, open<worker>(1, "8").scratch.read()) == 0);
+    BOOST_TEST(finish(2, on(2).scratch.read()) == 0);
+    BOOST_TEST(node(1).base().objects().size() == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(crdt_state) {
+    world.isolate(machine(1));
+    apply(1, on(1).tags.update([](auto tags) { tags.add("blue"); }));
+    apply(2, on(2).tags.update([](auto tags) { tags.add("red"); }));
+    BOOST_TEST(finish(1, on(1).tags.read()).size() == 1U);
+    world.rejoin(machine(1));
+    settle();
+    BOOST_TEST(finish(1, on(1).tags.read()).size() == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(consensus_state) {
+    world.isolate(machine(3));
+    apply(1, on(1).sequence.update(add_one));
+    apply(2, on(2).sequence.update(add_one));
+    apply(2, on(2).agreed_count.update(increment));
+    BOOST_TEST(!finish(3, on(3).sequence.set(9)));
+    BOOST_TEST(says(error_of([&] { finish(3, on(3).sequence.read()); }), {"reading worker.sequence/7"}));
+    world.rejoin(machine(3));
+    settle();
+    BOOST_TEST(finish(3, on(3).sequence.read()) == 2);
+    BOOST_TEST(finish(3, on(3).agreed_count.read(total)) == 1);
+}
+
+BOOST_AUTO_TEST_CASE(persistent_state) {
+    for (const std::uint64_t id : {1, 2, 3}) {
+        apply(id, on(id).audit.update(append("entry")));
+    }
+    restart_all();
+    BOOST_TEST(finish(2, on(2).audit.read()).size() == 3U);
+}
+
+BOOST_AUTO_TEST_CASE(cache_state) {
+    apply(1, on(1).page.set("old"));
+    for (const std::uint64_t id : {1, 2, 3}) {
+        BOOST_TEST(finish(id, on(id).page.read()) == "old");
+        BOOST_TEST(is_immediate([&] { finish(id, on(id).page.read()); }));
+    }
+    apply(2, on(2).page.invalidate());
+    for (const std::uint64_t id : {1, 2, 3}) {
+        BOOST_TEST(!finish(id, on(id).page.find()));
+    }
+    apply(3, on(3).page.set("new"));
+    world.run_for(29s);
+    BOOST_TEST(finish(1, on(1).page.read()) == "new");
+    world.run_for(1100ms);
+    BOOST_TEST(!finish(1, on(1).page.find()));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+BOOST_FIXTURE_TEST_SUITE(strategies, conflict_lab)
+
+BOOST_AUTO_TEST_CASE(last_writer_wins) {
+    BOOST_TEST(race(&contested::last, "early", "late") == "late");
+}
+
+BOOST_AUTO_TEST_CASE(first_writer_wins) {
+    BOOST_TEST(race(&contested::first, "early", "late") == "early");
+    BOOST_TEST(race(&contested::first, "a later race", "later still") == "a later race");
+}
+
+BOOST_AUTO_TEST_CASE(vector_clock) {
+    apply(1, on(1).causal.set(10));
+    settle();
+    apply(2, on(2).causal.set(5));
+    BOOST_TEST((race(&contested::causal, 6, 7) == conflict::value(8)));
+}
+
+BOOST_AUTO_TEST_CASE(semantic) {
+    const auto of = [](std::string_view letters) {
+        conflict::value::set all;
+        for (const char each : letters) {
+            all.emplace(std::string(1, each));
+        }
+        return conflict::value(all);
+    };
+    apply(3, on(3).merged.set(of("ab")));
+    BOOST_TEST((race(&contested::merged, of("a"), of("abc")) == of("ac")));
+    // The next race begins at the combined value, which no node has written.
+    BOOST_TEST((race(&contested::merged, of("a"), of("abc")) == of("ab")));
+}
+
+BOOST_AUTO_TEST_CASE(semantic_finds_the_ancestor_after_many_writes_on_both_sides) {
+    apply(2, on(2).merged.set(100));
+    settle();
+    world.isolate(machine(1));
+    for (int count = 101; count <= 106; ++count) {
+        const std::uint64_t id = 2 + count % 2;
+        apply(1, on(1).merged.set(count));
+        apply(id, on(id).merged.set(count, level::majority));
+    }
+    world.rejoin(machine(1));
+    world.run_for(10s);
+    BOOST_TEST((finish(3, on(3).merged.read()) == conflict::value(112)));
+}
+
+BOOST_AUTO_TEST_CASE(manual) {
+    BOOST_TEST(race(&contested::owner, "ann", "bob") == "bob");
+    BOOST_TEST(says(outcome(3, on(3).owner.set("carol")), {"rejected", "resolve()"}));
+    const std::vector<field_conflict> listed = finish(3, node(3).conflicts());
+    BOOST_TEST_REQUIRE(listed.size() == 1U);
+    BOOST_TEST(listed[0].field + " " + listed[0].agent == "worker.owner 7");
+    BOOST_TEST(says(listed[0].writes.at(0).value, {"ann"}));
+    BOOST_TEST(says(outcome(2, node(2).resolve(listed[0], 2)), {"rejected", "2 writes"}));
+    apply(2, node(2).resolve(listed[0], 0));
+    settle();
+    BOOST_TEST(finish(1, on(1).owner.read()) == "ann");
+    BOOST_TEST(finish(1, node(1).conflicts()).empty());
+    BOOST_TEST(says(outcome(1, node(1).resolve(listed[0], 1)), {"rejected", "no conflict"}));
+
+    race(&contested::owner, "bea", "cem");
+    apply(3, node(3).resolve(finish(3, node(3).conflicts()).at(0), 1));
+    BOOST_TEST(finish(3, on(3).owner.read()) == "cem");
+
+    race(&contested::owner, "dan", "eve");
+    BOOST_TEST(says(outcome(1, on(1).owner.resolve(listed[0], "ann")), {"rejected", "has changed"}));
+    const auto found = finish(1, on(1).owner.conflict());
+    BOOST_TEST(found.value().values == (texts{"dan", "eve"}));
+    apply(1, on(1).owner.resolve(*found, "both"));
+    BOOST_TEST(finish(1, on(1).owner.read()) == "both");
+    BOOST_TEST(race(&contested::owner, "same", "same") == "same");
+    BOOST_TEST(!finish(1, on(1).owner.conflict()));
+}
+
+BOOST_AUTO_TEST_CASE(custom) {
+    BOOST_TEST(race(&contested::bid, 9, 3) == 9);
+    race(&contested::bid, 1000, 3);
+    BOOST_TEST(finish(2, on(2).bid.conflict()).value().reason == "a bid of 1000 needs approval");
+}
+
+BOOST_AUTO_TEST_CASE(configuration_conflict) {
+    BOOST_TEST(race(&contested::workers, 8, 99) == 8);
+    BOOST_TEST(race(&contested::workers, 98, 99) == 8);
+}
+
+BOOST_AUTO_TEST_CASE(metrics_conflict) {
+    using count = conflict::metric_counter;
+    apply(3, on(3).requests.set(count{10}));
+    BOOST_TEST((race(&contested::requests, count{13}, count{14}) == conflict::metric(count{17})));
+}
+
+BOOST_AUTO_TEST_CASE(state_machine_conflict) {
+    apply(1, on(1).door.set("closed"));
+    BOOST_TEST(race(&contested::door, "open", "melted") == "open");
+}
+
+BOOST_AUTO_TEST_CASE(resource_conflict) {
+    const conflict::claims granted = race(&contested::cores, {{{"web", 6}}}, {{{"batch", 3}}});
+    BOOST_TEST((granted == conflict::claims{{{"web", 4}, {"batch", 2}}}));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+BOOST_FIXTURE_TEST_SUITE(calls, worker_lab)
+
+BOOST_AUTO_TEST_CASE(a_call_can_ask_for_more_but_not_for_less) {
+    world.isolate(machine(3));
+    apply(1, on(1).name.set("ann", level::majority));
+    BOOST_TEST(says(outcome(1, on(1).name.set("bob", level::all, 1s)), {"unconfirmed", "missing 3"}));
+    BOOST_TEST(
+        says(outcome(1, on(1).sequence.set(1, level::all.durable(), 2s)), {"unconfirmed", "missing 3"}));
+    BOOST_TEST(says(outcome(3, on(3).payment.set("x", level::nodes(1), 1s)), {"unconfirmed", "2 disks"}));
+    BOOST_TEST(says(error_of([&] { finish(3, on(3).name.read(level::majority)); }), {"level not met"}));
+    BOOST_TEST(
+        says(outcome(1, on(1).scratch.set(1, level::majority)), {"rejected", "no consistency levels"}));
+    BOOST_TEST(finish(1, on(1).scratch.read()) == 0);
+    world.rejoin(machine(3));
+    apply(1, on(1).sequence.set(2, level::all.durable(), 20s));
+}
+
+net::task<> count_for_a_second(field<int>* number, int* done) {
+    net::loop& here = co_await net::this_loop();
+    for (const net::monotonic_time end = here.now() + 1s; here.now() < end;) {
+        const update_result result = co_await number->update(add_one);
+        BOOST_TEST_REQUIRE(to_text(result) == "done");
+        ++*done;
+        co_await net::sleep_for(100us);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(concurrent_updates_are_atomic_and_no_node_starves) {
+    for (const auto member : {&worker::sequence, &worker::cached_count}) {
+        std::array<int, 3> done{};
+        for (const std::uint64_t id : {1, 1, 2, 3}) {
+            machine(id).here().spawn(count_for_a_second(&(on(id).*member), &done[id - 1]));
+        }
+        world.run_for(7s);
+        BOOST_TEST(finish(2, (on(2).*member).read()) == done[0] + done[1] + done[2]);
+        if (member == &worker::sequence) {
+            BOOST_TEST(std::ranges::min(done) * 4 > std::ranges::max(done));
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_function_is_not_blamed_for_an_outdated_value) {
+    const auto take_one = [](int& stock) {
+        if (stock-- == 0) {
+            throw std::out_of_range("sold out");
+        }
+    };
+    world.clog(machine(1), machine(3));
+    apply(1, on(1).sequence.set(1));
+    world.after(50ms, [&] { world.unclog(machine(1), machine(3)); });
+    apply(3, on(3).sequence.update(take_one));
+    BOOST_TEST(error_of([&] { (void)finish(3, on(3).sequence.update(take_one)); }) == "sold out");
+    BOOST_TEST(finish(1, on(1).sequence.read()) == 0);
+}
+
+BOOST_AUTO_TEST_CASE(the_changes_before_an_exception_expire_too) {
+    const auto add_and_fail = [](auto names) {
+        names.add("ann");
+        throw std::runtime_error("failed");
+    };
+    BOOST_TEST(error_of([&] { (void)finish(1, on(1).visitors.update(add_and_fail)); }) == "failed");
+    BOOST_TEST(finish(1, on(1).visitors.read()).size() == 1U);
+    world.run_for(11s);
+    BOOST_TEST(finish(1, on(1).visitors.read()).size() == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(the_later_commit_wins_in_a_consensus_map_even_if_the_clocks_were_set_back) {
+    const std::string job = "job";
+    apply(1, on(1).jobs.update(put(job, 1)));
+    for (const std::uint64_t id : {1, 2, 3}) {
+        world.jump_clock(machine(id), -30s);
+    }
+    restart_all();
+    apply(2, on(2).jobs.update(put(job, 2)));
+    BOOST_TEST(*finish(2, on(2).jobs.read()).find(job) == 2);
+    apply(2, on(2).jobs.demote(tier::crdt));
+    settle();
+    apply(3, on(3).jobs.update(put(job, 3)));
+    BOOST_TEST(*finish(3, on(3).jobs.read()).find(job) == 3);
+}
+
+BOOST_AUTO_TEST_CASE(removed_keys_do_not_fill_a_consensus_map) {
+    for (const char letter : {'a', 'b', 'c'}) {
+        const std::string job(200'000, letter);
+        apply(1, on(1).jobs.update(put(job, 1)));
+        apply(2, on(2).jobs.update(erase(job)));
+    }
+    BOOST_TEST(finish(3, on(3).jobs.read()).empty());
+}
+
+BOOST_AUTO_TEST_CASE(a_key_that_is_removed_after_a_promotion_does_not_return_from_the_old_tier) {
+    const std::string player = "ann";
+    apply(1, on(1).scores.update(put(player, 1)));
+    apply(1, on(1).scores.promote(tier::consensus));
+    apply(1, on(1).scores.update(erase(player)));
+    restart_all();
+    BOOST_TEST(finish(2, on(2).scores.read()).empty());
+}
+
+BOOST_AUTO_TEST_CASE(a_snapshot_covers_all_tiers_and_does_not_change) {
+    apply(1, on(1).scratch.set(1));
+    apply(1, on(1).sequence.set(2));
+    apply(1, on(1).page.set("page"));
+    BOOST_TEST(finish(1, on(1).page.read()) == "page");
+    apply(1, on(1).name.set("ann"));
+    world.isolate(machine(1));
+    const snapshot<worker> seen = finish(1, on(1).snapshot());
+    apply(1, on(1).name.set("bob"));
+    BOOST_TEST(seen[&worker::scratch] == 1);
+    BOOST_TEST(seen[&worker::sequence] == 2);
+    BOOST_TEST(seen[&worker::page] == "page");
+    BOOST_TEST(seen[&worker::name] == "ann");
+    BOOST_TEST(seen[&worker::audit].empty());
+}
+
+BOOST_AUTO_TEST_CASE(a_computed_value_is_cached_until_its_source_changes) {
+    for (const auto member : {&worker::name, &worker::session, &worker::lease, &worker::page}) {
+        int calls = 0;
+        auto size = (on(1).*member).computed([&](const std::string& text) { return ++calls, text.size(); });
+        apply(2, (on(2).*member).set("ann"));
+        settle();
+        BOOST_TEST(finish(1, size.read()) == 3U);
+        apply(1, on(1).tags.update([](auto tags) { tags.add("other"); }));
+        BOOST_TEST(finish(1, size.read()) == 3U);
+        BOOST_TEST(calls == 1);
+        apply(2, (on(2).*member).set("carol"));
+        settle();
+        BOOST_TEST(finish(1, size.read()) == 5U);
+        world.run_for(30s);
+        BOOST_TEST(finish(1, size.read()) == (member == &worker::name ? 5U : 0U));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_full_cache_evicts_the_least_recently_read_result) {
+    using options = computed_cache_options;
+    for (const options limits : {options::lru(2), options::size_based(2500)}) {
+        computed_cache cache(machine(1).here(), limits);
+        std::string calls;
+        std::vector<computed<std::string, std::string>> values;
+        for (const char name : {'a', 'b', 'c'}) {
+            const auto compute = [&calls, name](const std::string&) {
+                return calls += name, std::string(1000, name);
+            };
+            values.push_back(on(1).name.computed(compute, cache));
+        }
+        for (const char name : std::string("abacab")) {
+            BOOST_TEST(finish(1, values.at(static_cast<std::size_t>(name - 'a')).read()) ==
+                       std::string(1000, name));
+        }
+        BOOST_TEST(calls == "abcb");
+        BOOST_TEST(cache.bytes() == 2 * (1000 + sizeof(std::string)));
+        values.clear();
+        BOOST_TEST(cache.size() + cache.bytes() == 0U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_result_that_exceeds_the_cache_is_returned_and_evicts_nothing) {
+    computed_cache cache(machine(1).here(), computed_cache_options::size_based(100));
+    auto small = on(1).scratch.computed([](int) { return std::size_t{100}; }, cache, std::identity());
+    auto large = on(1).scratch.computed([](int) { return std::size_t{101}; }, cache, std::identity());
+    BOOST_TEST(finish(1, small.read()) == 100U);
+    BOOST_TEST(finish(1, large.read()) == 101U);
+    BOOST_TEST(cache.bytes() == 100U);
+    const std::map<int, std::optional<texts>> nested{
+        {1, texts{std::string(500, 'x'), std::string(500, 'y')}}};
+    BOOST_TEST(estimated_size()(nested) > 1000U);
+    BOOST_TEST(says(error_of([] { computed_cache_options::lru(0).validate(); }), {"entries_max"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_timed_cache_frees_results_without_a_read) {
+    computed_cache cache(machine(1).here(), computed_cache_options::time_based(5s));
+    int calls = 0;
+    const auto count = [&](int) {
+        return ++calls;
+    };
+    auto early = on(1).scratch.computed(count, cache);
+    auto late = on(1).scratch.computed(count, cache);
+    BOOST_TEST(finish(1, early.read()) == 1);
+    world.run_for(3s);
+    BOOST_TEST(finish(1, late.read()) == 2);
+    BOOST_TEST(finish(1, early.read()) == 1);
+    world.run_for(3s);
+    BOOST_TEST(cache.size() == 1U);
+    world.run_for(3s);
+    BOOST_TEST(cache.size() == 0U);
+    BOOST_TEST(finish(1, early.read()) == 3);
+}
+
+BOOST_AUTO_TEST_CASE(no_strategy_returns_a_stale_result) {
+    using options = computed_cache_options;
+    for (const options limits : {options::lru(), options::time_based(1h), options::size_based(1000)}) {
+        computed_cache cache(machine(1).here(), limits);
+        for (const auto member : {&worker::name, &worker::lease, &worker::page}) {
+            auto copy = (on(1).*member).computed(std::identity(), cache);
+            for (const char* const text : {"ann", "bob"}) {
+                apply(2, (on(2).*member).set(text));
+                world.run_for(100ms);
+                BOOST_TEST(finish(1, copy.read()) == text);
+                BOOST_TEST(cache.size() == 1U);
+            }
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_replicas_of_a_field_follow_its_tier) {
+    using ids = std::vector<std::uint64_t>;
+    BOOST_TEST((on(2).name.replicas() == ids{1, 2, 3}));
+    BOOST_TEST((on(2).sequence.replicas() == ids{1, 2, 3}));
+    BOOST_TEST(on(2).page.replicas().size() == 1U);
+    BOOST_TEST((on(2).page.replicas() == on(3).page.replicas()));
+    BOOST_TEST((on(2).draft.replicas() == ids{2}));
+    apply(2, on(2).draft.promote(tier::crdt));
+    BOOST_TEST((on(2).draft.replicas() == ids{1, 2, 3}));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+BOOST_FIXTURE_TEST_SUITE(moves, worker_lab)
+
+BOOST_AUTO_TEST_CASE(a_promotion_takes_over_the_changes_of_a_node_that_was_cut_off) {
+    apply(2, on(2).request_count.update(increment, level::all));
+    world.isolate(machine(3));
+    apply(1, on(1).request_count.promote(tier::consensus));
+    apply(3, on(3).request_count.update(increment));
+    apply(2, on(2).request_count.update(increment));
+    settle();
+    BOOST_TEST(to_text(on(1).request_count.status()) == "promoting to consensus, waiting for 3");
+    BOOST_TEST(finish(1, on(1).request_count.read(total)) == 2);
+    world.rejoin(machine(3));
+    BOOST_TEST(to_text(finish(1, on(1).request_count.until_settled(20s))) == "consensus");
+    BOOST_TEST(finish(1, on(1).request_count.read(total)) == 3);
+    BOOST_TEST(to_text(open<worker>(1, "8").request_count.status()) == "crdt");
+}
+
+BOOST_AUTO_TEST_CASE(only_a_promotion_to_consensus_can_be_undone_before_it_has_settled) {
+    world.isolate(machine(3));
+    apply(3, on(3).request_count.update(increment));
+    apply(1, on(1).request_count.promote(tier::consensus));
+    apply(1, on(1).request_count.update(increment));
+    apply(1, on(1).request_count.demote(tier::crdt));
+    settle();
+    BOOST_TEST(says(outcome(1, on(1).request_count.promote(tier::consensus)), {"rejected", "waiting for 3"}));
+    world.rejoin(machine(3));
+    BOOST_TEST(finish(2, on(2).request_count.read(total, level::all, 20s)) == 2);
+}
+
+BOOST_AUTO_TEST_CASE(a_local_write_before_a_node_learns_of_a_promotion_is_handed_over_with_its_own_time) {
+    apply(1, on(1).scratch.promote(tier::consensus));
+    apply(1, on(1).local_count.promote(tier::crdt));
+    settle();
+    restart(3);
+    apply(3, on(3).local_count.update(increment));
+    apply(3, on(3).scratch.set(1));
+    world.isolate(machine(3));
+    world.pause(machine(3), 2s);
+    world.run_for(1s);
+    apply(1, on(1).scratch.set(2));
+    world.rejoin(machine(3));
+    world.run_for(10s);
+    BOOST_TEST(finish(1, on(1).local_count.read(total)) == 1);
+    BOOST_TEST(finish(3, on(3).scratch.read()) == 2);
+}
+
+/// The node is still confirming one move when the next one is committed.
+net::task<> promote_and_close(state_node* self, int agents) {
+    for (int id = 0; id < agents; ++id) {
+        agent<worker> state = self->open<worker>(std::to_string(id));
+        const update_result written = co_await state.scratch.set(5);
+        const update_result moved = co_await state.scratch.promote(tier::persistent);
+        BOOST_TEST((written && moved));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_local_value_survives_if_its_agent_is_closed_right_after_a_promotion) {
+    constexpr int agents = 20;
+    machine(1).here().spawn(promote_and_close(&node(1), agents));
+    settle();
+    for (int id = 0; id < agents; ++id) {
+        BOOST_TEST(finish(2, open<worker>(2, std::to_string(id)).scratch.read()) == 5);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_restarted_node_does_not_fall_back_to_the_declared_tier) {
+    apply(1, on(1).name.promote(tier::consensus));
+    BOOST_TEST(finish(1, on(1).name.until_settled()).is_settled());
+    world.isolate(machine(3));
+    restart(3);
+    BOOST_TEST(says(outcome(3, on(3).name.set("alone", 20s)), {"rejected"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_value_survives_every_move) {
+    std::int64_t expected = 0;
+    for (const tier next : {tier::crdt, tier::consensus, tier::persistent, tier::local, tier::consensus,
+                            tier::local, tier::persistent, tier::crdt}) {
+        for (const std::uint64_t id : {1, 2, 3}) {
+            apply(id, on(id).local_count.update(increment));
+            ++expected;
+        }
+        apply(2, on(2).scratch.update(add_one));
+        settle();
+        const auto move = on(1).scratch.status().current < next ? &field_base::promote : &field_base::demote;
+        apply(1, (on(1).local_count.*move)(next, 5s));
+        apply(1, (on(1).scratch.*move)(next, 5s));
+        settle();
+        BOOST_TEST(to_text(on(3).local_count.status()) == to_text(next));
+        BOOST_TEST(finish(3, on(3).local_count.read(total)) == expected);
+        BOOST_TEST(finish(3, on(3).scratch.read()) == expected / 3);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_removal_made_during_a_promotion_is_not_forgotten) {
+    apply(1, on(1).tags.update([](auto tags) { tags.add("old"); }, level::all));
+    world.isolate(machine(3));
+    apply(1, on(1).tags.promote(tier::consensus));
+    apply(3, on(3).tags.update([](auto tags) { tags.remove("old"); }));
+    settle();
+    BOOST_TEST(finish(1, on(1).tags.read()).contains("old"));
+    world.rejoin(machine(3));
+    world.run_for(60s);
+    apply(2, on(2).tags.demote(tier::crdt));
+    world.run_for(60s);
+    restart_all();
+    BOOST_TEST(finish(1, on(1).tags.read()).size() == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(impossible_moves_are_rejected_with_advice) {
+    BOOST_TEST(says(outcome(1, on(1).name.promote(tier::local)), {"rejected", "use demote()"}));
+    BOOST_TEST(says(outcome(1, on(1).name.demote(tier::consensus)), {"rejected", "use promote()"}));
+    BOOST_TEST(says(outcome(1, on(1).name.promote(tier::cache)), {"rejected", "cache"}));
+    BOOST_TEST(says(outcome(1, on(1).session.promote(tier::consensus)), {"rejected", "TTL"}));
+    apply(1, on(1).name.set(std::string(300'000, 'x')));
+    BOOST_TEST(says(outcome(1, on(1).name.promote(tier::consensus)), {"rejected", "262144 bytes"}));
+    BOOST_TEST(says(outcome(1, on(1).name.invalidate()), {"rejected", "policy::cache"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_local_value_that_is_too_large_for_consensus_stays_local) {
+    apply(1, on(1).draft.set(std::string(600'000, 'x')));
+    BOOST_TEST(says(outcome(1, on(1).draft.promote(tier::consensus)), {"rejected", "262144 bytes"}));
+    BOOST_TEST(finish(1, on(1).draft.read()).size() == 600'000U);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+// --- Declarations.
+
+struct first_release {
+    field<int> limit;
+    field<int> size;
+    field<counter> hits;
+    field<std::string> name;
+    field<int> bid{policy::crdt, highest()};
+    field<counter> errors{policy::consensus.with_factor(2)};
+};
+
+struct second_release {
+    field<std::string> name;
+    field<int> limit{policy::consensus};
+    field<std::string> size;
+    field<counter> hits;
+    field<flag> is_new;
+    field<int> bid{policy::crdt, conflict::configuration<int>(check_workers)};
+    field<flag> errors{policy::consensus.with_factor(2)};
+    field<int> private_note{policy::local};
+};
+
+struct configured_at_run_time {
+    field<int> limit{runtime_policy(policy::local.with_durability(durability_level::disk))};
+};
+
+void upgrade(testing::any_state_lab& lab, std::uint64_t id) {
+    lab.at(id).declare = [](schema& kinds) {
+        kinds.add<second_release>("worker");
+    };
+    lab.restart(id);
+    lab.settle();
+}
+
+BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no_other_field) {
+    state_lab<first_release> lab;
+    lab.found();
+    lab.apply(1, lab[1].limit.set(5, level::all));
+    lab.apply(1, lab[1].size.set(6, level::all));
+    lab.apply(1, lab[1].errors.update(increment));
+    upgrade(lab, 3);
+    auto& newer = lab.open<second_release>(3);
+    BOOST_TEST(says(lab.outcome(1, lab[1].limit.set(1)), {"rejected", "node 3", "crdt", "consensus"}));
+    BOOST_TEST(says(lab.outcome(3, newer.limit.set(1)), {"rejected", "node 1", "crdt", "consensus"}));
+    BOOST_TEST(says(lab.outcome(1, lab[1].size.set(1)), {"rejected", "int32", "string"}));
+    BOOST_TEST(says(error_of([&] { lab.finish(3, newer.size.read()); }), {"worker.size/7", "another type"}));
+    BOOST_TEST(
+        says(error_of([&] { lab.finish(3, newer.errors.read()); }), {"worker.errors/7", "another type"}));
+    BOOST_TEST(says(lab.outcome(1, lab[1].bid.set(1)), {"rejected", "strategy highest", "same declaration"}));
+    BOOST_TEST(
+        says(lab.outcome(3, newer.is_new.update([](auto on) { on.enable(); })), {"rejected", "node 1"}));
+    for (const std::uint64_t id : {1, 3}) {
+        BOOST_TEST(lab.at(id).has_said("worker.is_new"));
+        BOOST_TEST(lab.node(id).disputes().size() == (id == 3 ? 10U : 5U));
+    }
+    lab.apply(3, newer.private_note.set(1));
+    BOOST_TEST(
+        says(lab.outcome(3, newer.private_note.promote(tier::crdt)), {"rejected", "does not declare"}));
+    lab.apply(3, newer.name.set("ann", level::all));
+    lab.apply(1, lab[1].hits.update(increment, level::all));
+    BOOST_TEST(lab.finish(1, lab[1].name.read()) == "ann");
+
+    upgrade(lab, 1);
+    upgrade(lab, 2);
+    BOOST_TEST(lab.finish(3, newer.limit.read()) == 5);
+    BOOST_TEST(says(lab.outcome(3, newer.size.update([](std::string& text) { text += "!"; })),
+                    {"rejected", "set() replaces"}));
+    lab.apply(3, newer.size.set("six"));
+    lab.apply(3, newer.is_new.update([](auto on) { on.enable(); }));
+}
+
+BOOST_AUTO_TEST_CASE(errors_at_the_start_name_the_field) {
+    BOOST_TEST(says(error_of([] { schema().add<configured_at_run_time>("worker"); }),
+                    {"worker.limit", "use policy::persistent"}));
+    net::loop here;
+    node_options how = testing::sim_lab::options(1);
+    how.listen = {};
+    const auto start = [&] {
+        const state_node self(here, schema().add<worker>("worker"), how);
+    };
+    BOOST_TEST(says(error_of(start), {"worker.settings", "node_options::directory"}));
+    how.directory = "unused";
+    how.members = {1, 2};
+    BOOST_TEST(says(error_of(start), {"worker.settings", "with_factor()"}));
+
+    state_node self(here, schema().add<first_release>("worker"), how);
+    BOOST_TEST(says(error_of([&] { (void)self.open<worker>("7"); }), {"schema::add"}));
+    BOOST_TEST(says(error_of([&] { (void)self.open<first_release>(""); }), {"1 to 256 bytes"}));
+    BOOST_TEST(says(error_of([] { (void)first_release().limit.read(); }), {"state_node::open()"}));
+    BOOST_TEST(says(error_of([] { schema().add<first_release>("a.b"); }), {"letters"}));
+    BOOST_TEST(says(error_of([] { schema().add<first_release>("a").add<first_release>("b"); }), {"once"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_missing_group_answers_nothing_and_all_nodes_may_found_it_at_once) {
+    state_lab<worker> lab;
+    BOOST_TEST(says(lab.outcome(1, lab[1].sequence.set(1)), {"rejected", "found()"}));
+    BOOST_TEST(lab.finish(1, lab[1].snapshot())[&worker::sequence] == 0);
+    for (const std::uint64_t id : {1, 2, 3}) {
+        lab.machine(id).here().spawn(lab.node(id).found());
+    }
+    lab.settle();
+    lab.apply(2, lab[2].sequence.set(1));
+    BOOST_TEST(lab.finish(3, lab[3].sequence.read()) == 1);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_without_links_is_not_advised_to_found_a_second_group) {
+    state_lab<worker> lab;
+    lab.at(3).how.secret = "another secret of some length";
+    BOOST_TEST(says(lab.outcome(3, lab[3].sequence.set(1)), {"rejected", "no link to a peer"}));
+}
+
+BOOST_AUTO_TEST_CASE(nodes_beyond_the_replication_factor_use_the_group_without_voting) {
+    state_lab<worker> lab(5);
+    lab.found();
+    BOOST_TEST(lab.node(5).group().status().members.voters.size() == 3U);
+    lab.apply(5, lab[5].sequence.set(1));
+    BOOST_TEST(lab.finish(4, lab[4].sequence.read()) == 1);
+}
+
+struct tree {
+    static constexpr bool is_memberwise = true;
+    tier label = tier::local;
+    std::vector<tree> children;
+};
+
+// These names are stored and sent, so they must be the same for all compilers and releases.
+BOOST_AUTO_TEST_CASE(names_do_not_depend_on_the_compiler) {
+    struct of_a_function {
+        field<int> größe;
+    };
+
+    struct renamed {};
+
+    BOOST_TEST((detail::member_name<worker, 1>()) == "settings");
+    BOOST_TEST((detail::member_name<of_a_function, 0>()) == "größe");
+    BOOST_TEST(detail::number_name('\x90') == "144");
+    BOOST_TEST(detail::type_name<renamed>() == "renamed");
+    BOOST_TEST(detail::type_name<counter>() == "pn_counter");
+    BOOST_TEST(detail::type_name<flag>() == "enable_wins_flag");
+    BOOST_TEST(detail::type_name<set<std::string>>() == "or_set<string>");
+    BOOST_TEST(detail::type_name<log<tuning>>() == "append_log<tuning{string,int32}>");
+    BOOST_TEST(detail::type_name<tree>() == "tree{enum,vector<tree>}");
+    BOOST_TEST((detail::type_name<map<std::string, long>>()) == "lww_map<string,int64,0>");
+    BOOST_TEST((detail::type_name<std::map<unsigned, std::vector<double>>>()) ==
+               "map<uint32,vector<float64>>");
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::state::field_tests

@@ -1,0 +1,138 @@
+// The member list: its rows may arrive in any order, and it decides which types and limits can be used.
+#include <phoenix/replication/cluster/member_list.hpp>
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <cstdint>
+#include <random>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(member_list_test)
+
+namespace {
+
+codec::member row(std::uint64_t node, std::vector<std::uint64_t> types) {
+    codec::member made{.node = node, .incarnation = 10, .object_bytes_max = 1000 * node};
+    made.frame_bytes_max = 4096;
+    made.types = std::move(types);
+    return made;
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_type_cannot_be_used_until_every_member_knows_it) {
+    member_list members(1, {});
+    members.merge(row(1, {5, 6}));
+    BOOST_TEST(members.find_without(6) == 0U);
+    members.merge(row(2, {5}));
+    BOOST_TEST(members.find_without(5) == 0U);
+    BOOST_TEST(members.find_without(6) == 2U);
+    // Node 2 restarts with the new type.
+    codec::member later = row(2, {5, 6});
+    later.incarnation = 11;
+    BOOST_TEST(members.merge(later));
+    BOOST_TEST(members.find_without(6) == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_does_not_block_new_types_while_it_is_forgotten) {
+    member_list members(1, {});
+    members.merge(row(1, {5, 6}));
+    members.merge(row(2, {5}));
+    BOOST_TEST(members.forget(2));
+    BOOST_TEST(!members.forget(2));
+    BOOST_TEST(!members.forget(1));
+    BOOST_TEST(!members.forget(3));
+    BOOST_TEST(!members.is_listed(2));
+    BOOST_TEST(members.find_without(6) == 0U);
+    BOOST_TEST(members.lowest_limits({}).object_bytes_max == 1000U);
+    // A peer sends the row of node 2 again, because the peer does not know yet that node 2 was forgotten.
+    BOOST_TEST(!members.merge(row(2, {5})));
+    BOOST_TEST(!members.is_listed(2));
+    members.restore(2);
+    BOOST_TEST(members.is_listed(2));
+    BOOST_TEST(members.find_without(6) == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(nodes_that_are_not_configured_as_members_are_ignored) {
+    member_list members(1, {3, 1});
+    members.merge(row(1, {5, 6}));
+    members.merge(row(2, {5}));
+    BOOST_TEST(members.find_without(6) == 0U);
+    members.merge(row(3, {5}));
+    BOOST_TEST(members.find_without(6) == 3U);
+    BOOST_TEST(!members.forget(3));
+}
+
+BOOST_AUTO_TEST_CASE(the_lowest_limits_of_all_members_apply) {
+    member_list members(3, {});
+    members.merge(row(3, {}));
+    members.merge(row(2, {}));
+    codec::limits own;
+    own.frame_bytes_max = 2048;
+    BOOST_TEST(members.lowest_limits(own).object_bytes_max == 2000U);
+    BOOST_TEST(members.lowest_limits(own).frame_bytes_max == 2048U);
+    BOOST_TEST(members.lowest_limits(own).key_bytes_max == own.key_bytes_max);
+}
+
+BOOST_AUTO_TEST_CASE(skipped_changes_make_a_node_incomplete_only_for_peers_that_know_the_type) {
+    member_list members(1, {});
+    codec::member old = row(1, {5});
+    old.skipped = {6};
+    members.merge(old);
+    members.merge(row(2, {5, 6}));
+    members.merge(row(3, {5}));
+    BOOST_TEST(!members.has_all_for(1, 2));
+    BOOST_TEST(members.has_all_for(1, 3));
+    BOOST_TEST(members.has_all_for(2, 1));
+}
+
+BOOST_AUTO_TEST_CASE(the_uncovered_batches_of_the_latest_incarnations_outlive_a_restart) {
+    member_list members(1, {});
+    members.merge(row(2, {5}));
+    members.add_uncovered({3, 1}, 7);
+    BOOST_TEST(!members.rows().contains(3));
+    crdt::version_vector joined;
+    for (std::uint64_t life = 1; life <= 10; ++life) {
+        members.add_uncovered({2, life}, 7);
+        members.add_uncovered({2, life}, 6);
+        joined.advance({2, life}, life % 2 == 0 ? 7 : 6);
+    }
+    members.merge({.node = 2, .incarnation = 11});
+    const std::vector<crdt::replica_id> missing{{2, 3}, {2, 5}, {2, 7}, {2, 9}};
+    BOOST_TEST((members.find_uncovered(joined) == missing));
+}
+
+BOOST_AUTO_TEST_CASE(rows_in_any_order_give_equal_lists) {
+    std::mt19937_64 random(7);
+    const auto below = [&](std::uint64_t end) {
+        return random() % end;
+    };
+    for (int round = 0; round < 200; ++round) {
+        std::vector<codec::member> rows;
+        for (int each = 0; each < 12; ++each) {
+            codec::member made{.node = 1 + below(3), .incarnation = below(3), .listing = 2 * below(3)};
+            // All rows of one incarnation have the same types, or none if the sender of the row does not know them.
+            if (below(3) > 0) {
+                made.types = {made.node, 10 + made.incarnation};
+                made.frame_bytes_max = static_cast<std::uint32_t>(1024 + made.incarnation);
+            }
+            if (below(3) == 0) {
+                made.skipped = {below(3)};
+            }
+            rows.push_back(made);
+        }
+        member_list first(9, {});
+        member_list second(9, {});
+        std::ranges::for_each(rows, [&](const auto& each) { first.merge(each); });
+        std::ranges::shuffle(rows, random);
+        std::ranges::for_each(rows, [&](const auto& each) { second.merge(each); });
+        BOOST_TEST_REQUIRE((first.rows() == second.rows()), "round " << round);
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing

@@ -1,0 +1,677 @@
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/replication/keyspace/placement_service.hpp>
+#include <phoenix/replication/keyspace/rendezvous.hpp>
+
+#include "../node/sim_lab.hpp"
+#include "../telemetry/scrape.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <optional>
+#include <stdexcept>
+
+namespace phoenix::replication::placement {
+
+using namespace std::chrono_literals;
+
+namespace {
+
+using ids = std::vector<std::uint64_t>;
+using hit_counter = crdt::grow_counter;
+using word_set = crdt::or_set<std::string>;
+
+/// A value that cannot be encoded once it is true.
+struct brittle_flag {
+    bool is_set = false;
+
+    void join(const brittle_flag& other) { is_set = is_set || other.is_set; }
+
+    [[nodiscard]] bool leq(const brittle_flag& other) const { return !is_set || other.is_set; }
+
+    void write(crdt::byte_writer& out) const {
+        if (is_set) {
+            throw std::runtime_error("the flag is broken");
+        }
+        out.write_byte(0);
+    }
+
+    [[nodiscard]] static brittle_flag read(crdt::byte_reader& in) { return {crdt::read_value<bool>(in)}; }
+
+    friend bool operator==(const brittle_flag&, const brittle_flag&) = default;
+};
+
+struct placed_program {
+    explicit placed_program(const space_options& layout) : space(service.add_space(layout)) {}
+
+    placement_service service;
+    key_space& space;
+    operation<hit_counter, std::uint32_t> increment = service.define<hit_counter, std::uint32_t>(
+        "increment", [](auto counter, std::uint32_t amount) { counter.increment(amount); });
+    operation<word_set, std::string> add = service.define_change<word_set, std::string>(
+        "add", [](word_set& set, const crdt::replica_id& self, const std::string& word) {
+            return set.add(self, word);
+        });
+};
+
+/// Nodes with the ids 1, 2, ... in a full mesh, each with one key space.
+class placement_lab {
+public:
+    placement_lab(std::uint64_t nodes, std::uint32_t factor, std::uint32_t groups = 8)
+        : layout{"lab", groups, factor}, founders_(nodes) {
+        while (peers_.size() < nodes) {
+            add();
+        }
+    }
+
+    testing::sim_peer& add() {
+        const std::uint64_t id = peers_.size() + 1;
+        std::vector<std::string> addresses;
+        for (std::uint64_t other = 1; other <= std::max(id, founders_); ++other) {
+            addresses.push_back("10.0.0." + std::to_string(other) + ":7000");
+        }
+        peers_.push_back(&lab_.add(testing::sim_lab::options(id, std::move(addresses))));
+        renew(id);
+        return peer(id);
+    }
+
+    /// Gives the node's next process a new service.
+    void renew(std::uint64_t id) {
+        latest_[id] = &programs_.emplace_back(layout);
+        peer(id).own_protocol = &latest_[id]->service;
+    }
+
+    [[nodiscard]] testing::sim_peer& peer(std::uint64_t id) const { return *peers_.at(id - 1); }
+
+    [[nodiscard]] net::sim::node& machine(std::uint64_t id) const { return peer(id).machine(); }
+
+    [[nodiscard]] placed_program& operator[](std::uint64_t id) const { return *latest_.at(id); }
+
+    [[nodiscard]] net::sim::world& world() noexcept { return lab_.all; }
+
+    void run_until(const std::function<bool()>& is_done) {
+        BOOST_TEST_REQUIRE(world().run_until(is_done, 60s));
+    }
+
+    void settle() {
+        for (int steps = 0; steps == 0 || !is_settled(); ++steps) {
+            BOOST_TEST_REQUIRE(steps < 300);
+            world().run_for(100ms);
+        }
+    }
+
+    /// Runs a task on a node, and returns its result.
+    template <class Result>
+    [[nodiscard]] Result finish(std::uint64_t id, net::task<Result> work) {
+        std::optional<Result> result;
+        std::exception_ptr error;
+        machine(id).here().spawn(keep(std::move(work), &result, &error));
+        run_until([&] { return result || error; });
+        return error ? (std::rethrow_exception(error), Result()) : *std::move(result);
+    }
+
+    write_result increment(std::uint64_t id, const std::string& key, level wanted = level::majority) {
+        return finish(id, (*this)[id].space.write((*this)[id].increment, key, 1, wanted, 1s));
+    }
+
+    /// Returns -1 if the read fails.
+    [[nodiscard]] std::int64_t read(std::uint64_t id, const std::string& key,
+                                    level wanted = level::majority) {
+        const auto found = finish(id, (*this)[id].space.read<hit_counter>(key, wanted, 1s));
+        return found ? static_cast<std::int64_t>(found.value->value()) : -1;
+    }
+
+    /// Increments each of `keys()` once.
+    void fill(level wanted = level::majority) {
+        for (const std::string& key : keys()) {
+            BOOST_TEST_REQUIRE(static_cast<bool>(increment(1, key, wanted)));
+        }
+        world().run_for(100ms);
+    }
+
+    [[nodiscard]] static std::vector<std::string> keys() {
+        std::vector<std::string> all;
+        while (all.size() < 24) {
+            all.push_back("key:" + std::to_string(all.size()));
+        }
+        return all;
+    }
+
+    /// Returns the running nodes whose copy of a counter has this value.
+    [[nodiscard]] ids nodes_with(const std::string& key, std::uint64_t value) const {
+        ids found;
+        for (const auto& [id, program] : latest_) {
+            const auto* const counter =
+                peer(id).is_running() ? program->space.find_here<hit_counter>(key) : nullptr;
+            if (counter != nullptr && counter->value() == value) {
+                found.push_back(id);
+            }
+        }
+        return found;
+    }
+
+    [[nodiscard]] ids holders(const std::string& key, const ids& members) const {
+        return holders_of(space_id(layout.name), group_of(key, layout.groups), members, layout.factor);
+    }
+
+    /// Returns a key that has exactly these holders among `members`.
+    [[nodiscard]] std::string key_held_by(const ids& wanted, const ids& members) const {
+        for (const std::string& key : keys()) {
+            if (holders(key, members) == wanted) {
+                return key;
+            }
+        }
+        throw std::logic_error("no key has these holders");
+    }
+
+    void expect_placed(const ids& members, std::uint64_t value = 1) const {
+        for (const std::string& key : keys()) {
+            BOOST_TEST(nodes_with(key, value) == holders(key, members), boost::test_tools::per_element());
+        }
+    }
+
+    /// The layout for services that are made from now on.
+    space_options layout;
+
+private:
+    template <class Result>
+    [[nodiscard]] static net::task<> keep(net::task<Result> work, std::optional<Result>* result,
+                                          std::exception_ptr* error) {
+        try {
+            *result = co_await std::move(work);
+        } catch (const std::system_error&) {
+            *error = std::current_exception();
+        }
+    }
+
+    [[nodiscard]] bool is_settled() const {
+        return std::ranges::all_of(latest_, [this](const auto& each) {
+            return !peer(each.first).is_running() || each.second->space.status().is_settled();
+        });
+    }
+
+    const std::uint64_t founders_;
+    std::deque<placed_program> programs_;
+    std::map<std::uint64_t, placed_program*> latest_;
+    std::vector<testing::sim_peer*> peers_;
+    testing::sim_lab lab_;
+};
+
+[[nodiscard]] net::task<write_result> cancel_after(net::task<write_result> work, net::nanoseconds time) {
+    co_return co_await net::with_deadline(std::move(work), time);
+}
+
+[[nodiscard]] bool mentions(const std::string& text, std::string_view part) {
+    return text.find(part) != std::string::npos;
+}
+
+[[nodiscard]] auto is_invalid(std::string_view part) {
+    return [part](const std::system_error& e) {
+        return e.code() == errc::invalid_options && mentions(e.what(), part);
+    };
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_SUITE(placement_test)
+
+BOOST_AUTO_TEST_CASE(a_new_member_takes_its_share_and_no_other_group_moves) {
+    const ids five{1, 2, 3, 4, 5};
+    const ids six{1, 2, 3, 4, 5, 6};
+    std::map<std::uint64_t, int> held;
+    for (std::uint32_t group = 0; group < 1000; ++group) {
+        ids after = holders_of(7, group, six, 3);
+        for (const std::uint64_t node : after) {
+            ++held[node];
+        }
+        std::erase(after, 6);
+        BOOST_TEST_REQUIRE(std::ranges::includes(holders_of(7, group, five, 3), after));
+    }
+    for (const std::uint64_t node : six) {
+        BOOST_TEST(std::abs(held[node] - 500) < 60);
+    }
+    BOOST_TEST(holders_of(7, 0, five, 9) == five);
+}
+
+BOOST_AUTO_TEST_CASE(the_assignment_is_that_of_the_specification) {
+    BOOST_TEST(group_of("cart:17", 64) == 14U);
+    BOOST_TEST(holders_of(space_id("carts"), 14, ids{1, 2, 3, 4, 5}, 3) == (ids{1, 2, 4}));
+}
+
+BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_holders_keep_it) {
+    placement_lab here(5, 3);
+    here.settle();
+    const ids members{1, 2, 3, 4, 5};
+    const ids holders = here.holders("hits", members);
+    BOOST_TEST(here.read(1, "hits") == 0);
+    for (const std::uint64_t id : members) {
+        const write_result written = here.increment(id, "hits", level::all);
+        BOOST_TEST((written && written.outcome == write_outcome::applied && written.reason.empty()));
+        BOOST_TEST(written.acknowledged.nodes == holders);
+        BOOST_TEST(here.read(6 - id, "hits", level::local) == static_cast<std::int64_t>(id));
+    }
+    BOOST_TEST(here.nodes_with("hits", 5) == holders);
+    for (const std::uint64_t id : members) {
+        const bool is_holder = std::ranges::binary_search(holders, id);
+        const testing::scrape metrics(*here.peer(id));
+        BOOST_TEST(metrics.value("phoenix_placement_objects", {{"space", "lab"}}) == (is_holder ? 1 : 0));
+        BOOST_TEST((metrics.value("phoenix_placement_forwarded_total") == 0) == is_holder);
+        BOOST_TEST(metrics.value("phoenix_placement_writes_total", {{"outcome", "applied"}}) == 1);
+        BOOST_TEST(here.peer(id)->objects().size() == 0U);
+        BOOST_TEST(here.peer(id).warnings == 0U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(key_spaces_with_different_factors_share_a_node) {
+    placement_lab here(3, 3);
+    std::map<std::uint64_t, key_space*> single;
+    for (const std::uint64_t id : {1, 2, 3}) {
+        single[id] = &here[id].service.add_space({"single", 4, 1});
+    }
+    here.settle();
+    BOOST_TEST(
+        static_cast<bool>(here.finish(1, single[1]->write(here[1].add, "key", "tea", level::all, 1s))));
+    BOOST_TEST(
+        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "rum", level::all, 1s))));
+    BOOST_TEST(single[1]->status().objects + single[2]->status().objects + single[3]->status().objects == 1U);
+    for (const auto& [id, space] : single) {
+        const auto found = here.finish(id, space->read<word_set>("key", level::local, 1s));
+        BOOST_TEST((found && found.value->contains("tea") && !found.value->contains("rum")));
+    }
+
+    BOOST_TEST(static_cast<bool>(here.finish(2, single[2]->remove<word_set>("key", level::all, 1s))));
+    BOOST_TEST(here.finish(3, single[3]->read<word_set>("key", level::local, 1s)).value.value().empty());
+    BOOST_TEST(here[3].space.find_here<word_set>("key")->contains("rum"));
+}
+
+BOOST_AUTO_TEST_CASE(a_write_stays_if_its_level_is_not_met_and_the_result_names_the_missing_holders) {
+    placement_lab here(3, 3);
+    here.settle();
+    here.world().isolate(here.machine(3));
+    BOOST_TEST(static_cast<bool>(here.increment(1, "hits", level::majority)));
+    const write_result written = here.increment(1, "hits", level::all);
+    BOOST_TEST((!written && written.outcome == write_outcome::applied));
+    BOOST_TEST(written.reason == "level not met: acknowledged by 1, 2; missing 3");
+    BOOST_TEST(here.read(3, "hits", level::local) == 0);
+    BOOST_TEST(here.read(3, "hits", level::majority) == -1);
+
+    here.world().rejoin(here.machine(3));
+    here.run_until([&] { return here.nodes_with("hits", 2).size() == 3; });
+}
+
+BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_repeats) {
+    placement_lab here(3, 3);
+    const auto erase = here[2].service.define<word_set, std::string>(
+        "erase", [](auto set, const std::string& word) { set.remove(word); });
+    here.settle();
+    BOOST_TEST(
+        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "tea", level::all, 1s))));
+    here.world().isolate(here.machine(3));
+    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.remove<word_set>("key", level::majority, 1s))));
+    key_space& space = here[2].space;
+    BOOST_TEST(here.finish(2, space.remove<word_set>("key", level::all, 1s)).acknowledged.missing == ids{3});
+    BOOST_TEST(here.finish(2, space.write(erase, "key", "tea", level::all, 1s)).acknowledged.missing ==
+               ids{3});
+    BOOST_TEST(static_cast<bool>(here.finish(2, space.write(erase, "key", "tea", level::majority, 1s))));
+}
+
+BOOST_AUTO_TEST_CASE(a_write_with_a_partial_effect_waits_for_the_write_that_did_the_rest) {
+    placement_lab here(3, 3);
+    const auto replace =
+        here[2].service.define<word_set, std::string>("replace", [](auto set, const std::string& word) {
+            set.remove("tea");
+            set.add(word);
+        });
+    here.settle();
+    BOOST_TEST(
+        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "tea", level::all, 1s))));
+    here.world().clog(here.machine(1), here.machine(3));
+    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.remove<word_set>("key", level::majority, 1s))));
+    BOOST_TEST(static_cast<bool>(here.finish(2, here[2].space.write(replace, "key", "rum", level::all, 1s))));
+    BOOST_TEST(!here[3].space.find_here<word_set>("key")->contains("tea"));
+}
+
+BOOST_AUTO_TEST_CASE(a_cancelled_request_does_not_stay_until_its_deadline) {
+    placement_lab here(2, 2, 1);
+    here.settle();
+    here.world().isolate(here.machine(2));
+    net::task<write_result> write = here[1].space.write(here[1].increment, "hits", 1, level::all, 1h);
+    BOOST_CHECK_THROW((void)here.finish(1, cancel_after(std::move(write), 100ms)), std::system_error);
+    const protocol& service = here[1].service;
+    BOOST_TEST(!service.delays_stop());
+    BOOST_TEST(here.read(1, "hits", level::local) == 1);
+}
+
+BOOST_AUTO_TEST_CASE(a_read_that_throws_fails_without_stopping_its_group) {
+    placement_lab here(1, 1, 1);
+    here.peer(1).add_types = [](type_registry& types) {
+        types.add<brittle_flag>("flag");
+    };
+    const auto set = here[1].service.define_change<brittle_flag, bool>(
+        "set", [](brittle_flag& flag, const crdt::replica_id&, bool is_set) {
+            flag.is_set = is_set;
+            return brittle_flag();
+        });
+    here.settle();
+    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.write(set, "flag", true, level::local, 1s))));
+    BOOST_TEST(here.finish(1, here[1].space.read<brittle_flag>("flag", level::local, 1s)).reason ==
+               "the flag is broken");
+    BOOST_TEST(static_cast<bool>(here.increment(1, "hits")));
+}
+
+BOOST_AUTO_TEST_CASE(requests_avoid_a_suspected_holder) {
+    placement_lab here(4, 3);
+    here.settle();
+    const std::string key = here.key_held_by({2, 3, 4}, {1, 2, 3, 4});
+    const std::uint64_t preferred =
+        holders_of(space_id("lab"), here[1].space.group_of(key), ids{2, 3, 4}, 1).front();
+    here.world().isolate(here.machine(preferred));
+    here.run_until([&] { return here.peer(1)->is_suspected(preferred); });
+    BOOST_TEST(here.peer(1).is_linked(preferred));
+    BOOST_TEST(static_cast<bool>(here.increment(1, key)));
+}
+
+BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_protocols) {
+    placement_lab here(2, 1, 1);
+    for (const std::uint64_t id : {1, 2}) {
+        here.peer(id).how.session.bulk_bytes_max = 1;
+        here.peer(id).how.delta.buffer_bytes_max = here.peer(id).how.delta.window_bytes = 1024UL * 1024;
+    }
+    here.settle();
+    const std::uint64_t asking = 3 - here.holders("w", {1, 2}).front();
+    key_space& space = here[asking].space;
+    const std::string large(500'000, 'x');
+    BOOST_TEST(
+        static_cast<bool>(here.finish(asking, space.write(here[asking].add, "w", large, level::all, 1s))));
+    // The replies to these reads exceed the windows of all channels and of the node's own objects.
+    here.world().clog(here.machine(3 - asking), here.machine(asking));
+    for (int reads = 0; reads < 40; ++reads) {
+        BOOST_TEST(!here.finish(asking, space.read<word_set>("w", level::local, 10ms)));
+    }
+    here.world().unclog(here.machine(3 - asking), here.machine(asking));
+    here.world().run_for(2s);
+    BOOST_TEST(!here.peer(asking).has_said("left unread"));
+}
+
+BOOST_AUTO_TEST_CASE(a_write_whose_reply_is_lost_is_unknown_and_later_requests_go_to_another_holder) {
+    placement_lab here(4, 3);
+    here.settle();
+    const std::string key = here.key_held_by({2, 3, 4}, {1, 2, 3, 4});
+    const std::uint64_t preferred =
+        holders_of(space_id("lab"), here[1].space.group_of(key), ids{2, 3, 4}, 1).front();
+    here.world().clog(here.machine(preferred), here.machine(1));
+    const write_result lost = here.increment(1, key);
+    BOOST_TEST((lost.outcome == write_outcome::unknown));
+    BOOST_TEST(lost.reason == "node " + std::to_string(preferred) + " did not answer in time");
+    BOOST_TEST(here.nodes_with(key, 1).size() == 3U);
+    BOOST_TEST(static_cast<bool>(here.increment(1, key)));
+
+    here.world().unclog(here.machine(preferred), here.machine(1));
+    here.world().run_for(5s);
+    BOOST_TEST(here.nodes_with(key, 2).size() == 3U);
+    here.world().isolate(here.machine(preferred));
+    BOOST_TEST(here.read(1, key) == 2);
+
+    for (const std::uint64_t id : {2, 3, 4}) {
+        here.world().kill(here.machine(id));
+    }
+    here.run_until([&] { return here.peer(1).links() == 0; });
+    BOOST_TEST((here.increment(1, key).outcome == write_outcome::rejected));
+}
+
+BOOST_AUTO_TEST_CASE(a_moving_group_is_sent_once_and_the_former_holder_frees_it) {
+    placement_lab here(3, 3, 1);
+    here.settle();
+    BOOST_TEST_REQUIRE(here.holders("", {1, 2, 3, 4}).back() == 4U);
+    const std::string large(100'000, 'x');
+    for (const std::uint64_t id : {1, 2, 3}) {
+        const std::string word = large + std::to_string(id);
+        BOOST_TEST(static_cast<bool>(
+            here.finish(id, here[id].space.write(here[id].add, "w", word, level::all, 1s))));
+    }
+    here.fill();
+    here.add();
+    here.settle();
+    here.expect_placed({1, 2, 3, 4});
+    const testing::scrape metrics(*here.peer(4));
+    const double received =
+        metrics.value("phoenix_protocol_bytes_total", {{"direction", "in"}, {"protocol", "placement"}});
+    BOOST_TEST((received > 300'000 && received < 320'000), received);
+    BOOST_TEST(metrics.value("phoenix_placement_moved_bytes_total") > 300'000);
+}
+
+BOOST_AUTO_TEST_CASE(a_replacement_node_restores_the_replication_factor) {
+    placement_lab here(3, 3);
+    here.settle();
+    here.fill();
+    here.world().kill(here.machine(3));
+    here.run_until([&] { return here.peer(1)->forget(3); });
+    here.add();
+    here.settle();
+    here.expect_placed({1, 2, 4});
+}
+
+BOOST_AUTO_TEST_CASE(the_only_copy_stays_and_takes_writes_until_the_new_holder_has_loaded) {
+    placement_lab here(2, 1);
+    here.settle();
+    here.fill();
+    const std::string key = here.key_held_by({3}, {1, 2, 3});
+    const std::uint64_t former = here.holders(key, {1, 2}).front();
+    const std::uint32_t group = here[1].space.group_of(key);
+    here.add();
+    here.world().cut(here.machine(former), here.machine(3));
+    here.world().run_for(20s);
+    BOOST_TEST((here[former].space.status(group).role == group_role::leaving));
+    BOOST_TEST((here[3].space.status(group).role == group_role::loading));
+    BOOST_TEST(here.read(3, key, level::local) == -1);
+    BOOST_TEST(static_cast<bool>(here.increment(3 - former, key, level::local)));
+
+    here.world().heal(here.machine(former), here.machine(3));
+    here.settle();
+    BOOST_TEST(here.nodes_with(key, 2) == ids{3});
+    BOOST_TEST(here[former].space.status(group).objects == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(former_holders_form_no_majority_for_a_loading_copy) {
+    placement_lab here(4, 3);
+    here.settle();
+    here.fill();
+    const std::string key = here.key_held_by({1, 2, 5}, {1, 2, 3, 4, 5});
+    const std::uint32_t group = here[1].space.group_of(key);
+    const std::uint64_t former = here.holders(key, {1, 2, 3, 4}).back();
+    here.add();
+    here.world().isolate(here.machine(2));
+    here.world().isolate(here.machine(7 - former));
+    here.world().run_for(10s);
+    BOOST_TEST((here[former].space.status(group).role == group_role::leaving));
+    BOOST_TEST((here[5].space.status(group).role == group_role::loading));
+
+    here.world().rejoin(here.machine(2));
+    here.run_until([&] { return here[5].space.status(group).role == group_role::holding; });
+}
+
+BOOST_AUTO_TEST_CASE(a_move_survives_the_death_of_its_source) {
+    placement_lab here(3, 3, 1);
+    here.settle();
+    here.fill();
+    const ids remaining = here.holders("", {1, 2, 3, 4});
+    const std::uint64_t source = 10 - remaining[0] - remaining[1] - remaining[2];
+    here.add();
+    here.run_until([&] { return here[4].space.status().counters.moved_bytes > 0; });
+    here.world().lose_power(here.machine(source));
+    here.run_until([&] { return here[4].space.status().holding == 1; });
+    here.expect_placed(remaining);
+}
+
+BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_group_over) {
+    placement_lab here(1, 1);
+    here.peer(1).how.admits_restrictive_nodes = true;
+    here.peer(1).add_types = [](type_registry& types) {
+        types.add<crdt::or_set<std::int64_t>>("numbers");
+    };
+    const auto add = here[1].service.define<crdt::or_set<std::int64_t>, std::int64_t>(
+        "add number", [](auto set, std::int64_t number) { set.add(number); });
+    here.settle();
+    const std::string key = here.key_held_by({2}, {1, 2});
+    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.write(add, key, 7, level::all, 1s))));
+    here.add();
+    here.world().run_for(10s);
+    BOOST_TEST(here.peer(2).has_said("cannot hold the group"));
+    BOOST_TEST(here[1].space.status().leaving == 1U);
+    BOOST_TEST(here[1].space.find_here<crdt::or_set<std::int64_t>>(key) != nullptr);
+}
+
+BOOST_AUTO_TEST_CASE(trap_node_id_reuse_when_a_group_returns_to_a_node) {
+    placement_lab here(3, 3, 1);
+    here.settle();
+    const ids remaining = here.holders("", {1, 2, 3, 4});
+    const std::uint64_t former = 10 - remaining[0] - remaining[1] - remaining[2];
+    BOOST_TEST(static_cast<bool>(here.increment(former, "hits")));
+    here.add();
+    here.settle();
+    BOOST_TEST(here.nodes_with("hits", 1) == remaining);
+
+    here.world().kill(here.machine(4));
+    here.run_until([&] { return here.peer(1)->forget(4); });
+    here.settle();
+    BOOST_TEST(static_cast<bool>(here.increment(former, "hits", level::all)));
+    BOOST_TEST(here.nodes_with("hits", 2) == (ids{1, 2, 3}));
+}
+
+BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
+    placement_lab here(3, 3);
+    for (const std::uint64_t id : {1, 2, 3}) {
+        here.peer(id).how.members = {1, 2, 3};
+    }
+    here.settle();
+    here.fill();
+    here.world().kill(here.machine(1));
+    here.world().isolate(here.machine(1));
+    here.renew(1);
+    here.world().start(here.machine(1));
+    here.world().run_for(20s);
+    BOOST_TEST(!here.peer(1)->is_loading());
+    BOOST_TEST(here[1].space.status().awaited == (ids{2, 3}));
+    BOOST_TEST(here.read(1, "key:0", level::local) == -1);
+
+    here.world().rejoin(here.machine(1));
+    here.settle();
+    here.expect_placed({1, 2, 3});
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_opened_alone_loads_again_and_hands_over_its_writes) {
+    placement_lab here(4, 3);
+    here.world().isolate(here.machine(1));
+    here.world().run_for(15s);
+    for (const std::string& key : placement_lab::keys()) {
+        BOOST_TEST((here.increment(1, key, level::local) && here.increment(2, key, level::all)));
+    }
+    BOOST_TEST(!here.increment(1, "alone", level::majority));
+
+    here.world().rejoin(here.machine(1));
+    here.run_until([&] { return here[1].space.status().loading > 0; });
+    here.settle();
+    here.world().run_for(100ms);
+    here.expect_placed({1, 2, 3, 4}, 2);
+}
+
+BOOST_AUTO_TEST_CASE(trap_stop_loses_writes) {
+    placement_lab here(2, 2, 1);
+    // The node must not wait for the sake of its own objects, and its window holds only one of the writes.
+    here.peer(1).how.life.handover_max = 0s;
+    here.peer(1).how.delta.window_bytes = codec::limits().frame_bytes_max;
+    here.settle();
+    here.world().clog(here.machine(2), here.machine(1));
+    const std::string large(900'000, 'x');
+    for (const char* const key : {"a", "b", "c"}) {
+        BOOST_TEST(static_cast<bool>(
+            here.finish(1, here[1].space.write(here[1].add, key, large, level::local, 1s))));
+    }
+    here.world().after(500ms, [&] { here.world().unclog(here.machine(2), here.machine(1)); });
+    here.world().stop(here.machine(1));
+    here.world().run_for(1s);
+    BOOST_TEST(here[2].space.status().objects == 3U);
+}
+
+BOOST_AUTO_TEST_CASE(a_damaged_copy_is_repaired) {
+    placement_lab here(3, 3, 1);
+    here.settle();
+    here.fill();
+    // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast)
+    *const_cast<hit_counter*>(here[2].space.find_here<hit_counter>("key:0")) = {};
+    here.world().run_for(65s);
+    here.expect_placed({1, 2, 3});
+}
+
+BOOST_AUTO_TEST_CASE(members_without_the_same_key_space_count_as_unreachable) {
+    placement_lab here(4, 3);
+    here.peer(4).own_protocol = nullptr;
+    here.world().run_for(5s);
+    here.fill();
+    BOOST_TEST(here[1].space.status().awaited == ids{4});
+    BOOST_TEST(here.peer(4).links() == 3U);
+
+    here.world().kill(here.machine(4));
+    here.layout.factor = 2;
+    here.renew(4);
+    here.world().start(here.machine(4));
+    here.world().run_for(5s);
+    BOOST_TEST(here.peer(1).has_said("expected 8 groups with factor 3, found 8 groups with factor 2"));
+    BOOST_TEST(here.peer(4).has_said("expected 8 groups with factor 2, found 8 groups with factor 3"));
+    BOOST_TEST(here.peer(4).links() == 3U);
+    BOOST_TEST(here[4].space.status().objects == 0U);
+    BOOST_TEST(here.read(1, "key:0") == 1);
+}
+
+BOOST_AUTO_TEST_CASE(a_request_that_no_holder_accepts_names_the_awaited_members) {
+    placement_lab here(2, 1);
+    here.peer(2).own_protocol = nullptr;
+    here.world().run_for(5s);
+    const write_result refused = here.increment(1, here.key_held_by({1}, {1, 2}));
+    BOOST_TEST(mentions(refused.reason, "holders: 1; members that are unreachable"), refused.reason);
+    BOOST_TEST(refused.reason.ends_with(": 2"), refused.reason);
+
+    key_space& unused = here[2].space;
+    BOOST_CHECK_EXCEPTION((void)unused.remove<word_set>("k", level::local, 1s), std::system_error,
+                          is_invalid("node::add()"));
+    BOOST_CHECK_EXCEPTION((void)here.finish(2, unused.read<word_set>("k", level::local, 1s)),
+                          std::system_error, is_invalid("node::add()"));
+}
+
+BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
+    placement_lab here(2, 1);
+    BOOST_CHECK_EXCEPTION(here[1].service.add_space({"lab"}), std::system_error, is_invalid("unused name"));
+    BOOST_CHECK_EXCEPTION(here[1].service.add_space({"x", 0}), std::system_error, is_invalid("groups"));
+    const auto fail = here[1].service.define<hit_counter, bool>("fail", [](auto counter, bool) {
+        counter.increment();
+        throw std::runtime_error("no more tea");
+    });
+    here.settle();
+    BOOST_CHECK_EXCEPTION(here[1].service.add_space({"late"}), std::system_error, is_invalid("not run yet"));
+    BOOST_CHECK_EXCEPTION((void)here.increment(1, "k", level::all.durable()), std::system_error,
+                          is_invalid("not durable"));
+    BOOST_CHECK_EXCEPTION((void)here.increment(1, "k", level::nodes(2)), std::system_error,
+                          is_invalid("factor"));
+
+    key_space& space = here[1].space;
+    const std::string near = here.key_held_by({1}, {1, 2});
+    const std::string far = here.key_held_by({2}, {1, 2});
+    const write_result thrown = here.finish(1, space.write(fail, near, true, level::local, 1s));
+    BOOST_TEST((thrown.outcome == write_outcome::unknown && thrown.reason == "no more tea"));
+    const write_result undefined = here.finish(1, space.write(fail, far, true, level::local, 1s));
+    BOOST_TEST((undefined.outcome == write_outcome::rejected && mentions(undefined.reason, "define()")));
+
+    const std::string large(1'100'000, 'x');
+    const write_result unsent = here.finish(1, space.write(here[1].add, far, large, level::local, 1s));
+    BOOST_TEST((unsent.outcome == write_outcome::rejected && mentions(unsent.reason, "at most 1048576")));
+    BOOST_TEST(static_cast<bool>(here.finish(1, space.write(here[1].add, near, large, level::local, 1s))));
+    const auto unread = here.finish(2, here[2].space.read<word_set>(near, level::local, 1s));
+    BOOST_TEST((!unread && mentions(unread.reason, "frame_bytes_max")));
+    BOOST_TEST(here.peer(1).links() == 1U);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::placement

@@ -1,0 +1,144 @@
+// Extends the nodes of delta/lab.hpp so that they can start and stop. Each node has a list of configured peers.
+//
+//   life_lab bench(2);
+//   bench.start(0);
+//   bench.start(1);
+//   bench.link(0, 1);
+//   bench.run_until([&] { return bench.is_open(0); });
+#pragma once
+
+#include <phoenix/replication/cluster/cluster_clock.hpp>
+#include <phoenix/replication/shard/progress/life_cycle.hpp>
+
+#include "../delta/lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <memory>
+#include <optional>
+#include <set>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+class life_lab {
+public:
+    /// At first, each node has all other nodes as configured peers. names() changes the peers of a node.
+    explicit life_lab(std::size_t nodes, const delta_options& how = {})
+        : lab_(nodes, how), lives_(nodes), names_(nodes) {
+        for (std::size_t a = 0; a < nodes; ++a) {
+            for (std::size_t b = 0; b < nodes; ++b) {
+                if (a != b) {
+                    names_[a].insert(b);
+                }
+            }
+        }
+    }
+
+    [[nodiscard]] lab& bench() noexcept { return lab_; }
+
+    [[nodiscard]] net::monotonic_time now() const noexcept { return lab_.now(); }
+
+    void names(std::size_t node, std::set<std::size_t> others) { names_[node] = std::move(others); }
+
+    /// Starts a new process of the node, without state and without links.
+    void start(std::size_t node) {
+        lab_.restart(node);
+        std::erase_if(links_, [&](const auto& each) { return each.first == node || each.second == node; });
+        lives_[node].emplace(lab_.machine(node).reports(), life_cycle_options());
+        lab_.objects(node).set_wall_clock([this] { return clock_.at(now()); });
+        lives_[node]->begin(now());
+    }
+
+    void stop(std::size_t node) {
+        (void)lab_.machine(node).close_batch(now());
+        lab_.machine(node).publish_leftovers(now());
+        lives_[node]->stop(now());
+    }
+
+    void link(std::size_t a, std::size_t b) {
+        lab_.connect(a, b);
+        links_.insert({std::min(a, b), std::max(a, b)});
+        lives_[a]->link_up(lab_.replica(b).node);
+        lives_[b]->link_up(lab_.replica(a).node);
+    }
+
+    void unlink(std::size_t a, std::size_t b) {
+        if (links_.erase({std::min(a, b), std::max(a, b)}) > 0) {
+            for (const std::size_t node : {a, b}) {
+                for (const auto& [id, link] : lab_.machine(node).reports().links()) {
+                    if (link.peer.node == lab_.replica(node == a ? b : a).node) {
+                        lives_[node]->link_down(id);
+                    }
+                }
+            }
+            lab_.disconnect(a, b);
+        }
+    }
+
+    [[nodiscard]] bool is_linked(std::size_t a, std::size_t b) const {
+        return links_.contains({std::min(a, b), std::max(a, b)});
+    }
+
+    [[nodiscard]] bool runs(std::size_t node) const { return lives_[node].has_value(); }
+
+    [[nodiscard]] codec::node_phase phase(std::size_t node) const { return lives_[node]->phase(); }
+
+    [[nodiscard]] bool is_open(std::size_t node) const {
+        return runs(node) && phase(node) == codec::node_phase::open;
+    }
+
+    [[nodiscard]] life_cycle& life(std::size_t node) { return *lives_[node]; }
+
+    /// Advances the time by `length`. Ends the process of each stopping node once its handover has ended.
+    void pass(net::nanoseconds length) {
+        const net::monotonic_time end = now() + length;
+        while (now() < end) {
+            lab_.pass(std::min<net::nanoseconds>(end - now(), std::chrono::milliseconds(5)));
+            for (std::size_t node = 0; node < lives_.size(); ++node) {
+                advance(node);
+            }
+        }
+    }
+
+    /// Lets time pass until the condition holds, and returns how long that took. Fails the test after a minute.
+    template <class Condition>
+    net::nanoseconds run_until(Condition&& holds) {
+        const net::monotonic_time began = now();
+        while (!holds() && now() - began < std::chrono::minutes(1)) {
+            pass(std::chrono::milliseconds(5));
+        }
+        BOOST_TEST_REQUIRE(holds());
+        return now() - began;
+    }
+
+private:
+    void advance(std::size_t node) {
+        if (!runs(node)) {
+            return;
+        }
+        life_cycle& life = *lives_[node];
+        named_peers named;
+        for (const std::size_t other : names_[node]) {
+            named.push_back({lab_.replica(other).node, is_linked(node, other)});
+        }
+        (void)life.advance(now(), named);
+        if (life.is_over()) {
+            for (std::size_t other = 0; other < lives_.size(); ++other) {
+                unlink(node, other);
+            }
+            lives_[node].reset();
+        }
+    }
+
+    lab lab_;
+    std::vector<std::optional<life_cycle>> lives_;
+    cluster_clock clock_{now(), 1'000'000'000};
+    std::vector<std::set<std::size_t>> names_;
+    std::set<std::pair<std::size_t, std::size_t>> links_;
+};
+
+} // namespace phoenix::replication::testing

@@ -1,0 +1,451 @@
+// Nodes find out which of their objects differ, and repair the differences.
+#include <phoenix/codec/messages.hpp>
+#include <phoenix/crdt/grow_counter.hpp>
+#include <phoenix/crdt/lattice.hpp>
+#include <phoenix/crdt/or_set.hpp>
+#include <phoenix/replication/shard/repair/anti_entropy.hpp>
+
+#include "../delta/lab.hpp"
+#include "../node/sim_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(anti_entropy_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+
+/// Nodes that are all linked to each other.
+class repair_lab {
+public:
+    explicit repair_lab(std::size_t nodes, const repair_options& how = {},
+                        std::size_t batches_kept = delta_options().buffer_batches_max) {
+        std::vector<std::string> addresses;
+        for (std::size_t id = 1; id <= nodes; ++id) {
+            addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
+        }
+        for (std::size_t id = 1; id <= nodes; ++id) {
+            node_options options = sim_lab::options(id, addresses);
+            options.repair = how;
+            options.delta.buffer_batches_max = batches_kept;
+            peers_.push_back(&here_.add(options));
+        }
+        BOOST_TEST_REQUIRE(here_.all.run_until([&] { return std::ranges::all_of(peers_, is_open); }, 20s));
+    }
+
+    [[nodiscard]] sim_peer& operator[](std::size_t index) { return *peers_[index]; }
+
+    void pass(net::nanoseconds time) { here_.all.run_for(time); }
+
+    /// Starts another node, which dials only the first one.
+    sim_peer& add_node() {
+        return *peers_.emplace_back(&here_.add(sim_lab::options(peers_.size() + 1, {"10.0.0.1:7000"})));
+    }
+
+    /// Simulates a flipped bit in memory: changes "tea" to "tee" in a set without telling the store.
+    static void flip_bit(sim_peer& at, const std::string& key) {
+        const text_set& set = at->objects().read<text_set>(key);
+        std::vector<std::byte> bytes = crdt::encode(set);
+        std::ranges::search(bytes, std::as_bytes(std::span(std::string_view("tea")))).back() = std::byte{'e'};
+        const_cast<text_set&>(set) = crdt::decode<text_set>(bytes);
+    }
+
+    /// Replaces a set with a set that contains only `element`, as if the other elements had never arrived.
+    static void damage(sim_peer& at, const std::string& key, const std::string& element) {
+        text_set state;
+        state.add({99, 1}, element);
+        at->objects().restore(at->objects().types().at<text_set>().id(), key, crdt::encode(state));
+    }
+
+    static void add(sim_peer& at, const std::string& key, const std::string& element) {
+        at->objects().edit<text_set>(key, [&](auto set) { set.add(element); });
+    }
+
+    [[nodiscard]] static bool contains(sim_peer& at, const std::string& key, const std::string& element) {
+        return at->objects().read<text_set>(key).contains(element);
+    }
+
+    [[nodiscard]] static bool agrees(const sim_peer& with_all) {
+        const convergence_status seen = with_all->status().convergence;
+        return !seen.peers.empty() && std::ranges::all_of(seen.peers, [](const peer_convergence& each) {
+            return each.state == agreement::equal;
+        });
+    }
+
+    /// Returns true once all nodes have found out that they are equal.
+    [[nodiscard]] bool converges(net::nanoseconds within) {
+        return here_.all.run_until(
+            [&] { return std::ranges::all_of(peers_, [](const sim_peer* each) { return agrees(*each); }); },
+            within);
+    }
+
+private:
+    [[nodiscard]] static bool is_open(const sim_peer* each) {
+        return each->is_running() && !(*each)->is_loading() && each->links() > 0;
+    }
+
+    sim_lab here_;
+    std::vector<sim_peer*> peers_;
+};
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(equal_nodes_find_out_that_they_are_equal) {
+    repair_lab here(3);
+    repair_lab::add(here[0], "basket", "tea");
+    BOOST_TEST(!repair_lab::agrees(here[0]));
+    BOOST_TEST(here.converges(31s));
+    BOOST_TEST(here[1]->status().convergence.objects == 1U);
+    BOOST_TEST(here[1]->status().convergence.repaired == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_without_peers_does_not_wait_busily_for_one) {
+    object_store objects(lab_types(), {1, 1});
+    const delta_machine machine(objects);
+    anti_entropy repair(objects, machine.reports(), {}, {}, {});
+    repair.repair_now();
+    protocol_output out;
+    const net::monotonic_time now{1s};
+    repair.tick(now, out);
+    BOOST_TEST((repair.next_tick() > now));
+}
+
+BOOST_AUTO_TEST_CASE(an_object_that_was_lost_completely_is_repaired) {
+    for (const std::size_t damaged : {0U, 1U}) {
+        repair_lab here(2);
+        repair_lab::add(here[0], "basket", "tea");
+        here.pass(3s);
+        object_store& objects = here[damaged]->objects();
+        objects.restore(objects.types().at<text_set>().id(), "basket", crdt::encode(text_set()));
+        here.pass(1500ms);
+        here[1]->repair_now();
+        here.pass(1s);
+        BOOST_TEST(repair_lab::contains(here[damaged], "basket", "tea"));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_requested_comparison_includes_large_objects_that_have_changed_recently) {
+    repair_lab here(2);
+    for (int i = 0; i < 10'000; ++i) {
+        repair_lab::add(here[0], "large", "element " + std::to_string(i));
+    }
+    here.pass(40s);
+    repair_lab::damage(here[1], "large", "salt");
+    here.pass(1500ms);
+    here[1]->repair_now();
+    here.pass(4s);
+    BOOST_TEST(repair_lab::contains(here[1], "large", "element 7"));
+}
+
+BOOST_AUTO_TEST_CASE(a_large_object_that_changes_in_every_round_is_compared_eventually) {
+    repair_lab here(2, {.interval = 4s});
+    for (int i = 0; i < 10'000; ++i) {
+        repair_lab::add(here[0], "large", "element " + std::to_string(i));
+    }
+    here.pass(10s);
+    // Each write comes 0.5 s after a comparison round, so that the write is acknowledged long before the next round.
+    here.pass(4500ms - std::chrono::microseconds(here[0]->cluster_time() % 4'000'000));
+    repair_lab::damage(here[1], "large", "salt");
+    for (int round = 0; round < 125; ++round) {
+        repair_lab::add(here[0], "large", "new " + std::to_string(round));
+        here.pass(4s);
+    }
+    BOOST_TEST(repair_lab::contains(here[0], "large", "salt"));
+}
+
+BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_involve_the_others) {
+    repair_lab here(3, {.interval = 0s});
+    repair_lab::add(here[0], "basket", "tea");
+    here.pass(3s);
+    BOOST_TEST(!here[0]->repair_now(9));
+    BOOST_TEST(here[0]->repair_now(3));
+    here.pass(3s);
+    for (const peer_convergence& row : here[0]->status().convergence.peers) {
+        BOOST_TEST((row.state == (row.peer.node == 3 ? agreement::equal : agreement::unknown)));
+    }
+    BOOST_TEST(here[1]->status().convergence.compared_us == 0U);
+
+    repair_lab::damage(here[2], "basket", "salt");
+    here.pass(3s);
+    BOOST_TEST(here[2]->repair_now(1));
+    here.pass(500ms);
+    BOOST_TEST(repair_lab::contains(here[2], "basket", "tea"));
+    BOOST_TEST(here.converges(5s));
+}
+
+BOOST_AUTO_TEST_CASE(a_comparison_with_one_peer_does_not_cancel_that_with_another) {
+    repair_lab here(3, {.interval = 0s});
+    here.pass(3s);
+    BOOST_TEST(here[0]->repair_now(2));
+    here.pass(10us);
+    BOOST_TEST(here[0]->repair_now(3));
+    here.pass(3s);
+    BOOST_TEST(repair_lab::agrees(here[0]));
+}
+
+BOOST_AUTO_TEST_CASE(a_peer_has_no_vote_in_a_comparison_unless_it_took_part) {
+    repair_lab here(3, {.interval = 20s, .scrub_interval = 0s});
+    for (int i = 0; i < 10'000; ++i) {
+        repair_lab::add(here[0], "large", "element " + std::to_string(i));
+    }
+    here.pass(61s - std::chrono::microseconds(here[0]->cluster_time() % 20'000'000));
+    repair_lab::add(here[0], "large", "tea");
+    here.pass(1s);
+    // A bit flips before "tea" is hashed. The set has changed recently, so the next comparison round skips it.
+    repair_lab::flip_bit(here[0], "large");
+    here.pass(20s);
+    for (int round = 0; round < 2; ++round) {
+        BOOST_TEST(here[0]->repair_now(2));
+        here.pass(2s);
+    }
+    for (int second = 0; second < 120; ++second) {
+        here.pass(1s);
+        BOOST_TEST_REQUIRE(repair_lab::contains(here[1], "large", "tea"));
+    }
+    BOOST_TEST(repair_lab::contains(here[0], "large", "tea"));
+}
+
+BOOST_AUTO_TEST_CASE(rounds_are_skipped_after_a_slow_one) {
+    repair_options how;
+    how.interval = 1s;
+    repair_lab here(2, how);
+    constexpr int objects = 200;
+    for (int i = 0; i < objects; ++i) {
+        repair_lab::add(here[0], std::to_string(i), std::string(60'000, 'x'));
+    }
+    std::set<std::uint64_t> rounds;
+    for (int second = 0; second < 12; ++second) {
+        // Each change is small, but all changed objects are hashed again: 12 MB.
+        for (int i = 0; i < objects; ++i) {
+            repair_lab::add(here[0], std::to_string(i), std::to_string(second));
+        }
+        here.pass(1s);
+        rounds.insert(here[0]->status().convergence.compared_us);
+    }
+    BOOST_TEST(rounds.size() >= 3U);
+    BOOST_TEST(rounds.size() <= 6U);
+}
+
+BOOST_AUTO_TEST_CASE(under_heavy_load_objects_are_repaired_one_subset_at_a_time) {
+    repair_lab here(2);
+    for (int i = 0; i < 100; ++i) {
+        repair_lab::add(here[0], std::to_string(i), "tea");
+    }
+    here.pass(3s);
+    for (int i = 0; i < 100; ++i) {
+        repair_lab::damage(here[1], std::to_string(i), "salt");
+    }
+    here.pass(3s);
+    std::size_t rounds = 0;
+    std::uint64_t repaired = 0;
+    // The objects are divided into at most 16 parts. Each part may need two comparisons, one for each direction.
+    while (repaired < 100 && rounds < 40) {
+        for (int i = 0; i < 100'000; ++i) {
+            here[0]->objects().edit<crdt::grow_counter>("hits", [](auto hits) { hits.increment(); });
+        }
+        here[0]->repair_now();
+        here.pass(500ms);
+        repaired = here[1]->status().convergence.repaired;
+        ++rounds;
+    }
+    BOOST_TEST(repaired == 100U);
+    BOOST_TEST(rounds > 2U);
+}
+
+BOOST_AUTO_TEST_CASE(lost_changes_are_repaired_in_both_directions) {
+    repair_lab here(2);
+    for (int i = 0; i < 100; ++i) {
+        repair_lab::add(here[0], std::to_string(i), "tea");
+    }
+    here.pass(3s);
+    repair_lab::damage(here[0], "7", "salt");
+    repair_lab::damage(here[1], "8", "rum");
+    here.pass(3s);
+    BOOST_TEST(!repair_lab::contains(here[0], "7", "tea"));
+    here[0]->repair_now();
+    here.pass(3s);
+    for (const std::size_t each : {0U, 1U}) {
+        BOOST_TEST(repair_lab::contains(here[each], "7", "tea"));
+        BOOST_TEST(repair_lab::contains(here[each], "7", "salt"));
+        BOOST_TEST(repair_lab::contains(here[each], "8", "tea"));
+        BOOST_TEST(repair_lab::contains(here[each], "8", "rum"));
+        BOOST_TEST(here[each]->status().convergence.repaired == 2U);
+    }
+    BOOST_TEST(here.converges(3s));
+}
+
+BOOST_AUTO_TEST_CASE(thousands_of_differences_are_repaired) {
+    repair_lab here(2);
+    constexpr int objects = 5000;
+    for (int i = 0; i < objects; ++i) {
+        repair_lab::add(here[0], std::to_string(i), "tea");
+    }
+    here.pass(3s);
+    for (int i = 0; i < objects; i += 3) {
+        repair_lab::damage(here[i % 2], std::to_string(i), "salt");
+    }
+    here.pass(3s);
+    here[1]->repair_now();
+    BOOST_TEST(here.converges(10s));
+    for (int i = 0; i < objects; i += 3) {
+        const std::string key = std::to_string(i);
+        BOOST_TEST_REQUIRE(
+            (repair_lab::contains(here[0], key, "tea") && repair_lab::contains(here[1], key, "tea")), key);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(an_object_larger_than_a_frame_is_repaired) {
+    repair_lab here(2);
+    for (int i = 0; i < 40; ++i) {
+        repair_lab::add(here[0], "basket", std::string(10'000, 'x') + std::to_string(i));
+    }
+    here.pass(3s);
+    repair_lab::damage(here[0], "basket", "salt");
+    here.pass(3s);
+    here[0]->repair_now();
+    BOOST_TEST(here.converges(5s));
+    BOOST_TEST(here[0]->objects().read<text_set>("basket").size() == 41U);
+}
+
+BOOST_AUTO_TEST_CASE(the_repair_of_one_element_does_not_transfer_the_whole_set) {
+    repair_lab here(2);
+    constexpr std::size_t elements = 20'000;
+    here[0]->objects().edit<text_set>("basket", [](auto set) {
+        for (std::size_t i = 0; i < elements; ++i) {
+            set.add(std::to_string(i));
+        }
+    });
+    here.pass(5s);
+    crdt::byte_writer before;
+    const replication::stored_object& object = here[1]->objects().at(0);
+    object.write_state(before);
+    repair_lab::add(here[0], "basket", "tea");
+    here.pass(3s);
+    here[1]->objects().restore(object.type().id(), object.key(), before.bytes());
+    here.pass(3s);
+    const std::uint64_t received = here[1]->status().links.at(0).received_bytes;
+    here[1]->repair_now();
+    here.pass(3s);
+    BOOST_TEST(repair_lab::contains(here[1], "basket", "tea"));
+    BOOST_TEST(here[1]->status().links.at(0).received_bytes - received < before.size() / 10);
+}
+
+BOOST_AUTO_TEST_CASE(a_corrupt_copy_is_replaced_and_does_not_spread) {
+    repair_lab here(3, {.scrub_interval = 2s});
+    repair_lab::add(here[0], "basket", "tea");
+    BOOST_TEST(here.converges(31s));
+    // Changes the state without telling the store, as a flipped bit in memory would.
+    auto& state = const_cast<text_set&>(here[0]->objects().read<text_set>("basket"));
+    state.add({99, 1}, "poison");
+    here.pass(5s);
+    BOOST_TEST(here[0].has_said("the memory of an object has changed by itself: 'basket'"));
+    for (const std::size_t each : {0U, 1U, 2U}) {
+        BOOST_TEST(!repair_lab::contains(here[each], "basket", "poison"));
+        BOOST_TEST(repair_lab::contains(here[each], "basket", "tea"));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_new_node_does_not_get_a_corrupt_copy) {
+    repair_lab here(2, {}, 1);
+    for (const char* const key : {"basket", "shelf"}) {
+        repair_lab::add(here[0], key, "tea");
+        here.pass(31s);
+    }
+    repair_lab::flip_bit(here[0], "basket");
+    sim_peer& added = here.add_node();
+    here.pass(70s);
+    BOOST_TEST(here[0].has_said("has changed by itself: 'basket'"));
+    for (sim_peer* const each : {&here[0], &here[1], &added}) {
+        BOOST_TEST(repair_lab::contains(*each, "basket", "tea"));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(one_requested_comparison_repairs_a_flipped_bit) {
+    for (const bool was_hashed : {false, true}) {
+        for (const bool is_pairwise : {false, true}) {
+            repair_lab here(3, {.interval = 0s, .scrub_interval = 0s});
+            repair_lab::add(here[0], "basket", "tea");
+            if (was_hashed) {
+                here[0]->repair_now();
+            }
+            here.pass(3s);
+            repair_lab::flip_bit(here[1], "basket");
+            if (is_pairwise) {
+                BOOST_TEST(here[0]->repair_now(2));
+            } else {
+                here[0]->repair_now();
+            }
+            here.pass(6s);
+            BOOST_TEST(repair_lab::contains(here[1], "basket", "tea"), was_hashed << is_pairwise);
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_damaged_key_does_not_spread_and_the_original_is_restored) {
+    for (const bool was_hashed : {false, true}) {
+        repair_lab here(3, {.interval = 0s});
+        repair_lab::add(here[0], "basket", "tea");
+        repair_lab::add(here[0], "shelf", "tea");
+        if (was_hashed) {
+            here[0]->repair_now();
+        }
+        here.pass(3s);
+        const_cast<char&>(here[1]->objects().at(0).key().front()) = 'c';
+        here[0]->repair_now();
+        here.pass(6s);
+        BOOST_TEST(here.converges(1s));
+        BOOST_TEST(repair_lab::contains(here[1], "basket", "tea"));
+        BOOST_TEST(!repair_lab::contains(here[0], "casket", "tea"));
+        BOOST_TEST(std::ranges::any_of(here[1].said, [](const std::string& line) {
+            return line.find("has changed by itself: 'casket'") != std::string::npos;
+        }));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_peer_can_request_a_memory_check_after_hashing_has_begun) {
+    lab bench(2);
+    anti_entropy repair(bench.objects(0), bench.machine(0).reports(), {}, {}, {});
+    repair.link_up(bench.now(), link_id{1}, {.replica = bench.replica(1)});
+    repair.receive(bench.now(), link_id{1}, codec::encode(codec::state_digest{.round = 1}));
+    repair.receive(bench.now(), link_id{1},
+                   codec::encode(codec::state_digest{.round = 1, .checks_memory = true}));
+    protocol_output out;
+    repair.tick(bench.now(), out);
+    BOOST_TEST_REQUIRE(!out.frames.empty());
+    BOOST_TEST(codec::decode<codec::state_digest>(out.frames[0].frame.payload(), {}).checks_memory);
+}
+
+BOOST_AUTO_TEST_CASE(changes_in_flight_do_not_count_as_differences) {
+    repair_lab here(3);
+    for (int i = 0; i < 500; ++i) {
+        repair_lab::add(here[i % 3], std::to_string(i % 50), std::to_string(i));
+        if (i % 100 == 0) {
+            here[1]->repair_now();
+        }
+        here.pass(10ms);
+    }
+    for (const std::size_t each : {0U, 1U, 2U}) {
+        BOOST_TEST(here[each]->status().convergence.repaired == 0U);
+        for (const peer_convergence& row : here[each]->status().convergence.peers) {
+            BOOST_TEST((row.state != agreement::different));
+        }
+    }
+    BOOST_TEST(here.converges(31s));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing

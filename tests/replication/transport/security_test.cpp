@@ -1,0 +1,911 @@
+// The protection of links: authenticated frames, and TLS with certificates that are bound to node ids.
+#include <phoenix/net/connect.hpp>
+#include <phoenix/net/listener.hpp>
+#include <phoenix/net/serve.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/tls/stream.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/transport/authenticated_transport.hpp>
+#include <phoenix/replication/transport/handshake.hpp>
+#include <phoenix/replication/transport/tls_transport.hpp>
+#include <phoenix/replication/admin/admin_client.hpp>
+
+#include "../../net/test_authority.hpp"
+#include "../node/sim_client.hpp"
+#include "../node/sim_lab.hpp"
+#include "memory_transport.hpp"
+#include "simulated.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <list>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(security_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+using net::testing::certificate_order;
+using net::testing::test_authority;
+using byte_string = std::vector<std::byte>;
+
+[[nodiscard]] bool contains(std::string_view text, std::string_view part) {
+    return text.find(part) != std::string_view::npos;
+}
+
+[[nodiscard]] byte_string joined(std::initializer_list<std::span<const std::byte>> parts) {
+    byte_string all;
+    for (const auto& each : parts) {
+        all.insert(all.end(), each.begin(), each.end());
+    }
+    return all;
+}
+
+// --- Records.
+
+constexpr record_keys near_keys{{std::byte{1}}, {std::byte{2}}};
+constexpr record_keys far_keys{near_keys.receiving, near_keys.sending};
+
+[[nodiscard]] std::vector<byte_string> records_of(const record_keys& keys,
+                                                  std::initializer_list<std::string_view> texts) {
+    auto [near, far] = memory_transport::connect(1024);
+    authenticated_transport sender(std::move(near), keys, {});
+    std::vector<byte_string> records;
+    for (const std::string_view each : texts) {
+        BOOST_TEST_REQUIRE(sender.try_write(std::as_bytes(std::span(each))));
+        records.push_back(joined({far->try_read().value()}));
+    }
+    return records;
+}
+
+/// Returns the text that a receiver delivers, followed by "!" after an error. The bytes arrive `step` at a time.
+[[nodiscard]] std::string delivered(std::span<const std::byte> bytes, std::size_t step = 1000) {
+    auto [near, far] = memory_transport::connect(1024);
+    authenticated_transport receiver(std::move(far), far_keys, {});
+    std::string text;
+    try {
+        for (;;) {
+            if (const auto data = receiver.try_read()) {
+                if (data->empty()) {
+                    return text;
+                }
+                text.append(reinterpret_cast<const char*>(data->data()), data->size());
+            } else if (bytes.empty()) {
+                near.reset();
+            } else {
+                const std::size_t size = std::min(step, bytes.size());
+                BOOST_TEST_REQUIRE(near->try_write(bytes.first(size)));
+                bytes = bytes.subspan(size);
+            }
+        }
+    } catch (const std::system_error&) {
+        return text + "!";
+    }
+}
+
+net::task<> write_large_data(net::loop& here) {
+    auto [near, far] = memory_transport::connect(std::size_t{1} << 30);
+    authenticated_transport sender(std::move(near), near_keys, {});
+    authenticated_transport receiver(std::move(far), far_keys, {});
+    byte_string data(3'000'000);
+    here.random_bytes(data);
+    const std::uint64_t turns = here.statistics().turns;
+    co_await sender.write(data);
+    BOOST_TEST(here.statistics().turns >= turns + 2, "other tasks run after each MiB");
+    byte_string found;
+    while (const auto part = receiver.try_read()) {
+        found.insert(found.end(), part->begin(), part->end());
+    }
+    BOOST_TEST((found == data));
+
+    // The peer would take anything that follows a part of a frame for the rest of that frame.
+    net::scope writing(here);
+    writing.spawn(sender.write(data));
+    co_await net::yield();
+    writing.cancel();
+    co_await writing.drain();
+    BOOST_TEST(!sender.try_write(std::span(data).first(8)));
+}
+
+// --- Handshakes.
+
+/// One side of a handshake. Node 1 dials, and node 2 accepts.
+struct shaking_side {
+    explicit shaking_side(std::uint64_t node) : is_dialer(node == 1) {
+        how.self = {node, 1};
+        how.cluster = "lab";
+        how.secret = "a secret of some length";
+    }
+
+    handshake& start() {
+        handshake::moment at{.channel = channel ? &*channel : nullptr};
+        at.nonce.fill(is_dialer ? std::byte{1} : std::byte{2});
+        return state.emplace(is_dialer ? handshake::side::dialer : handshake::side::acceptor, how, at,
+                             [](std::uint64_t) -> std::uint64_t { return 0; });
+    }
+
+    /// Returns the reason if one of the frames is refused.
+    std::optional<close_reason> take(const std::vector<codec::frame>& frames) {
+        answers.clear();
+        try {
+            for (const codec::frame& each : frames) {
+                std::ranges::copy(state->receive(each), std::back_inserter(answers));
+            }
+        } catch (const handshake_refused& refusal) {
+            return refusal.reason();
+        }
+        return std::nullopt;
+    }
+
+    const bool is_dialer;
+    handshake_options how;
+    std::optional<certified_channel> channel;
+    std::optional<handshake> state;
+    std::vector<codec::frame> answers;
+};
+
+/// Gives each side a hello in the name of the other one, and passes on all later frames. Returns the first refusal.
+std::optional<close_reason> finish(shaking_side& dialer, const codec::frame& to_dialer,
+                                   shaking_side& acceptor, const codec::frame& to_acceptor) {
+    std::optional<close_reason> refusal = acceptor.take({to_acceptor});
+    refusal = refusal ? refusal : dialer.take({to_dialer});
+    refusal = refusal ? refusal : acceptor.take(dialer.answers);
+    refusal = refusal ? refusal : dialer.take(acceptor.answers);
+    return refusal ? refusal : acceptor.take(dialer.answers);
+}
+
+std::optional<close_reason> meet(shaking_side& dialer, shaking_side& acceptor) {
+    return finish(dialer, acceptor.start().hello(), acceptor, dialer.start().hello());
+}
+
+[[nodiscard]] codec::frame without_features(const codec::frame& hello) {
+    auto stripped = codec::decode<codec::hello>(hello.payload(), {});
+    stripped.features = 0;
+    return codec::encode(stripped);
+}
+
+// --- Nodes.
+
+/// Simulated clocks start at about this time.
+constexpr net::wall_time lab_start{1'600'000'000s};
+
+[[nodiscard]] certificate_order order_for(std::uint64_t id) {
+    return {.names = "URI:" + certified_name("lab", id), .until = 900h};
+}
+
+class tls_lab : public sim_lab {
+public:
+    /// Node `id` dials all nodes with lower ids. It has no secret if it requires TLS.
+    [[nodiscard]] node_options certified(std::uint64_t id, tls_mode mode = tls_mode::required) const {
+        node_options how = options(id);
+        for (std::uint64_t other = 1; other < id; ++other) {
+            how.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+        }
+        how.security.tls = mode;
+        if (mode != tls_mode::off) {
+            how.security.credentials = root.credentials_for(order_for(id));
+        }
+        if (mode == tls_mode::required) {
+            how.secret.clear();
+        }
+        return how;
+    }
+
+    void replace(sim_peer& at, const net::tls_credentials& credentials) {
+        at.machine().here().post([&at, credentials] { at->replace_credentials(credentials); });
+        all.run_for(1ms);
+    }
+
+    /// Runs `work` on a machine of its own, and returns its error, if any.
+    std::string run_beside(net::sim::program work) {
+        const net::sim::node& machine = all.add_node(std::move(work));
+        BOOST_TEST(all.run_until([&] { return !machine.is_up() || !machine.failure().empty(); }, 1min));
+        all.run_for(10ms);
+        return machine.failure();
+    }
+
+    const test_authority root{"root", lab_start};
+};
+
+[[nodiscard]] std::string_view protection_at(const sim_peer& peer) {
+    const node_status status = peer->status();
+    return status.links.empty() ? "no link" : to_text(status.links[0].protection);
+}
+
+/// Checks that an acceptor has logged a refusal, and shows it in its status.
+void check_refusal(const sim_peer& acceptor, std::string_view cause) {
+    const std::vector<refusal_status> refusals = acceptor->status().refusals;
+    BOOST_TEST(acceptor.has_said(cause), "expected a log line with: " << cause);
+    BOOST_TEST((refusals.size() == 1 && contains(refusals[0].reason, cause)),
+               "expected: " << cause << ", found: " << (refusals.empty() ? "" : refusals[0].reason));
+}
+
+/// Checks that a dialer has logged a refusal, and shows it in its status.
+void check_failure(const sim_peer& dialer, std::string_view cause) {
+    const std::string failure = dialer->status().targets.at(0).failure;
+    BOOST_TEST(dialer.has_said(cause), "expected a log line with: " << cause);
+    BOOST_TEST(contains(failure, cause), "expected: " << cause << ", found: " << failure);
+}
+
+const net::endpoint& first_node() {
+    static const net::endpoint address = net::endpoint::parse("10.0.0.1:7000");
+    return address;
+}
+
+/// Claims to be a node, with any certificate. Throws the text of the node's bye.
+net::task<> claim(net::tls_credentials credentials, std::string cluster, std::uint64_t id) {
+    const net::tls_context context(credentials);
+    net::stream socket = co_await net::connect(first_node());
+    net::tls_stream talk = co_await net::tls_stream::connect_to_any(std::move(socket), context);
+    const codec::frame hello = codec::encode(codec::hello{.cluster = cluster, .self = {id, 1}});
+    co_await talk.write(hello.bytes());
+    codec::frame_reader reader{codec::limits{}};
+    for (;;) {
+        std::span<const std::byte> data = co_await talk.read_some();
+        while (const auto frame = reader.next(data)) {
+            if (frame->kind() == codec::frame_kind::bye) {
+                throw handshake_refused(codec::decode<codec::bye>(frame->payload(), {}));
+            }
+        }
+    }
+}
+
+/// Sends the first bytes of a TLS handshake on several connections, and keeps them open for `time`.
+net::task<> begin_tls(std::size_t connections, net::nanoseconds time) {
+    std::vector<net::stream> open;
+    while (open.size() < connections) {
+        net::stream added = co_await net::connect(first_node());
+        co_await added.write(std::string_view("\x16\x03\x01\x01\x00\x01\x00", 7));
+        open.push_back(std::move(added));
+    }
+    co_await net::sleep_for(time);
+}
+
+template <class Stream>
+net::task<> pass_on(Stream* from, Stream* to) {
+    for (;;) {
+        const std::span<const std::byte> data = co_await from->read_some();
+        if (data.empty()) {
+            co_return;
+        }
+        co_await to->write(data);
+    }
+}
+
+/// Stands between one dialer and node 1, with a TLS connection to each.
+net::task<> intercept(net::loop& here, net::tls_credentials credentials) {
+    const net::tls_context context(credentials);
+    net::listener door(here, net::endpoint::any_v4(7000));
+    net::stream accepted = co_await door.accept();
+    net::tls_stream dialer = co_await net::tls_stream::accept(std::move(accepted), context);
+    net::stream dialled = co_await net::connect(first_node());
+    net::tls_stream acceptor = co_await net::tls_stream::connect_to_any(std::move(dialled), context);
+    co_await net::when_any(pass_on(&dialer, &acceptor), pass_on(&acceptor, &dialer));
+}
+
+net::task<> relay_one(net::stream dialer, net::endpoint target) {
+    net::stream acceptor = co_await net::connect(target);
+    co_await net::when_any(pass_on(&dialer, &acceptor), pass_on(&acceptor, &dialer));
+}
+
+/// Passes all connections on to `target`, unchanged.
+net::task<> relay_all(net::loop& here, net::endpoint target) {
+    net::listener door(here, net::endpoint::any_v4(7000));
+    const auto handler = [target](net::stream dialer) {
+        return relay_one(std::move(dialer), target);
+    };
+    co_await net::serve(door, handler);
+}
+
+/// Passes the first connection on to `wrong`, and all later ones to node 1.
+net::task<> misdirect_once(net::loop& here, net::endpoint wrong) {
+    net::listener door(here, net::endpoint::any_v4(7000));
+    const auto handler = [&wrong](net::stream dialer) {
+        return relay_one(std::move(dialer), std::exchange(wrong, first_node()));
+    };
+    co_await net::serve(door, handler);
+}
+
+/// Opens sessions until the node refuses one, and then replaces the oldest. Counts the first ones in `admitted`.
+net::task<> crowd_first_node(net::loop& here, std::size_t* admitted, std::string* refusal) {
+    const visitor_options how{.cluster = "lab", .secret = sim_lab::options(1).secret};
+    std::list<visitor> guests;
+    try {
+        for (; *admitted < 100; ++*admitted) {
+            co_await guests.emplace_back(here, how).connect(first_node());
+        }
+    } catch (const handshake_refused& e) {
+        *refusal = e.what();
+    }
+    guests.pop_front();
+    co_await net::sleep_for(100ms);
+    co_await guests.emplace_back(here, how).connect(first_node());
+}
+
+net::task<> cancel_large_tls_write(net::loop& here) {
+    const test_authority root("root", lab_start);
+    const link_credentials own(root.credentials_for(order_for(1)), certified_name("lab", 1));
+    net::listener door(here, first_node());
+    net::stream dialled = co_await net::connect(first_node());
+    net::stream accepted = co_await door.accept();
+    auto ends = co_await net::when_all(tls_transport::start(std::move(dialled), &own, true),
+                                       tls_transport::start(std::move(accepted), &own, false));
+    std::unique_ptr<transport>& sender = std::get<0>(ends);
+    transport& receiver = *std::get<1>(ends);
+
+    const byte_string data(3'000'000, std::byte{1});
+    net::scope writing(here);
+    writing.spawn(sender->write(data));
+    std::span<const std::byte> part = co_await receiver.read();
+    writing.cancel();
+    co_await writing.drain();
+    const std::uint64_t sent = sender->sent_bytes();
+    BOOST_TEST_REQUIRE(sent < data.size());
+    while (receiver.received_bytes() < sent) {
+        part = co_await receiver.read();
+    }
+    // The peer would take the bye for a further part of the unfinished frame.
+    BOOST_TEST(!sender->try_write(session_closed(close_reason::leaving, "").bye().bytes()));
+    sender.reset();
+    part = co_await receiver.read();
+    BOOST_TEST(part.empty());
+}
+
+/// Ends the visit with `bye`, if there is one.
+net::task<> visit_first_node(net::loop& here, net::tls_credentials credentials,
+                             std::optional<codec::frame> bye = {}) {
+    visitor guest(here, {.cluster = "lab",
+                         .secret = {},
+                         .security = {.tls = tls_mode::required, .credentials = std::move(credentials)}});
+    co_await guest.connect(first_node());
+    if (bye) {
+        [[maybe_unused]] const codec::frame answer = co_await guest.ask(*bye, codec::frame_kind::pong);
+    }
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(records_deliver_their_data_however_they_are_split) {
+    const auto records = records_of(near_keys, {"green", " ", "tea"});
+    const byte_string all = joined({records[0], records[1], records[2]});
+    for (std::size_t step = 1; step <= all.size(); ++step) {
+        BOOST_TEST(delivered(all, step) == "green tea");
+    }
+    run_simulated(&write_large_data);
+}
+
+BOOST_AUTO_TEST_CASE(no_byte_of_an_altered_record_is_delivered) {
+    const auto records = records_of(near_keys, {"green", " ", "tea"});
+    for (std::size_t bit = 0; bit < 8 * records[1].size(); ++bit) {
+        byte_string flipped = records[1];
+        flipped[bit / 8] ^= std::byte{1} << (bit % 8);
+        BOOST_TEST(delivered(joined({records[0], flipped, records[2]}), 1 + bit % 2 * 999) == "green!");
+    }
+    BOOST_TEST(delivered(joined({records[0], records[2]})) == "green!");
+    BOOST_TEST(delivered(joined({records[0], records[0]})) == "green!");
+    BOOST_TEST(delivered(joined({records[1], records[0]})) == "!");
+    BOOST_TEST(delivered(joined({records[0], std::span(records[1]).first(20)})) == "green!");
+    BOOST_TEST(delivered(records_of(far_keys, {"a record of the other direction"})[0]) == "!");
+}
+
+BOOST_AUTO_TEST_CASE(each_direction_has_its_own_key_which_depends_on_the_secret_that_was_used) {
+    shaking_side dialer(1);
+    shaking_side acceptor(2);
+    acceptor.how.secret_fallbacks = {std::exchange(acceptor.how.secret, "the secret of next year")};
+    BOOST_TEST_REQUIRE(!meet(dialer, acceptor));
+    const record_keys keys = dialer.state->keys().value();
+    BOOST_TEST((keys.sending == acceptor.state->keys()->receiving));
+    BOOST_TEST((keys.receiving == acceptor.state->keys()->sending));
+    BOOST_TEST((keys.sending != keys.receiving));
+    dialer.how.secret = acceptor.how.secret;
+    BOOST_TEST_REQUIRE(!meet(dialer, acceptor));
+    BOOST_TEST((keys.sending != dialer.state->keys()->sending));
+}
+
+BOOST_AUTO_TEST_CASE(a_relay_cannot_strip_the_authentication_of_frames) {
+    shaking_side dialer(1);
+    shaking_side acceptor(2);
+    const codec::frame dialers = dialer.start().hello();
+    const codec::frame acceptors = acceptor.start().hello();
+    BOOST_TEST((finish(dialer, without_features(acceptors), acceptor, without_features(dialers)) ==
+                close_reason::wrong_proof));
+
+    // The relay puts a forged hello between the two, so that their concatenation is the same for both sides.
+    const codec::frame forged = without_features(acceptors);
+    const auto hello_of = [](const codec::frame& first, const codec::frame& second) {
+        return codec::frame::of(codec::frame_kind::hello, codec::lane::control,
+                                joined({first.payload(), second.payload()}));
+    };
+    dialer.start();
+    acceptor.start();
+    BOOST_TEST((finish(dialer, hello_of(forged, acceptors), acceptor, hello_of(dialers, forged)) ==
+                close_reason::wrong_proof));
+}
+
+BOOST_AUTO_TEST_CASE(frames_are_authenticated_if_both_nodes_support_it) {
+    using enum frame_authentication;
+    const auto protection_between = [](frame_authentication acceptors, frame_authentication dialers) {
+        tls_lab here;
+        sim_peer& one = here.add(here.certified(1, tls_mode::off));
+        sim_peer& two = here.add(here.certified(2, tls_mode::off));
+        one.how.security.frames = acceptors;
+        two.how.security.frames = dialers;
+        here.all.run_for(1s);
+        if (one.links() == 0) {
+            check_refusal(one, "requires authenticated frames");
+            check_failure(two, "requires authenticated frames");
+        }
+        return protection_at(one);
+    };
+    BOOST_TEST(protection_between(security_options().frames, security_options().frames) == "authenticated");
+    BOOST_TEST(protection_between(required, preferred) == "authenticated");
+    BOOST_TEST(protection_between(preferred, off) == "none");
+    BOOST_TEST(protection_between(off, preferred) == "none");
+    BOOST_TEST(protection_between(required, off) == "no link");
+    BOOST_TEST(protection_between(off, required) == "no link");
+}
+
+BOOST_AUTO_TEST_CASE(a_relay_with_the_certificates_of_both_nodes_cannot_pass_on_a_proof_of_the_secret) {
+    tls_lab here;
+    const sim_peer& one = here.add(here.certified(1, tls_mode::preferred));
+    sim_peer& two = here.add(here.certified(2, tls_mode::preferred));
+    two.how.peers = {"10.0.0.3:7000"};
+    const net::tls_credentials forged =
+        here.root.credentials_for({"URI:phoenix://lab/node/1,URI:phoenix://lab/node/2"});
+    here.all.add_node([forged](net::sim::node& self) { return intercept(self.here(), forged); });
+    here.all.run_for(1s);
+    check_refusal(one, "wrong proof");
+    BOOST_TEST(one->status().sessions.sessions == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(a_dialer_checks_the_certificate_of_its_acceptor_and_a_visitor_is_no_node) {
+    shaking_side dialer(1);
+    shaking_side acceptor(2);
+    dialer.channel = {{"phoenix://lab/node/20"}};
+    acceptor.channel = {{"phoenix://lab/node/1", "phoenix://lab/visitor"}};
+    BOOST_TEST((meet(dialer, acceptor) == close_reason::wrong_certificate));
+    BOOST_TEST(dialer.answers.empty(), "the dialer sends no proof");
+
+    dialer.channel = {{"phoenix://lab/node/2"}};
+    dialer.how.self.node = codec::client_node;
+    BOOST_TEST((meet(dialer, acceptor) == close_reason::wrong_certificate));
+    dialer.how.self.node = codec::visitor_node;
+    BOOST_TEST(!meet(dialer, acceptor));
+
+    // A node would take the visitor for the peer at the address that it has dialled.
+    std::swap(dialer.how, acceptor.how);
+    std::swap(dialer.channel, acceptor.channel);
+    BOOST_TEST((meet(dialer, acceptor) == close_reason::protocol_violation));
+
+    BOOST_TEST(certified_name("a/node/1 ü", 2) == "phoenix://a%2Fnode%2F1%20%C3%BC/node/2");
+}
+
+BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_in_the_handshake_that_it_is_overtaken) {
+    shaking_side guest(1);
+    shaking_side acceptor(2);
+    guest.how.self.node = codec::visitor_node;
+    guest.start();
+    BOOST_TEST_REQUIRE(!guest.take({acceptor.start().hello()}));
+    BOOST_TEST_REQUIRE(!acceptor.take({guest.state->hello(), guest.answers.at(0)}));
+    const codec::frame bye = handshake_refused(close_reason::overtaken, "", 7).bye();
+    BOOST_CHECK_EXCEPTION(static_cast<void>(acceptor.state->receive(bye)), handshake_refused,
+                          [](const handshake_refused& told) { return told.highest_incarnation() == 0; });
+}
+
+BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_that_it_is_overtaken_or_no_member) {
+    for (const close_reason reason : {close_reason::overtaken, close_reason::not_member}) {
+        tls_lab here;
+        sim_peer& one = here.add(here.certified(1));
+        // The node keeps loading for a while, since this peer is missing.
+        one.how.peers = {"10.0.0.9:7000"};
+        here.all.run_for(10ms);
+        const codec::frame bye = session_closed(reason, "", one->status().self.incarnation + 1).bye();
+        const net::tls_credentials guests = here.root.credentials_for(order_for(codec::visitor_node));
+        here.run_beside([&](net::sim::node& self) { return visit_first_node(self.here(), guests, bye); });
+        here.all.run_for(1min);
+        BOOST_TEST(one->status().sessions.sessions == 1U);
+        BOOST_TEST((!one.has_event("new_incarnation") && !one.has_event("loading_blocked")), to_text(reason));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_link_returns_soon_after_a_relay_has_stopped_misdirecting_it) {
+    // Node 2 reaches node 1 only through the relay, which leads it to itself or to node 3 for a second.
+    for (const char* const wrong : {"10.0.0.2:7000", "10.0.0.3:7000"}) {
+        tls_lab here;
+        here.add(here.certified(1));
+        sim_peer& two = here.add(here.certified(2));
+        two.how.peers = {"10.0.0.4:7000", "10.0.0.3:7000"};
+        here.add(here.certified(3)).how.peers = {};
+        net::endpoint target = first_node();
+        net::sim::node& relay =
+            here.all.add_node([&target](net::sim::node& self) { return relay_all(self.here(), target); });
+        const auto lead_to = [&](const net::endpoint& next, net::nanoseconds time) {
+            here.all.stop(relay);
+            here.all.run_for(10ms);
+            target = next;
+            here.all.start(relay);
+            here.all.run_for(time);
+        };
+        here.all.run_for(5s);
+        BOOST_TEST(two.is_linked(1));
+        lead_to(net::endpoint::parse(wrong), 1s);
+        BOOST_TEST(!two.is_linked(1));
+        lead_to(first_node(), 5s);
+        BOOST_TEST(two.is_linked(1), wrong);
+
+        // If the address keeps its new meaning, the node returns to one check in a minute. It checks both addresses
+        // that lead to node 3.
+        lead_to(net::endpoint::parse(wrong), 3min);
+        const std::uint64_t dialled = two->status().sessions.dialled;
+        here.all.run_for(3min);
+        BOOST_TEST(two->status().sessions.dialled - dialled <= (contains(wrong, ".3:") ? 6U : 3U));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_misdirected_first_connection_delays_a_link_by_only_two_seconds) {
+    // The relay leads the dialer to itself, or to node 3. The session with node 3 may use a connection that exists
+    // already, or the misdirected one. In that case, the direct connection is dialled later, by either node.
+    enum class direct { earlier, later, later_by_peer };
+    const auto is_linked_soon = [](const char* wrong, direct when) {
+        tls_lab here;
+        here.add(here.certified(1));
+        sim_peer& dialer = here.add(here.certified(4));
+        sim_peer& three = here.add(here.certified(3));
+        dialer.how.peers = three.how.peers = {};
+        here.all.add_node([wrong](net::sim::node& self) {
+            return misdirect_once(self.here(), net::endpoint::parse(wrong));
+        });
+        const auto dial = [&](sim_peer& from, const char* address) {
+            from.machine().here().post([&from, address] { from->dial(address); });
+            here.all.run_for(200ms);
+        };
+        here.all.run_for(10ms);
+        if (when == direct::earlier) {
+            dial(dialer, "10.0.0.3:7000");
+        }
+        dial(dialer, "10.0.0.4:7000");
+        BOOST_TEST(!dialer.is_linked(1));
+        if (when != direct::earlier) {
+            here.all.run_for(10s);
+            const bool is_by_peer = when == direct::later_by_peer;
+            dial(is_by_peer ? three : dialer, is_by_peer ? "10.0.0.2:7000" : "10.0.0.3:7000");
+        }
+        return here.all.run_until([&] { return dialer.is_linked(1); }, 2200ms);
+    };
+    BOOST_TEST(is_linked_soon("10.0.0.2:7000", direct::earlier));
+    BOOST_TEST(is_linked_soon("10.0.0.3:7000", direct::earlier));
+    BOOST_TEST(is_linked_soon("10.0.0.3:7000", direct::later));
+    BOOST_TEST(is_linked_soon("10.0.0.3:7000", direct::later_by_peer));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_whose_peers_lead_back_to_it_is_a_majority_only_if_they_are_its_own_addresses) {
+    const auto is_majority = [](std::vector<std::string> peers, std::vector<std::uint64_t> members = {}) {
+        tls_lab here;
+        sim_peer& one = here.add(here.options(1, std::move(peers)));
+        one.how.members = std::move(members);
+        here.all.add_node([](net::sim::node& self) { return relay_all(self.here(), first_node()); });
+        here.all.name_host(one.machine(), "a.internal");
+        here.all.name_host(one.machine(), "b.internal");
+        here.all.run_for(15s);
+        BOOST_TEST(!one->is_loading());
+        BOOST_TEST(std::ranges::all_of(one->status().targets, &target_status::is_self));
+        return one->acknowledged(one->mark(), level::majority).is_met;
+    };
+    BOOST_TEST(is_majority({}));
+    BOOST_TEST(is_majority({"10.0.0.1:7000"}));
+    BOOST_TEST(is_majority({"a.internal:7000", "10.0.0.1:7000"}));
+    BOOST_TEST(!is_majority({"10.0.0.2:7000"}));
+    BOOST_TEST(!is_majority({"10.0.0.1:7000", "10.0.0.2:7000"}));
+    BOOST_TEST(!is_majority({"a.internal:7000", "b.internal:7000"}));
+    BOOST_TEST(is_majority({"10.0.0.2:7000"}, {1}));
+}
+
+BOOST_AUTO_TEST_CASE(a_client_links_with_a_certificate_that_is_useless_for_a_node) {
+    tls_lab here;
+    const sim_peer& one = here.add(here.certified(1));
+    const net::tls_credentials credentials = here.root.credentials_for({"URI:phoenix://lab/client"});
+    sim_client guest(here.all, {},
+                     {.cluster = "lab",
+                      .members = {"10.0.0.1:7000"},
+                      .security = {.tls = tls_mode::required, .credentials = credentials}});
+    guest.catch_up();
+    BOOST_TEST(one->status().clients.linked == 1U);
+    BOOST_TEST(contains(here.run_beside([&](net::sim::node&) { return claim(credentials, "lab", 2); }),
+                        "another identity"));
+}
+
+BOOST_AUTO_TEST_CASE(a_node_serves_a_limited_number_of_visitors) {
+    tls_lab here;
+    const sim_peer& one = here.add(here.options(1));
+    const sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000"}));
+    here.all.run_for(1s);
+    std::size_t admitted = 0;
+    std::string refusal;
+    BOOST_TEST(here.run_beside([&](net::sim::node& self) {
+        return crowd_first_node(self.here(), &admitted, &refusal);
+    }) == "");
+    BOOST_TEST(admitted == 32U);
+    BOOST_TEST(contains(refusal, "too many visitors"), refusal);
+    BOOST_TEST((one.has_said("too many visitors") && two.is_linked(1)));
+}
+
+BOOST_AUTO_TEST_CASE(nothing_follows_the_fragment_of_a_cancelled_tls_write) {
+    run_simulated(&cancel_large_tls_write);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_can_dial_with_another_certificate_than_it_accepts_with) {
+    tls_lab here;
+    const auto issue = [&](std::uint64_t id, const char* purpose) {
+        return here.root.issue({.names = order_for(id).names, .until = 900h, .purposes = purpose});
+    };
+    here.add(here.certified(1));
+    sim_peer& two = here.add(here.certified(2));
+    here.add(here.certified(3));
+    net::tls_credentials& own = two.how.security.credentials;
+    own.identities = {issue(2, "serverAuth"), issue(2, "clientAuth")};
+    here.all.run_for(65s);
+    BOOST_TEST_REQUIRE(two.links() == 2U);
+    BOOST_TEST(two.warnings == 0U);
+
+    own.identities.pop_back();
+    here.replace(two, own);
+    BOOST_TEST(two.has_said("when it dials (clientAuth): the certificate"));
+    own.identities.push_back(issue(3, "clientAuth"));
+    BOOST_CHECK_EXCEPTION(two.how.validate(), std::system_error, [](const std::system_error& e) {
+        return contains(e.what(), "expected the URI phoenix://lab/node/2");
+    });
+}
+
+BOOST_AUTO_TEST_CASE(a_certificate_proves_only_its_own_cluster_and_node_id) {
+    tls_lab here;
+    const sim_peer& one = here.add(here.certified(1));
+    here.all.run_for(1s);
+    const auto answer_to = [&](const std::string& names, const std::string& cluster, std::uint64_t id) {
+        return here.run_beside(
+            [&](net::sim::node&) { return claim(here.root.credentials_for({names}), cluster, id); });
+    };
+    BOOST_TEST(contains(answer_to("URI:phoenix://lab/node/3", "lab", 2), "another identity"));
+    check_refusal(one,
+                  "expected the URI phoenix://lab/node/2 among the certificate's alternative names, found "
+                  "phoenix://lab/node/3");
+    BOOST_TEST(contains(answer_to("URI:phoenix://shop/node/2", "lab", 2), "found phoenix://shop/node/2"));
+    BOOST_TEST(contains(answer_to("URI:phoenix://shop/node/2", "shop", 2), "another cluster"));
+    BOOST_TEST(contains(answer_to("DNS:client.test", "lab", 2), "found no URI"));
+    BOOST_TEST(contains(answer_to("URI:phoenix://lab/visitor", "lab", 2), "another identity"));
+    BOOST_TEST(one->status().sessions.sessions == 0U);
+
+    const net::tls_credentials guests = here.root.credentials_for(order_for(codec::visitor_node));
+    BOOST_TEST(here.run_beside([&](net::sim::node& self) { return visit_first_node(self.here(), guests); }) ==
+               "");
+}
+
+BOOST_AUTO_TEST_CASE(nodes_link_if_their_modes_are_neighbours_and_never_fall_back) {
+    // The rows are the modes of the dialer, and the columns those of the acceptor.
+    constexpr std::string_view expected[4][4] = {
+        {"authenticated", "authenticated", "authenticated", "no link"},
+        {"authenticated", "authenticated", "authenticated", "no link"},
+        {"no link", "tls", "tls", "tls"},
+        {"no link", "tls", "tls", "tls"}};
+    for (std::size_t each = 0; each < 16; ++each) {
+        tls_lab here;
+        sim_peer& one = here.add(here.certified(1, static_cast<tls_mode>(each % 4)));
+        sim_peer& two = here.add(here.certified(2, static_cast<tls_mode>(each / 4)));
+        one.how.secret = two.how.secret = "a secret of some length";
+        here.all.run_for(500ms);
+        BOOST_TEST(protection_at(two) == expected[each / 4][each % 4], "modes " << each / 4 << each % 4);
+        if (one.links() == 0 && one.how.security.tls == tls_mode::off) {
+            check_refusal(one, "the peer uses TLS, but TLS is off at this node");
+            check_failure(two, "the peer does not speak TLS");
+        } else if (one.links() == 0) {
+            check_refusal(one, "expected TLS, found a connection without it");
+            check_failure(two, "expected TLS, found a connection without it");
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_secret_is_needed_in_addition_to_a_certificate_unless_it_is_optional) {
+    const auto refusal_between = [](const char* acceptors, bool is_optional, const char* dialers) {
+        tls_lab here;
+        sim_peer& one = here.add(here.certified(1));
+        sim_peer& two = here.add(here.certified(2));
+        one.how.secret = acceptors;
+        two.how.secret = dialers;
+        one.how.security.is_secret_optional = two.how.security.is_secret_optional = is_optional;
+        here.all.run_for(100ms);
+        return two.is_linked(1) ? "none" : two->status().targets.at(0).failure;
+    };
+    const char* const secret = "a secret of some length";
+    BOOST_TEST(refusal_between("", false, "") == "none");
+    BOOST_TEST(contains(refusal_between(secret, false, ""), "node 1 requires the secret"));
+    BOOST_TEST(contains(refusal_between("", false, secret), "node 2 requires the secret"));
+    BOOST_TEST(refusal_between(secret, true, "") == "none");
+    BOOST_TEST(refusal_between("", true, secret) == "none");
+    BOOST_TEST(contains(refusal_between(secret, true, "another secret of some length"), "wrong proof"));
+}
+
+BOOST_AUTO_TEST_CASE(a_bad_certificate_is_refused_in_both_directions_with_its_cause) {
+    const test_authority root("root", lab_start);
+    const test_authority other("other", lab_start);
+    const auto check = [&](std::string_view cause, const auto& identity_for) {
+        for (const std::uint64_t bad : {1U, 2U}) {
+            tls_lab here;
+            sim_peer* const nodes[] = {&here.add(here.certified(1)), &here.add(here.certified(2))};
+            net::tls_credentials& good = nodes[2 - bad]->how.security.credentials;
+            good = root.credentials_for(order_for(3 - bad));
+            nodes[bad - 1]->how.security.credentials = {{identity_for(order_for(bad), good)},
+                                                        root.certificate()};
+            here.all.run_for(100ms);
+            BOOST_TEST(nodes[0]->links() + nodes[1]->links() == 0U);
+            check_refusal(*nodes[0], bad == 2 ? cause : "the peer has refused the connection");
+            check_failure(*nodes[1], bad == 1 ? cause : "the peer has refused the connection");
+            BOOST_TEST(nodes[bad - 1]->has_event("certificate_unusable") == !contains(cause, "revoked"));
+        }
+    };
+    check("self-signed", [&](const certificate_order& order, auto&) { return root.self_signed(order); });
+    // A stranger chooses the subject. Each of these letters takes six bytes in a message.
+    check("...\" (self-signed", [&](const certificate_order& order, auto&) {
+        return root.self_signed({.names = order.names, .common_name = std::string(64, '\xe9')});
+    });
+    check("not trusted", [&](const certificate_order& order, auto&) { return other.issue(order); });
+    check("has expired", [&](const certificate_order& order, auto&) {
+        return root.issue({.names = order.names, .until = -1min});
+    });
+    check("purpose", [&](const certificate_order& order, auto&) {
+        return root.issue(
+            {.names = order.names, .purposes = contains(order.names, "1") ? "clientAuth" : "serverAuth"});
+    });
+    check("was revoked", [&](const certificate_order& order, net::tls_credentials& peers) {
+        const net::tls_identity made = root.issue(order);
+        peers.revocations = root.revoke({made.certificates});
+        return made;
+    });
+}
+
+BOOST_AUTO_TEST_CASE(unfinished_tls_handshakes_are_reported_and_keep_no_peer_out) {
+    tls_lab here;
+    sim_peer& one = here.add(here.certified(1));
+    one.how.session.strangers_max = 4;
+    here.all.run_for(1s);
+    BOOST_TEST(here.run_beside([](net::sim::node&) { return begin_tls(1, 1s); }) == "");
+    check_refusal(one, "expected the rest of the handshake");
+    BOOST_TEST(here.run_beside([](net::sim::node&) { return begin_tls(1, 6s); }) == "");
+    check_refusal(one, "the TLS handshake has stalled");
+
+    here.all.add_node([](net::sim::node&) { return begin_tls(10, 1h); });
+    here.all.run_for(1s);
+    BOOST_TEST(one->status().sessions.evicted == 6U);
+    const sim_peer& two = here.add(here.certified(2));
+    here.all.run_for(1s);
+    BOOST_TEST(two.is_linked(1));
+    BOOST_TEST(one->status().refusals.empty());
+
+    const std::size_t lines = one.said.size();
+    BOOST_TEST(here.run_beside([](net::sim::node&) { return begin_tls(100, 0s); }) == "");
+    BOOST_TEST(one.said.size() - lines <= 30U, "the log is rate-limited");
+}
+
+BOOST_AUTO_TEST_CASE(a_link_ends_once_its_peer_is_revoked_or_no_longer_trusted) {
+    for (const bool is_revoked : {true, false}) {
+        tls_lab here;
+        const test_authority other("other", lab_start);
+        const test_authority branch("branch", lab_start, &other);
+        sim_peer* const nodes[] = {&here.add(here.certified(1)), &here.add(here.certified(2)),
+                                   &here.add(here.certified(3))};
+        for (sim_peer* const each : nodes) {
+            each->how.security.credentials.authorities += other.certificate();
+        }
+        // Node 2 is dialled by node 3, and dials node 1.
+        const net::tls_identity doomed = branch.issue(order_for(2));
+        nodes[1]->how.security.credentials.identities = {doomed};
+        here.all.run_for(70s);
+        BOOST_TEST((*nodes[1])->status().sessions.sessions == 2U,
+                   "intermediate certificates are verified again");
+        for (sim_peer* const each : {nodes[0], nodes[2]}) {
+            net::tls_credentials next = each->how.security.credentials;
+            if (is_revoked) {
+                next.revocations = branch.revoke({doomed.certificates});
+            } else {
+                next.authorities = here.root.certificate();
+            }
+            here.replace(*each, next);
+        }
+        here.all.run_for(1100ms);
+        BOOST_TEST(nodes[1]->links() == 0U);
+        BOOST_TEST(nodes[0]->has_said(is_revoked ? "was revoked" : "not trusted"));
+        BOOST_TEST((nodes[0]->is_linked(3) && (*nodes[0])->status().sessions.sessions == 2U));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_link_ends_when_a_certificate_expires_and_returns_with_a_new_one) {
+    tls_lab here;
+    const sim_peer& one = here.add(here.certified(1));
+    sim_peer& two = here.add(here.certified(2));
+    here.all.run_for(1ms);
+    const auto age = std::chrono::floor<std::chrono::seconds>(one.machine().here().wall_now() - lab_start);
+    here.replace(two, here.root.credentials_for({.names = order_for(2).names, .until = age + 20s}));
+    here.all.run_for(18s);
+    BOOST_TEST(one.is_linked(2));
+    BOOST_TEST((two.has_event("certificate_expiring") && !one.has_event("certificate_expiring")));
+    here.all.run_for(5s);
+    BOOST_TEST(!one.is_linked(2));
+    check_refusal(one, "has expired");
+    here.replace(two, here.root.credentials_for(order_for(2)));
+    here.all.run_for(3s);
+    BOOST_TEST(one.is_linked(2));
+}
+
+BOOST_AUTO_TEST_CASE(the_authority_is_replaced_while_each_node_keeps_a_link) {
+    tls_lab here;
+    const test_authority next("next", lab_start);
+    sim_peer* const nodes[] = {&here.add(here.certified(1)), &here.add(here.certified(2)),
+                               &here.add(here.certified(3))};
+    here.all.run_for(5s);
+    const auto is_any_alone = [&] {
+        return std::ranges::any_of(nodes, [](const sim_peer* each) { return each->links() == 0; });
+    };
+    for (int step = 1; step <= 3; ++step) {
+        for (sim_peer* const each : nodes) {
+            net::tls_credentials& own = each->how.security.credentials;
+            own.authorities = next.certificate() + (step < 3 ? here.root.certificate() : "");
+            own.identities = {step == 2 ? next.issue(order_for(each->how.id)) : own.identities[0]};
+            here.replace(*each, own);
+            BOOST_TEST(!here.all.run_until(is_any_alone, 3s));
+        }
+    }
+    for (const sim_peer* const each : nodes) {
+        BOOST_TEST(each->links() == 2U);
+        BOOST_TEST(each->warnings == 0U, "no link was refused, or was closed for its certificate");
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_new_certificate_that_the_peers_refuse_costs_one_link) {
+    tls_lab here;
+    const test_authority next("next", lab_start);
+    sim_peer& one = here.add(here.certified(1));
+    here.add(here.certified(2));
+    here.add(here.certified(3));
+    here.all.run_for(1s);
+    // Node 1 itself does not trust this certificate.
+    net::tls_credentials early{{next.issue(order_for(1))}, here.root.certificate()};
+    here.replace(one, early);
+    here.all.run_for(5s);
+    BOOST_TEST(one.links() == 2U);
+    early.authorities += next.certificate();
+    here.replace(one, early);
+    here.all.run_for(5s);
+    BOOST_TEST(one.links() == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(invalid_security_options_are_named) {
+    const tls_lab here;
+    const auto error_of = [&](const auto& change) -> std::string {
+        node_options how = here.certified(1);
+        change(how);
+        try {
+            how.validate();
+        } catch (const std::system_error& e) {
+            return e.what();
+        }
+        return "none";
+    };
+    BOOST_TEST(error_of([](node_options&) {}) == "none");
+    BOOST_TEST(
+        contains(error_of([](node_options& how) { how.id = 2; }), "expected the URI phoenix://lab/node/2"));
+    BOOST_TEST(
+        contains(error_of([](node_options& how) { how.security.tls = tls_mode::preferred; }), "secret"));
+    BOOST_TEST(contains(error_of([](node_options& how) { how.security.tls = tls_mode::off; }), "tls"));
+    BOOST_TEST(contains(error_of([](node_options& how) { how.security.credentials = {}; }), "credentials"));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing

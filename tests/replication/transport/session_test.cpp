@@ -1,0 +1,319 @@
+// One session over an in-memory transport: which frames it sends first, its timeouts, and each way in which it can end.
+#include <phoenix/codec/error.hpp>
+#include <phoenix/codec/session_messages.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/turn_budget.hpp>
+#include <phoenix/replication/transport/session.hpp>
+
+#include "lone_session.hpp"
+#include "simulated.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <array>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <memory>
+#include <optional>
+#include <span>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(session_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+
+void check_end(const std::exception_ptr& end, close_reason reason, bool is_by_peer) {
+    const auto closed = failure_as<session_closed>(end);
+    BOOST_TEST_REQUIRE(closed.has_value(), net::message_of(end));
+    BOOST_TEST((closed->reason() == reason), closed->what());
+    BOOST_TEST(closed->is_by_peer() == is_by_peer);
+}
+
+void check_bye(const codec::frame& sent, close_reason reason, const std::string& text) {
+    BOOST_TEST_REQUIRE(!sent.empty());
+    BOOST_TEST_REQUIRE((sent.kind() == codec::frame_kind::bye));
+    const auto told = codec::decode<codec::bye>(sent.payload(), {});
+    BOOST_TEST(told.code == static_cast<std::uint16_t>(reason));
+    BOOST_TEST(told.text.find(text) != std::string::npos, told.text);
+}
+
+/// A control frame overtakes queued bulk frames, but not frames that are already in the transport or in write().
+net::task<> overtake(net::loop& here) {
+    lone_session one(here, {}, 20);
+    one->send(bulk("1"));
+    one->send(bulk("2"));
+    one->send(bulk("3"));
+    co_await net::sleep_for(1ms);
+    BOOST_TEST(one->queued_bytes() == bulk("3").bytes().size());
+    one->send(control("urgent"));
+    std::string order;
+    for (int each = 0; each < 4; ++each) {
+        const codec::frame sent = co_await one.next_sent();
+        order += text_of(sent) + " ";
+    }
+    BOOST_TEST(order == "1 2 urgent 3 ");
+    BOOST_TEST(one->queued_bytes() == 0U);
+    co_await one.stop();
+}
+
+net::task<> receive(net::loop& here) {
+    lone_session one(here);
+    co_await one.peer().write(control("a"));
+    co_await one.peer().write(bulk("b"));
+    co_await net::sleep_for(1ms);
+    BOOST_TEST((one.received_texts == std::vector<std::string>{"a", "b"}));
+    co_await one.stop();
+}
+
+net::task<> ping(net::loop& here) {
+    lone_session one(here);
+    const codec::frame question = codec::encode(codec::ping{42});
+    co_await one.peer().write(question);
+    const codec::frame answer = co_await one.next_sent();
+    BOOST_TEST((answer.kind() == codec::frame_kind::pong));
+    BOOST_TEST(codec::decode<codec::pong>(answer.payload(), {}).token == 42U);
+
+    const std::optional<codec::received_frame> asked = co_await one.peer().read();
+    BOOST_TEST_REQUIRE((asked && asked->kind() == codec::frame_kind::ping));
+    const auto token = codec::decode<codec::ping>(asked->payload(), {}).token;
+    co_await net::sleep_for(20ms);
+    const codec::frame reply = codec::encode(codec::pong{token});
+    co_await one.peer().write(reply);
+    co_await net::sleep_for(1ms);
+    BOOST_TEST((one->round_trip() == 20ms));
+    co_await one.stop();
+}
+
+net::task<> stay_silent(net::loop& here) {
+    session_options how;
+    how.silence_max = 5s;
+    lone_session one(here, how);
+    const net::monotonic_time began = here.now();
+    const std::exception_ptr end = co_await one.ended();
+    check_end(end, close_reason::too_slow, false);
+    BOOST_TEST((here.now() - began >= 5s));
+    BOOST_TEST((here.now() - began <= 5s + 2 * how.ping_interval));
+    const codec::frame nothing = co_await one.next_sent();
+    BOOST_TEST(nothing.empty());
+}
+
+net::task<> close_here(net::loop& here) {
+    lone_session one(here);
+    one->send(bulk("dropped"));
+    one->send(control("kept"));
+    one->end(session_closed(close_reason::replaced, "a better connection"));
+    one->send(control("too late"));
+    BOOST_TEST(one->is_ending());
+    const codec::frame first = co_await one.next_sent();
+    BOOST_TEST(text_of(first) == "kept");
+    const codec::frame second = co_await one.next_sent();
+    check_bye(second, close_reason::replaced, "a better connection");
+    const std::exception_ptr end = co_await one.ended();
+    check_end(end, close_reason::replaced, false);
+    const codec::frame nothing = co_await one.next_sent();
+    BOOST_TEST(nothing.empty());
+}
+
+net::task<> close_as_peer_hangs_up(net::loop& here) {
+    lone_session one(here, {}, 20);
+    one->send(control("fills the transport"));
+    co_await net::sleep_for(1ms);
+    one->end(session_closed(close_reason::replaced, "a better connection"));
+    one.hang_up();
+    const std::exception_ptr end = co_await one.ended();
+    check_end(end, close_reason::replaced, false);
+}
+
+net::task<> close_unread(net::loop& here) {
+    session_options how;
+    how.close_timeout = 3s;
+    how.silence_max = 1h;
+    lone_session one(here, how, 20);
+    one->send(control("fills the transport"));
+    co_await net::sleep_for(1ms);
+    const net::monotonic_time began = here.now();
+    one->end(session_closed(close_reason::cut, "an operator"));
+    const std::exception_ptr end = co_await one.ended();
+    check_end(end, close_reason::cut, false);
+    BOOST_TEST((here.now() - began >= 3s));
+    BOOST_TEST((here.now() - began < 4s));
+}
+
+net::task<> close_there(net::loop& here) {
+    lone_session one(here);
+    co_await one.peer().write(session_closed(close_reason::overtaken, "a later process", 99).bye());
+    const std::exception_ptr end = co_await one.ended();
+    check_end(end, close_reason::overtaken, true);
+    BOOST_TEST(failure_as<session_closed>(end)->highest_incarnation() == 99U);
+}
+
+net::task<> hang_up(net::loop& here) {
+    lone_session one(here);
+    co_await net::sleep_for(1ms);
+    one.hang_up();
+    const std::exception_ptr end = co_await one.ended();
+    const auto error = failure_as<std::system_error>(end);
+    BOOST_TEST_REQUIRE(error.has_value());
+    BOOST_TEST((error->code() == net::errc::end_of_stream), error->what());
+}
+
+net::task<> leave_unread(net::loop& here) {
+    session_options how;
+    how.control_bytes_max = 1000;
+    how.silence_max = 1h;
+    lone_session one(here, how, 20);
+    const std::string text(84, 'x');
+    for (int each = 0; each < 9; ++each) {
+        one->send(control(text));
+        co_await net::sleep_for(1ms);
+    }
+    // The transport holds one frame, and another one waits in write().
+    BOOST_TEST(one->queued_bytes() == 7 * control(text).bytes().size());
+    BOOST_TEST(!one->is_ending());
+    for (int each = 0; each < 3; ++each) {
+        one->send(control(text));
+    }
+    BOOST_TEST(one->is_ending());
+    const std::exception_ptr end = co_await one.ended();
+    check_end(end, close_reason::too_slow, false);
+}
+
+net::task<> send_noise(net::loop& here) {
+    lone_session one(here);
+    std::array<std::byte, 64> noise{};
+    noise.fill(std::byte{0xa5});
+    co_await one.peer().connection().write(noise);
+    const std::exception_ptr end = co_await one.ended();
+    const auto error = failure_as<std::system_error>(end);
+    BOOST_TEST_REQUIRE(error.has_value());
+    BOOST_TEST((error->code().category() == codec::category()), error->what());
+}
+
+net::task<> complain(net::loop& here) {
+    lone_session one(here);
+    one.complaint = "not like this";
+    co_await one.peer().write(bulk("wrong"));
+    const codec::frame sent = co_await one.next_sent();
+    check_bye(sent, close_reason::protocol_violation, "not like this");
+    const std::exception_ptr end = co_await one.ended();
+    check_end(end, close_reason::protocol_violation, false);
+}
+
+net::task<> stop(net::loop& here) {
+    lone_session one(here);
+    co_await net::sleep_for(1ms);
+    co_await one.stop();
+    const std::exception_ptr end = co_await one.ended();
+    BOOST_TEST(net::loop::is_cancellation(end));
+    const codec::frame sent = co_await one.next_sent();
+    check_bye(sent, close_reason::leaving, "the program is stopping the node");
+}
+
+/// Sends or receives 4 MiB in frames of one kind. Returns the number of turns of the loop that this takes.
+net::task<int> turns_for(net::loop& here, codec::frame_kind kind, bool is_sent) {
+    constexpr std::size_t frames = 32;
+    const codec::frame each = frame_of(kind, std::string(128UL * 1024, 'x'));
+    lone_session one(here, {}, 2 * frames * each.bytes().size());
+    for (std::size_t count = 0; count < frames; ++count) {
+        if (is_sent) {
+            one->send(each);
+        } else {
+            BOOST_TEST_REQUIRE(one.peer().try_write(each));
+        }
+    }
+    int turns = 0;
+    for (; is_sent ? one->queued_bytes() > 0 : one.received_texts.size() < frames; ++turns) {
+        co_await net::next_turn();
+    }
+    co_await one.stop();
+    co_return turns;
+}
+
+net::task<> limit_turns(net::loop& here) {
+    for (const bool is_sent : {true, false}) {
+        for (const codec::frame_kind kind :
+             {codec::frame_kind::batch_part, codec::frame_kind::transfer_part}) {
+            const int turns = co_await turns_for(here, kind, is_sent);
+            BOOST_TEST((turns >= 7 && turns <= 9), "512 KiB in each turn, but found " << turns << " turns");
+        }
+        const int turns = co_await turns_for(here, codec::frame_kind::batch, is_sent);
+        BOOST_TEST(turns <= 2);
+    }
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(control_frames_overtake_queued_bulk_frames) {
+    run_simulated(&overtake);
+}
+
+BOOST_AUTO_TEST_CASE(control_frames_and_bulk_frames_reach_the_receiver) {
+    run_simulated(&receive);
+}
+
+BOOST_AUTO_TEST_CASE(pings_are_answered_and_measure_the_round_trip) {
+    run_simulated(&ping);
+}
+
+BOOST_AUTO_TEST_CASE(a_silent_peer_ends_the_session) {
+    run_simulated(&stay_silent);
+}
+
+BOOST_AUTO_TEST_CASE(a_closed_session_drops_bulk_frames_and_sends_the_reason) {
+    run_simulated(&close_here);
+}
+
+BOOST_AUTO_TEST_CASE(a_peer_that_does_not_read_delays_the_end_only_until_the_timeout) {
+    run_simulated(&close_unread);
+}
+
+BOOST_AUTO_TEST_CASE(a_closed_session_keeps_its_reason_if_the_peer_hangs_up_first) {
+    run_simulated(&close_as_peer_hangs_up);
+}
+
+BOOST_AUTO_TEST_CASE(a_session_ends_with_the_reason_that_the_peer_sent) {
+    run_simulated(&close_there);
+}
+
+BOOST_AUTO_TEST_CASE(a_connection_that_ends_without_a_reason_is_an_error) {
+    run_simulated(&hang_up);
+}
+
+BOOST_AUTO_TEST_CASE(a_backlog_of_control_frames_above_the_limit_ends_the_session) {
+    run_simulated(&leave_unread);
+}
+
+BOOST_AUTO_TEST_CASE(a_malformed_frame_ends_the_session) {
+    run_simulated(&send_noise);
+}
+
+BOOST_AUTO_TEST_CASE(an_exception_of_the_receiver_is_sent_to_the_peer) {
+    run_simulated(&complain);
+}
+
+BOOST_AUTO_TEST_CASE(a_stopped_session_tells_the_peer_that_the_node_leaves) {
+    run_simulated(&stop);
+}
+
+BOOST_AUTO_TEST_CASE(only_the_parts_of_large_objects_are_limited_in_each_turn) {
+    run_simulated(&limit_turns);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing

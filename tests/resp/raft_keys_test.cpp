@@ -1,0 +1,171 @@
+// Tests `agreed_keys`, the Raft state machine that stores the keys beginning with "raft:".
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include <peer/consensus/raft_keys.hpp>
+
+namespace resp {
+
+BOOST_AUTO_TEST_SUITE(agreed_keys_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+
+class lab {
+public:
+    /// Applies a command as each member of a Raft group would, and returns the reply.
+    std::string run(std::vector<std::string> command) {
+        agreed_request wanted;
+        wanted.since_1970 = 1'000'000 + now / 1ms;
+        wanted.commands = {std::move(command)};
+        return run(wanted);
+    }
+
+    std::string run(const agreed_request& wanted) {
+        const std::vector<std::byte> data = wanted.encode();
+        keys.pass_time(now);
+        const std::vector<std::byte> reply =
+            keys.apply({phoenix::replication::raft::log_index(++index), now, data});
+        return {reinterpret_cast<const char*>(reply.data()), reply.size()};
+    }
+
+    agreed_keys keys;
+    std::chrono::microseconds now = 10s;
+    std::uint64_t index = 0;
+};
+
+constexpr const char* ok = "+OK\r\n";
+constexpr const char* aborted = "*-1\r\n";
+constexpr const char* null = "$-1\r\n";
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_lock_is_granted_once_until_it_expires) {
+    lab here;
+    BOOST_TEST(here.run({"SET", "raft:lock", "ann", "NX", "PX", "3000"}) == ok);
+    BOOST_TEST(here.run({"SET", "raft:lock", "bob", "NX", "PX", "3000"}) == null);
+    here.now += 2999ms;
+    BOOST_TEST(here.run({"PTTL", "raft:lock"}) == ":1\r\n");
+    BOOST_TEST(here.run({"SET", "raft:lock", "bob", "NX", "PX", "3000"}) == null);
+    here.now += 1ms;
+    const std::uint64_t before = here.keys.version("raft:lock").revision;
+    BOOST_TEST(here.run({"SET", "raft:lock", "bob", "NX", "PX", "3000"}) == ok);
+    BOOST_TEST(here.keys.version("raft:lock").revision > before);
+}
+
+BOOST_AUTO_TEST_CASE(set_obeys_its_options) {
+    lab here;
+    BOOST_TEST(here.run({"SET", "a", "1", "XX"}) == null);
+    BOOST_TEST(here.run({"SET", "a", "1", "GET"}) == null);
+    BOOST_TEST(here.run({"SET", "a", "2", "GET", "EX", "10"}) == "$1\r\n1\r\n");
+    BOOST_TEST(here.run({"SET", "a", "3", "KEEPTTL"}) == ok);
+    BOOST_TEST(here.run({"TTL", "a"}) == ":10\r\n");
+    BOOST_TEST(here.run({"SET", "a", "3", "EXAT", "1015"}) == ok);
+    BOOST_TEST(here.run({"TTL", "a"}) == ":5\r\n");
+    BOOST_TEST(here.run({"EXPIRETIME", "a"}) == ":1015\r\n");
+    BOOST_TEST(here.run({"SET", "a", "3"}) == ok);
+    BOOST_TEST(here.run({"TTL", "a"}) == ":-1\r\n");
+    BOOST_TEST(here.run({"SET", "a", "4", "NX", "XX"}) == "-ERR syntax error\r\n");
+    BOOST_TEST(here.run({"SET", "a", "4", "PX", "0"}) == "-ERR invalid expire time in 'set' command\r\n");
+    BOOST_TEST(here.run({"GET", "a"}) == "$1\r\n3\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(numbers_and_hashes_behave_as_in_redis) {
+    lab here;
+    BOOST_TEST(here.run({"INCR", "n"}) == ":1\r\n");
+    BOOST_TEST(here.run({"DECRBY", "n", "3"}) == ":-2\r\n");
+    BOOST_TEST(here.run({"HSET", "h", "a", "1", "b", "2"}) == ":2\r\n");
+    BOOST_TEST(here.run({"HSET", "h", "a", "3"}) == ":0\r\n");
+    BOOST_TEST(here.run({"HINCRBY", "h", "a", "4"}) == ":7\r\n");
+    BOOST_TEST(here.run({"HMGET", "h", "a", "x"}) == "*2\r\n$1\r\n7\r\n$-1\r\n");
+    BOOST_TEST(here.run({"HDEL", "h", "a", "b"}) == ":2\r\n");
+    BOOST_TEST(here.run({"EXISTS", "h", "n"}) == ":1\r\n");
+    BOOST_TEST(here.run({"HGET", "n", "a"}).starts_with("-WRONGTYPE "));
+    BOOST_TEST(here.run({"SADD", "s", "a"}) ==
+               "-ERR this request is not supported for keys that begin with raft:\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(a_block_runs_only_if_the_watched_keys_are_unchanged) {
+    lab here;
+    BOOST_TEST(here.run({"SET", "a", "1"}) == ok);
+    agreed_request block;
+    block.is_block = true;
+    block.watched = {{"a", here.keys.version("a")}, {"b", here.keys.version("b")}};
+    block.commands = {{"SET", "a", "2"}, {"INCR", "a"}};
+    BOOST_TEST(here.run(block) == "*2\r\n+OK\r\n:3\r\n");
+    BOOST_TEST(here.run(block) == aborted);
+    BOOST_TEST(here.run({"GET", "a"}) == "$1\r\n3\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(watch_notices_a_key_that_has_come_and_gone) {
+    lab here;
+    agreed_request block;
+    block.is_block = true;
+    block.watched = {{"a", here.keys.version("a")}};
+    here.run({"SET", "other", "1"});
+    here.run({"DEL", "other", "a"});
+    BOOST_TEST(here.run(block) == "*0\r\n");
+    here.run({"SET", "a", "1"});
+    here.run({"DEL", "a"});
+    BOOST_TEST(here.run(block) == aborted);
+
+    block.watched = {{"a", here.keys.version("a")}};
+    here.run({"SET", "a", "1", "PX", "5"});
+    here.now += 5ms;
+    BOOST_TEST(here.run(block) == aborted);
+}
+
+BOOST_AUTO_TEST_CASE(a_block_returns_the_fencing_number_with_the_lock) {
+    lab here;
+    here.index = 41;
+    agreed_request block;
+    block.is_block = true;
+    block.commands = {{"SET", "raft:lock", "ann", "NX"}, {"PHOENIX.RAFT", "REVISION", "raft:lock"}};
+    BOOST_TEST(here.run(block) == "*2\r\n+OK\r\n:42\r\n");
+}
+
+BOOST_AUTO_TEST_CASE(bad_entries_and_huge_replies_become_errors) {
+    lab here;
+    BOOST_TEST(here.keys.apply({raft::log_index(1), here.now, {}}).size() > 0U);
+    BOOST_TEST(here.run(std::vector<std::string>()).starts_with("-ERR "));
+    BOOST_TEST(here.run(std::vector<std::string>{"SET"}).starts_with("-ERR "));
+    const std::string half(512UL * 1024, 'x');
+    here.run({"APPEND", "a", half});
+    here.run({"APPEND", "a", half});
+    BOOST_TEST(here.run({"APPEND", "a", "x"}).starts_with("-ERR string exceeds"));
+    BOOST_TEST(here.run({"MGET", "a", "a", "a"}).starts_with("-ERR the reply is larger"));
+}
+
+BOOST_AUTO_TEST_CASE(a_snapshot_contains_everything) {
+    lab here;
+    here.run({"SET", "a", "1", "PX", "5000"});
+    here.run({"HSET", "h", "f", "v"});
+    here.run({"SET", "gone", "1"});
+    here.run({"DEL", "gone"});
+    phoenix::crdt::byte_writer saved;
+    here.keys.snapshot(saved);
+    lab other;
+    phoenix::crdt::byte_reader in(saved.bytes());
+    other.keys.restore(in);
+    BOOST_TEST(in.remaining() == 0U);
+    const auto parts = here.keys.stream_parts();
+    phoenix::crdt::byte_writer part;
+    parts->write_next(part);
+    phoenix::crdt::byte_reader rest(part.bytes());
+    other.keys.restore_part(rest);
+    BOOST_TEST(other.keys.version("gone").deletions == 1U);
+    BOOST_TEST(other.run({"PEXPIRETIME", "a"}) == ":1015000\r\n");
+    other.now += 4s;
+    BOOST_TEST(other.run({"PTTL", "a"}) == ":1000\r\n");
+    BOOST_TEST(other.run({"HGET", "h", "f"}) == "$1\r\nv\r\n");
+    BOOST_TEST(other.keys.version("h").revision == here.keys.version("h").revision);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace resp

@@ -1,0 +1,424 @@
+// Clients create, delete and expire keys. Meanwhile, nodes restart, are cut off, are removed from the member list, and
+// return or leave for good. No deleted key may return, and no increment may be lost or counted twice. In the end, all
+// nodes must have the same content, and no metadata of removed data.
+//
+// In a fifth of the runs, nodes keep very few batches. A returning node must then send whole objects, which may bring
+// back removed data. In that case, the run checks only that the nodes converge and lose no member of a set.
+#include <phoenix/crdt/bytes.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/shard/delta/full_sync.hpp>
+
+#include "cluster_run.hpp"
+#include "ledger.hpp"
+#include "scenarios.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <deque>
+#include <functional>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace phoenix::simulation {
+
+namespace {
+
+using namespace std::chrono_literals;
+using replication::departure;
+
+constexpr net::nanoseconds forgetting_faulty_time = 20s;
+constexpr net::nanoseconds forgetting_healing_max = 90s;
+
+struct machine {
+    std::size_t index = 0;
+    net::sim::node* runs_on = nullptr;
+    replication::node* peer = nullptr;
+    net::event* stop_wanted = nullptr;
+    bool is_away = false;
+    bool has_left = false;
+};
+
+class changing_cluster {
+public:
+    changing_cluster(const net::sim::run_options& how, const net::sim::plan& plan, cluster_shape shape)
+        : shape_(std::move(shape)), random_(how.seed, "events"), ledger_(how.seed, shape_.keys),
+          world_(how.seed, plan, how.journal) {
+        requests_full_syncs_ = how.seed % 4 == 0;
+        for (std::size_t index = 0; index < shape_.nodes; ++index) {
+            machine& added = machines_.emplace_back(machine{index});
+            added.runs_on = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
+        }
+    }
+
+    [[nodiscard]] net::sim::world& world() noexcept { return world_; }
+
+    [[nodiscard]] std::uint64_t writes() const noexcept { return ledger_.writes(); }
+
+    /// Causes a random event, and lets some time pass.
+    void disturb() {
+        machine& chosen = machines_[random_.below(machines_.size())];
+        const std::uint64_t event = random_.below(10);
+        if (event < 6 && !chosen.has_left) {
+            restart(chosen, event < 2 && !shape_.is_orderly);
+        } else if (event >= 6 && !chosen.is_away && count(&machine::is_away) + 3 <= machines_.size()) {
+            send_away(chosen, event == 9 && is_full_mesh());
+        }
+        if (shape_.delta.forward_delay > 1s) {
+            delay_burst();
+        }
+        world_.run_for(std::chrono::milliseconds(random_.between(20, 1'500)));
+    }
+
+    /// Stops the writes, lets all nodes return, and waits until they converge. Returns an error, or an empty string.
+    [[nodiscard]] std::string heal() {
+        is_writing_ = false;
+        world_.calm();
+        const net::nanoseconds late = world_.elapsed() + forgetting_healing_max;
+        std::string wrong = "not judged yet";
+        while (!wrong.empty() && world_.elapsed() < late) {
+            for (machine& each : machines_) {
+                if (each.has_left) {
+                    forget(each, departure::for_good);
+                } else if (!each.runs_on->is_up()) {
+                    world_.start(*each.runs_on);
+                }
+            }
+            if (stale_handovers() > 0) {
+                // After a returning node has sent whole objects, nodes can differ until anti-entropy repairs them.
+                run_inside(first(), [&at = first()] { at.peer->repair_now(); });
+            }
+            world_.run_for(1s);
+            if (const std::string before = std::exchange(wrong, judge_convergence()); wrong != before) {
+                world_.note(wrong.empty() ? "all nodes hold the same content" : wrong);
+            }
+        }
+        wrong = wrong.empty() ? judge_content() : wrong;
+        for (const machine& each : machines_) {
+            if (!wrong.empty() && each.peer != nullptr) {
+                each.runs_on->note(ledger_.describe(*each.peer, wrong));
+            }
+        }
+        return wrong;
+    }
+
+private:
+    [[nodiscard]] replication::node_options options_of(const machine& own) const {
+        replication::node_options how = shape_.options_of(own.index + 1, shape_.dials[own.index]);
+        how.session.ping_interval = 400ms;
+        how.session.silence_max = 1200ms;
+        how.session.longest_pause = 500ms;
+        how.delta.reports.repeat_interval = 1s;
+        how.life.loading = {.links_max = 3s, .links_max_beside_open = 1s};
+        how.forgetting = {.interval = 200ms, .search_interval = 1s};
+        return how;
+    }
+
+    [[nodiscard]] net::task<> serve(machine& own) {
+        replication::node peer(own.runs_on->here(), types_, options_of(own));
+        net::event stop_wanted;
+
+        const struct leaving {
+            leaving(changing_cluster& all, machine& own) noexcept : all(all), own(own) {}
+
+            leaving(const leaving&) = delete;
+            leaving& operator=(const leaving&) = delete;
+
+            ~leaving() { all.process_ends(own); }
+
+            changing_cluster& all;
+            machine& own;
+        } at_end(*this, own);
+
+        own.peer = &peer;
+        own.stop_wanted = &stop_wanted;
+        co_await net::with_scope(&changing_cluster::serve_until_stopped, this, &own);
+    }
+
+    [[nodiscard]] static net::task<> serve_until_stopped(net::scope& children, changing_cluster* all,
+                                                         machine* own) {
+        children.spawn(own->peer->run());
+        children.spawn(all->write(*own));
+        if (all->requests_full_syncs_) {
+            children.spawn(all->request_full_syncs(*own));
+        }
+        co_await own->stop_wanted->wait();
+    }
+
+    [[nodiscard]] net::task<> write(machine& own) {
+        const auto pause_max = static_cast<std::uint64_t>(2 * shape_.write_every.count());
+        while (is_writing_) {
+            write_once(own);
+            co_await net::sleep_for(net::nanoseconds(own.runs_on->here().random() % pause_max));
+        }
+    }
+
+    /// Requests full syncs from random nodes, whether they are linked, loading or stale.
+    [[nodiscard]] net::task<> request_full_syncs(machine& own) {
+        net::loop& loop = own.runs_on->here();
+        while (is_writing_) {
+            const replication::full_sync_result result =
+                co_await own.peer->request_full_sync(1 + loop.random() % shape_.nodes);
+            own.runs_on->note("full sync: " + to_text(result));
+            co_await net::sleep_for(std::chrono::milliseconds(loop.random() % 3000));
+        }
+    }
+
+    void write_once(machine& own) {
+        if (is_writing_ && !own.peer->is_loading() &&
+            own.peer->objects().can_change(*types_.all().front(), {})) {
+            own.runs_on->note(ledger_.write(*own.peer));
+        }
+    }
+
+    void process_ends(machine& own) {
+        const replication::node_status last = std::exchange(own.peer, nullptr)->status();
+        own.stop_wanted = nullptr;
+        stale_handovers_ += last.delta.stale_handovers;
+        may_have_lost_ =
+            may_have_lost_ || std::ranges::none_of(machines_, [&](const machine& other) {
+                return other.peer != nullptr && !other.has_left && last.has.leq(other.peer->status().has);
+            });
+    }
+
+    [[nodiscard]] std::size_t count(bool machine::* flag) const {
+        return static_cast<std::size_t>(std::ranges::count(machines_, true, flag));
+    }
+
+    [[nodiscard]] std::uint64_t stale_handovers() const {
+        std::uint64_t sum = stale_handovers_;
+        for (const machine& each : machines_) {
+            sum += each.peer != nullptr ? each.peer->status().delta.stale_handovers : 0;
+        }
+        return sum;
+    }
+
+    [[nodiscard]] bool is_full_mesh() const {
+        return std::ranges::all_of(shape_.dials,
+                                   [&](const auto& each) { return each.size() + 1 == shape_.nodes; });
+    }
+
+    /// Calls `what()` in a machine's event loop. Does nothing if the machine's process is not running.
+    void run_inside(machine& own, std::function<void()> what) {
+        if (own.peer != nullptr) {
+            own.runs_on->here().post([&own, what = std::move(what)] {
+                if (own.peer != nullptr) {
+                    what();
+                }
+            });
+        }
+    }
+
+    void restart(machine& own, bool crashes) {
+        if (!own.runs_on->is_up()) {
+            return world_.start(*own.runs_on);
+        }
+        if (crashes) {
+            world_.lose_power(*own.runs_on);
+        } else {
+            run_inside(own, [&own] { own.stop_wanted->set(); });
+        }
+        start_when_down(own, 100);
+    }
+
+    void start_when_down(machine& own, int attempts) {
+        world_.after(100ms, [this, &own, attempts] {
+            if (!own.runs_on->is_up() && !own.has_left) {
+                world_.start(*own.runs_on);
+            } else if (attempts > 0 && own.stop_wanted != nullptr && own.stop_wanted->is_set()) {
+                start_when_down(own, attempts - 1);
+            }
+        });
+    }
+
+    /// Makes a node write many batches at once, and delays their delivery to one of its peers.
+    void delay_burst() {
+        machine& from = machines_[random_.below(machines_.size())];
+        const machine& to =
+            machines_[(from.index + random_.between(1, machines_.size() - 1)) % machines_.size()];
+        world_.clog(*from.runs_on, *to.runs_on);
+        world_.after(900ms, [this, &from, &to] { world_.unclog(*from.runs_on, *to.runs_on); });
+        run_inside(from, [this, &from] {
+            for (int left = 30; left > 0; --left) {
+                write_once(from);
+            }
+        });
+    }
+
+    /// Isolates a node, whose clients go on writing. In most cases, also removes the node from the member list.
+    void send_away(machine& own, bool is_for_good) {
+        own.is_away = true;
+        own.has_left = is_for_good;
+        may_have_lost_ = may_have_lost_ || is_for_good;
+        world_.isolate(*own.runs_on);
+        if (is_for_good || random_.below(5) > 0) {
+            world_.after(1700ms, [this, &own] {
+                forget(own, own.has_left ? departure::for_good : departure::for_now);
+            });
+        }
+        if (!is_for_good) {
+            world_.after(std::chrono::milliseconds(random_.between(1'800, 6'000)), [this, &own] {
+                own.is_away = false;
+                world_.rejoin(*own.runs_on);
+            });
+        }
+    }
+
+    void forget(machine& gone, departure how) {
+        if (gone.has_left && gone.runs_on->is_up()) {
+            world_.kill(*gone.runs_on);
+        }
+        const auto asked =
+            std::ranges::find_if(machines_, [](const machine& each) { return !each.is_away && each.peer; });
+        if (asked != machines_.end()) {
+            run_inside(*asked, [&at = *asked, id = gone.index + 1, how] {
+                if (at.peer->forget(id, how)) {
+                    at.runs_on->note("forgets node " + std::to_string(id));
+                }
+            });
+        }
+    }
+
+    /// Returns the content of all objects. Sets `wrong` if an object still has data that should have been forgotten.
+    [[nodiscard]] static std::map<std::string, std::string> contents_of(const replication::node& peer,
+                                                                        std::string& wrong) {
+        std::map<std::string, std::string> all;
+        const replication::object_table& objects = peer.objects().table();
+        for (std::size_t place = 0; place < objects.places(); ++place) {
+            const replication::stored_object* const object = objects.find_at(place);
+            if (object == nullptr) {
+                continue;
+            }
+            if (object->is_removed() || object->has_garbage() || object->deadline() != resp::never) {
+                wrong = "has not forgotten all removed data of " + std::string(object->key());
+            }
+            if (crdt::byte_writer content; object->write_content(content)) {
+                all[std::string(object->key())].assign(reinterpret_cast<const char*>(content.bytes().data()),
+                                                       content.size());
+            }
+        }
+        return all;
+    }
+
+    [[nodiscard]] machine& first() { return *std::ranges::find(machines_, false, &machine::has_left); }
+
+    [[nodiscard]] std::string judge_convergence() {
+        std::string unforgotten;
+        for (const machine& each : machines_) {
+            const std::string who = "node " + std::to_string(each.index + 1) + " ";
+            if (each.has_left) {
+                continue;
+            }
+            if (each.peer == nullptr || each.peer->is_loading() || each.is_away ||
+                each.stop_wanted->is_set()) {
+                return who + "is not open" +
+                       (each.runs_on->failure().empty() ? "" : ": " + each.runs_on->failure());
+            }
+            const replication::node_status status = each.peer->status();
+            if (status.has != first().peer->status().has || status.links.empty()) {
+                return who + "has other batches than the first node";
+            }
+            std::string wrong;
+            std::string ignored;
+            const auto ours = contents_of(*each.peer, wrong);
+            const auto theirs = contents_of(*first().peer, ignored);
+            if (const auto [a, b] = std::ranges::mismatch(ours, theirs);
+                a != ours.end() || b != theirs.end()) {
+                return who + "differs from the first node in " +
+                       (b == theirs.end() || (a != ours.end() && *a < *b) ? a : b)->first;
+            }
+            if (!wrong.empty() || status.forgetting.fold_blocked_by != 0) {
+                unforgotten =
+                    who + (wrong.empty() ? "has not folded its counters" : wrong) + ", and waits for node " +
+                    std::to_string(std::max(status.forgetting.blocked_by, status.forgetting.fold_blocked_by));
+            }
+        }
+        return unforgotten;
+    }
+
+    [[nodiscard]] std::string judge_content() {
+        const crdt::version_vector joined = first().peer->status().has;
+        if (!may_have_lost_ && !ledger_.written().leq(joined)) {
+            return "a write is lost, although each process had handed over everything";
+        }
+        const bool is_exact = stale_handovers() == 0;
+        world_.note(is_exact ? "the content must be exact" : "a stale node has handed over whole objects");
+        return ledger_.judge(*first().peer, joined, is_exact);
+    }
+
+    const cluster_shape shape_;
+    const replication::type_registry types_ = ledger::types();
+    net::sim::random_source random_;
+    ledger ledger_;
+    std::deque<machine> machines_;
+    bool is_writing_ = true;
+    bool requests_full_syncs_ = false;
+    /// True if a process has ended with batches that no other process had.
+    bool may_have_lost_ = false;
+    std::uint64_t stale_handovers_ = 0;
+    // Destroyed first, since its tasks use the other members.
+    net::sim::world world_;
+};
+
+[[nodiscard]] cluster_shape draw_forgetting_shape(net::sim::random_source& random) {
+    cluster_shape shape = cluster_shape::drawn_from(random);
+    if (random.below(2) == 0) {
+        for (std::size_t from = 0; from < shape.nodes; ++from) {
+            shape.dials[from].clear();
+            for (std::size_t other = 1; other < shape.nodes; ++other) {
+                shape.dials[from].push_back((from + other) % shape.nodes);
+            }
+        }
+    }
+    shape.is_orderly = random.below(2) == 0;
+    shape.keys = random.between(1, 6);
+    shape.write_every = std::chrono::milliseconds(shape.nodes * random.between(15, 60));
+    if (random.below(5) > 0) {
+        shape.delta = {};
+    } else {
+        shape.delta.buffer_batches_max = random.between(2, 30);
+    }
+    if (shape.is_orderly && random.below(3) == 0) {
+        // These limits delay batches: reports overtake them, and a removal often arrives before the matching addition.
+        shape.delta.window_bytes = shape.delta.frames.frame_bytes_max = 1024;
+        shape.delta.frames.key_bytes_max = 64;
+        shape.delta.forward_delay = 1100ms;
+    }
+    if (random.below(3) == 0) {
+        shape.repair.interval = 2s;
+    }
+    if (random.below(4) == 0) {
+        replication::durability_options& disk = shape.durability.emplace();
+        disk.journal.segment_bytes = 4096 * random.between(4, 16);
+        disk.snapshot_after_bytes = 4096 * random.between(1, 32);
+    }
+    return shape;
+}
+
+} // namespace
+
+net::sim::outcome run_forgetting(const net::sim::run_options& how) {
+    net::sim::random_source random(how.seed, "cluster");
+    const cluster_shape shape = draw_forgetting_shape(random);
+    // This scenario causes its own crashes and long faults. Disk faults are left to the scenario `durable`.
+    net::sim::plan plan = draw_orderly_plan(how.seed);
+    plan.faults.clock_jumps = {};
+    plan.disk = {};
+    changing_cluster nodes(how, how.adjusted(plan), shape);
+    nodes.world().note(shape.describe());
+    nodes.world().run_for(4s);
+    while (nodes.world().elapsed() < forgetting_faulty_time) {
+        nodes.disturb();
+    }
+    const net::nanoseconds calm_since = nodes.world().elapsed();
+    net::sim::outcome found = net::sim::conclude(nodes.world(), nodes.heal());
+    found.about = shape.describe();
+    found.operations = nodes.writes();
+    found.healing = nodes.world().elapsed() - calm_since;
+    return found;
+}
+
+} // namespace phoenix::simulation
