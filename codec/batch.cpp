@@ -110,14 +110,14 @@ struct written_columns {
           type_ends(out.column(from.type_ends)), types(out.column(from.types)) {}
 
     template <class Number>
-    using place = flatbuffers::Offset<flatbuffers::Vector<Number>>;
+    using position = flatbuffers::Offset<flatbuffers::Vector<Number>>;
 
-    place<std::uint8_t> deltas;
-    place<std::uint8_t> keys;
-    place<std::uint32_t> delta_ends;
-    place<std::uint32_t> key_ends;
-    place<std::uint32_t> type_ends;
-    place<std::uint64_t> types;
+    position<std::uint8_t> deltas;
+    position<std::uint8_t> keys;
+    position<std::uint32_t> delta_ends;
+    position<std::uint32_t> key_ends;
+    position<std::uint32_t> type_ends;
+    position<std::uint64_t> types;
 };
 
 } // namespace

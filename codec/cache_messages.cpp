@@ -8,34 +8,34 @@ namespace phoenix::codec {
 
 namespace {
 
-[[nodiscard]] std::chrono::nanoseconds read_cache_duration(std::string_view place, std::uint64_t count) {
+[[nodiscard]] std::chrono::nanoseconds read_cache_duration(std::string_view index, std::uint64_t count) {
     if (count > static_cast<std::uint64_t>(std::chrono::nanoseconds::max().count())) {
-        detail::refuse(place, "a duration from 0 to 2^63 - 1 ns", count);
+        detail::refuse(index, "a duration from 0 to 2^63 - 1 ns", count);
     }
     return std::chrono::nanoseconds(count);
 }
 
-[[nodiscard]] std::uint64_t write_cache_duration(std::string_view place, std::chrono::nanoseconds duration) {
-    return read_cache_duration(place, static_cast<std::uint64_t>(duration.count())).count();
+[[nodiscard]] std::uint64_t write_cache_duration(std::string_view index, std::chrono::nanoseconds duration) {
+    return read_cache_duration(index, static_cast<std::uint64_t>(duration.count())).count();
 }
 
 template <class Enum>
-[[nodiscard]] Enum read_cache_enum(std::string_view place, std::uint8_t number, Enum last) {
+[[nodiscard]] Enum read_cache_enum(std::string_view index, std::uint8_t number, Enum last) {
     if (number > static_cast<std::uint8_t>(last)) {
-        detail::refuse(place, "at most " + std::to_string(static_cast<int>(last)), number);
+        detail::refuse(index, "at most " + std::to_string(static_cast<int>(last)), number);
     }
     return static_cast<Enum>(number);
 }
 
-[[nodiscard]] std::span<const std::byte> checked_cache_key(std::string_view place,
+[[nodiscard]] std::span<const std::byte> checked_cache_key(std::string_view index,
                                                            std::span<const std::byte> key) {
-    detail::require_at_most(place, cache_key_bytes_max, key.size());
+    detail::require_at_most(index, cache_key_bytes_max, key.size());
     return key;
 }
 
-[[nodiscard]] std::string read_cache_key(std::string_view place,
+[[nodiscard]] std::string read_cache_key(std::string_view index,
                                          const flatbuffers::Vector<std::uint8_t>* flat) {
-    const auto key = checked_cache_key(place, detail::bytes(flat));
+    const auto key = checked_cache_key(index, detail::bytes(flat));
     return std::string(std::string_view(reinterpret_cast<const char*>(key.data()), key.size()));
 }
 

@@ -15,10 +15,10 @@ template <class Element>
     return {elements.begin(), elements.end()};
 }
 
-void check_causal_vector(std::string_view place, std::span<const vector_entry> entries,
+void check_causal_vector(std::string_view index, std::span<const vector_entry> entries,
                          const limits& bounds) {
-    detail::require_at_most(place, bounds.vector_entries_max, entries.size());
-    detail::require_version_vector(place, entries);
+    detail::require_at_most(index, bounds.vector_entries_max, entries.size());
+    detail::require_version_vector(index, entries);
 }
 
 void check_causal(const causal_report& message, const limits& bounds) {

@@ -13,7 +13,7 @@ namespace {
 namespace head_bits {
 constexpr std::uint64_t phase = 3;
 constexpr std::uint64_t tells_more = 4;
-constexpr std::uint64_t has_questions = 8;
+constexpr std::uint64_t has_probes = 8;
 constexpr std::uint64_t has_stamp = 16;
 constexpr int count = 5;
 } // namespace head_bits
@@ -38,12 +38,12 @@ public:
         std::uint64_t number = 0;
         for (int shift = 0;; shift += 7) {
             if (rest_.empty()) {
-                refuse("compact_report", "more bytes", "the end of the payload");
+                refuse("compact_ack", "more bytes", "the end of the payload");
             }
             const auto next = std::to_integer<std::uint64_t>(rest_.front());
             rest_ = rest_.subspan(1);
             if (shift == 63 && next > 1) {
-                refuse("compact_report", "a number of at most 64 bits", "a longer one");
+                refuse("compact_ack", "a number of at most 64 bits", "a longer one");
             }
             number |= (next & 0x7f) << shift;
             if (next < 0x80) {
@@ -60,14 +60,14 @@ private:
 
 // --- Writing.
 
-frame report_compactor::compact(const report& message, const limits& bounds) {
-    const bool has_questions = message.asks != 0 || message.answers != 0;
+frame ack_compactor::compact(const report& message, const limits& bounds) {
+    const bool has_probes = message.asks != 0 || message.answers != 0;
     const bool has_stamp = message.latest != stamp();
     payload_.clear();
     write(static_cast<std::uint64_t>(message.phase) | (message.tells_more ? head_bits::tells_more : 0) |
-          (has_questions ? head_bits::has_questions : 0) | (has_stamp ? head_bits::has_stamp : 0) |
+          (has_probes ? head_bits::has_probes : 0) | (has_stamp ? head_bits::has_stamp : 0) |
           message.peers.size() << head_bits::count);
-    if (has_questions) {
+    if (has_probes) {
         write(message.asks);
         write(message.answers);
     }
@@ -75,27 +75,27 @@ frame report_compactor::compact(const report& message, const limits& bounds) {
         write(message.latest.wall_us);
         write(message.latest.logical);
     }
-    for (const peer_report& each : message.peers) {
+    for (const peer_ack& each : message.peers) {
         write_row(each);
     }
-    return frame::of(frame_kind::compact_report, lane::control, payload_, bounds);
+    return frame::of(frame_kind::compact_ack, lane::control, payload_, bounds);
 }
 
-void report_compactor::write_row(const peer_report& row) {
-    detail::report_slot* const slot = write_identity(row.about);
+void ack_compactor::write_row(const peer_ack& row) {
+    detail::ack_slot* const slot = write_identity(row.about);
     std::uint64_t times = 0;
-    if (row.joined_us != 0 || row.settled_us != 0) {
+    if (row.joined_us != 0 || row.stable_us != 0) {
         const bool is_same =
-            slot != nullptr && slot->joined_us == row.joined_us && slot->settled_us == row.settled_us;
+            slot != nullptr && slot->joined_us == row.joined_us && slot->stable_us == row.stable_us;
         times = is_same ? row_bits::same_times : row_bits::new_times;
     }
     write(times | (row.tells_neighbours ? row_bits::tells_neighbours : 0) |
           row.has.size() << row_bits::count);
     if (times == row_bits::new_times) {
         write(row.joined_us);
-        write(row.settled_us);
+        write(row.stable_us);
         if (slot != nullptr) {
-            *slot = {row.about, row.joined_us, row.settled_us};
+            *slot = {row.about, row.joined_us, row.stable_us};
         }
     }
     for (const vector_entry& each : row.has) {
@@ -110,12 +110,12 @@ void report_compactor::write_row(const peer_report& row) {
     }
 }
 
-detail::report_slot* report_compactor::write_identity(const identity& replica) {
+detail::ack_slot* ack_compactor::write_identity(const identity& replica) {
     if (const auto found = indexes_.find(replica); found != indexes_.end()) {
         write(2 * found->second + 2);
         return &slots_[found->second];
     }
-    const bool has_room = slots_.size() < report_slots_max;
+    const bool has_room = slots_.size() < ack_slots_max;
     write(has_room ? 2 * slots_.size() + 1 : 0);
     write(replica.node);
     write(replica.incarnation);
@@ -127,7 +127,7 @@ detail::report_slot* report_compactor::write_identity(const identity& replica) {
     return &slots_.back();
 }
 
-void report_compactor::write(std::uint64_t number) {
+void ack_compactor::write(std::uint64_t number) {
     for (; number >= 0x80; number >>= 7) {
         payload_.push_back(static_cast<std::byte>(number | 0x80));
     }
@@ -136,16 +136,16 @@ void report_compactor::write(std::uint64_t number) {
 
 // --- Reading.
 
-report report_expander::expand(std::span<const std::byte> payload, const limits& bounds) {
+report ack_expander::expand(std::span<const std::byte> payload, const limits& bounds) {
     detail::varint_reader in(payload);
     const std::uint64_t head = in.read();
     if ((head & head_bits::phase) > static_cast<std::uint64_t>(node_phase::stopping)) {
-        detail::refuse("compact_report.phase", "0, 1 or 2", head & head_bits::phase);
+        detail::refuse("compact_ack.phase", "0, 1 or 2", head & head_bits::phase);
     }
     report message;
     message.phase = static_cast<node_phase>(head & head_bits::phase);
     message.tells_more = (head & head_bits::tells_more) != 0;
-    if ((head & head_bits::has_questions) != 0) {
+    if ((head & head_bits::has_probes) != 0) {
         message.asks = in.read();
         message.answers = in.read();
     }
@@ -153,79 +153,79 @@ report report_expander::expand(std::span<const std::byte> payload, const limits&
         message.latest.wall_us = in.read();
         const std::uint64_t logical = in.read();
         if (logical > std::numeric_limits<std::uint32_t>::max()) {
-            detail::refuse("compact_report.latest_logical", "a number of 32 bits", logical);
+            detail::refuse("compact_ack.latest_logical", "a number of 32 bits", logical);
         }
         message.latest.logical = static_cast<std::uint32_t>(logical);
     }
     const std::uint64_t count = head >> head_bits::count;
-    detail::require_at_most("compact_report.about", bounds.peers_max, count);
+    detail::require_at_most("compact_ack.about", bounds.peers_max, count);
     message.peers.reserve(count);
     totals so_far;
     for (std::size_t row = 0; row < count; ++row) {
         message.peers.push_back(read_row(in, bounds, so_far));
         if (row > 0 && message.peers[row].about <= message.peers[row - 1].about) {
-            detail::refuse("compact_report.about", "ascending identities",
+            detail::refuse("compact_ack.about", "ascending identities",
                            "another order at row " + std::to_string(row));
         }
     }
     if (in.left() != 0) {
-        detail::refuse("compact_report", "the end of the payload", std::to_string(in.left()) + " more bytes");
+        detail::refuse("compact_ack", "the end of the payload", std::to_string(in.left()) + " more bytes");
     }
     return message;
 }
 
-peer_report report_expander::read_row(detail::varint_reader& in, const limits& bounds, totals& so_far) {
-    detail::report_slot& slot = read_identity(in);
+peer_ack ack_expander::read_row(detail::varint_reader& in, const limits& bounds, totals& so_far) {
+    detail::ack_slot& slot = read_identity(in);
     const std::uint64_t bits = in.read();
     const std::uint64_t times = bits & row_bits::times;
     if (times == row_bits::times) {
-        detail::refuse("compact_report.times", "0, 1 or 2", times);
+        detail::refuse("compact_ack.times", "0, 1 or 2", times);
     }
     if (times == row_bits::new_times) {
         slot.joined_us = in.read();
-        slot.settled_us = in.read();
+        slot.stable_us = in.read();
     }
-    peer_report row{.about = slot.replica,
+    peer_ack row{.about = slot.replica,
                     .tells_neighbours = (bits & row_bits::tells_neighbours) != 0,
                     .joined_us = times != 0 ? slot.joined_us : 0,
-                    .settled_us = times != 0 ? slot.settled_us : 0};
+                    .stable_us = times != 0 ? slot.stable_us : 0};
     const std::uint64_t entries = bits >> row_bits::count;
     so_far.entries += entries;
-    detail::require_at_most("compact_report.has", bounds.vector_entries_max, so_far.entries);
+    detail::require_at_most("compact_ack.has", bounds.vector_entries_max, so_far.entries);
     row.has.resize(entries);
     for (vector_entry& each : row.has) {
         each.origin = read_identity(in).replica;
         each.number = in.read();
     }
-    detail::require_version_vector("compact_report.has", row.has);
+    detail::require_version_vector("compact_ack.has", row.has);
     if (row.tells_neighbours) {
         const std::uint64_t neighbours = in.read();
-        detail::require_at_most("compact_report.neighbours", bounds.neighbours_max - so_far.neighbours,
+        detail::require_at_most("compact_ack.neighbours", bounds.neighbours_max - so_far.neighbours,
                                 neighbours);
         so_far.neighbours += neighbours;
         row.neighbours.resize(neighbours);
         for (std::uint64_t& node : row.neighbours) {
             node = in.read();
         }
-        detail::require_ascending("compact_report.neighbours", row.neighbours);
+        detail::require_ascending("compact_ack.neighbours", row.neighbours);
     }
     return row;
 }
 
-detail::report_slot& report_expander::read_identity(detail::varint_reader& in) {
+detail::ack_slot& ack_expander::read_identity(detail::varint_reader& in) {
     const std::uint64_t code = in.read();
     if (code != 0 && code % 2 == 0) {
         if (code / 2 > slots_.size()) {
-            detail::refuse("compact_report.identity", "a slot below " + std::to_string(slots_.size()),
+            detail::refuse("compact_ack.identity", "a slot below " + std::to_string(slots_.size()),
                            code / 2 - 1);
         }
         return slots_[code / 2 - 1];
     }
     // A new slot states its index. If a frame were lost, later slots would otherwise stand for wrong identities.
     if (code != 0 && code / 2 != slots_.size()) {
-        detail::refuse("compact_report.identity", "the new slot " + std::to_string(slots_.size()), code / 2);
+        detail::refuse("compact_ack.identity", "the new slot " + std::to_string(slots_.size()), code / 2);
     }
-    detail::require_at_most("compact_report.identity", report_slots_max - 1, code / 2);
+    detail::require_at_most("compact_ack.identity", ack_slots_max - 1, code / 2);
     const std::uint64_t node = in.read();
     unkept_ = {.replica = {node, in.read()}};
     return code == 0 ? unkept_ : slots_.emplace_back(unkept_);

@@ -1,13 +1,13 @@
 // The compact form of reports, in which each identity is spelled out only once on a connection.
 //
-//   report_compactor compactor;                                       // one for each direction of a connection
+//   ack_compactor compactor;                                       // one for each direction of a connection
 //   const frame sent = compactor.compact(message, bounds);
 //
-//   report_expander expander;
+//   ack_expander expander;
 //   const report restored = expander.expand(received.payload(), bounds);
 //
 // In a partial mesh, every node's version vector travels over every link, so reports outweigh small batches. An entry
-// of a vector takes 24 bytes in a `report`, and two to four bytes in a `compact_report`. Unlike a `short_report`
+// of a vector takes 24 bytes in a `report`, and two to four bytes in a `compact_ack`. Unlike a `short_report`
 // (short_frames.hpp), this form can express every report. WIRE.md specifies the format. Not thread-safe.
 #pragma once
 
@@ -25,43 +25,43 @@
 namespace phoenix::codec {
 
 /// Maximum number of identities that get a slot on one connection. Further ones are spelled out each time.
-inline constexpr std::size_t report_slots_max = 1024;
+inline constexpr std::size_t ack_slots_max = 1024;
 
 namespace detail {
 
 class varint_reader;
 
 /// An identity, and the times of the last row about it.
-struct report_slot {
+struct ack_slot {
     identity replica;
     std::uint64_t joined_us = 0;
-    std::uint64_t settled_us = 0;
+    std::uint64_t stable_us = 0;
 };
 
 } // namespace detail
 
-class report_compactor {
+class ack_compactor {
 public:
-    /// Returns the `compact_report` for a report. The peer must receive all results, in order. Throws
+    /// Returns the `compact_ack` for a report. The peer must receive all results, in order. Throws
     /// errc::limit_exceeded if the frame is too large; the connection must then be closed.
     [[nodiscard]] frame compact(const report& message, const limits& bounds);
 
 private:
-    void write_row(const peer_report& row);
+    void write_row(const peer_ack& row);
     /// Returns the identity's slot; null if it has none.
-    detail::report_slot* write_identity(const identity& replica);
+    detail::ack_slot* write_identity(const identity& replica);
     void write(std::uint64_t number);
 
-    std::vector<detail::report_slot> slots_;
+    std::vector<detail::ack_slot> slots_;
     /// The index in `slots_` of each identity.
     std::map<identity, std::size_t> indexes_;
     /// Kept between calls, so that its memory is reused.
     std::vector<std::byte> payload_;
 };
 
-class report_expander {
+class ack_expander {
 public:
-    /// Returns the report for the payload of a `compact_report`, checked like the result of decode<report>(). Throws
+    /// Returns the report for the payload of a `compact_ack`, checked like the result of decode<report>(). Throws
     /// std::system_error (errc::malformed_message or errc::limit_exceeded); the connection must then be closed.
     [[nodiscard]] report expand(std::span<const std::byte> payload, const limits& bounds);
 
@@ -72,12 +72,12 @@ private:
         std::uint64_t neighbours = 0;
     };
 
-    [[nodiscard]] peer_report read_row(detail::varint_reader& in, const limits& bounds, totals& so_far);
+    [[nodiscard]] peer_ack read_row(detail::varint_reader& in, const limits& bounds, totals& so_far);
     /// Returns the identity's slot, or `unkept_` if it has none. The result is valid until the next call.
-    [[nodiscard]] detail::report_slot& read_identity(detail::varint_reader& in);
+    [[nodiscard]] detail::ack_slot& read_identity(detail::varint_reader& in);
 
-    std::vector<detail::report_slot> slots_;
-    detail::report_slot unkept_;
+    std::vector<detail::ack_slot> slots_;
+    detail::ack_slot unkept_;
 };
 
 } // namespace phoenix::codec

@@ -11,14 +11,14 @@ namespace phoenix::codec {
 namespace {
 
 [[noreturn]] void refuse_method(compression method) {
-    const std::string name(to_text(method));
+    const std::string name(to_string(method));
     throw_error(errc::unsupported_compression,
                 "expected a method that this build supports, found " +
                     (name.empty() ? std::to_string(static_cast<int>(method)) : name));
 }
 
 void check_window(std::uint32_t window_bytes) {
-    PHOENIX_ASSERT(window_bytes >= packing_window_min && window_bytes <= packing_window_max,
+    PHOENIX_ASSERT(window_bytes >= compression_window_min && window_bytes <= compression_window_max,
                    "the window has 4 KiB to 8 MiB", window_bytes);
 }
 
@@ -59,7 +59,7 @@ std::uint32_t ratio_max(compression method) noexcept {
     case compression::snappy:
         return 32; // three bytes for a match of 64 bytes
     case compression::zstd:
-        return packed_bytes_max / 4; // four bytes for a block that repeats one byte
+        return compressed_block_max / 4; // four bytes for a block that repeats one byte
     }
     return 1;
 }

@@ -25,11 +25,11 @@
 namespace phoenix::codec {
 
 /// Maximum size of a block before compression.
-inline constexpr std::uint32_t packed_bytes_max = 64 * 1024;
+inline constexpr std::uint32_t compressed_block_max = 64 * 1024;
 
 /// The smallest and the largest window. zlib uses at most 32 KiB of a window, and lz4 at most 64 KiB.
-inline constexpr std::uint32_t packing_window_min = 4 * 1024;
-inline constexpr std::uint32_t packing_window_max = 8 * 1024 * 1024;
+inline constexpr std::uint32_t compression_window_min = 4 * 1024;
+inline constexpr std::uint32_t compression_window_max = 8 * 1024 * 1024;
 
 class compressor {
 public:
@@ -38,7 +38,7 @@ public:
     compressor& operator=(const compressor&) = delete;
     virtual ~compressor() = default;
 
-    /// Compresses a block into `out`, and returns the compressed size. `raw` must have 1 to `packed_bytes_max` bytes,
+    /// Compresses a block into `out`, and returns the compressed size. `raw` must have 1 to `compressed_block_max` bytes,
     /// and `out` must have room for `compressed_bytes_max(raw.size())` bytes.
     [[nodiscard]] virtual std::size_t compress(std::span<const std::byte> raw, std::span<std::byte> out) = 0;
 };
@@ -50,7 +50,7 @@ public:
     decompressor& operator=(const decompressor&) = delete;
     virtual ~decompressor() = default;
 
-    /// Decompresses a block to exactly `raw_length` bytes (at most `packed_bytes_max`). The result is valid
+    /// Decompresses a block to exactly `raw_length` bytes (at most `compressed_block_max`). The result is valid
     /// until the next call. It is aligned to 8 bytes if the lengths of all earlier blocks are multiples of 8. Throws
     /// std::system_error (errc::bad_compression) if the block is damaged, has another length, or refers to bytes
     /// outside the window. The decompressor cannot be used after such an error.

@@ -26,16 +26,16 @@ using detail::verified;
 constexpr std::uint8_t tells_neighbours_flag = 2;
 
 /// The columns of a report. The columns `has` and `neighbours` each concatenate the lists of all rows.
-struct report_columns {
+struct ack_columns {
     std::span<const identity> about;
     std::span<const std::uint8_t> flags;
     std::span<const std::uint32_t> has_ends;
     std::span<const vector_entry> has;
     std::span<const std::uint32_t> neighbour_ends;
     std::span<const std::uint64_t> neighbours;
-    /// `joined_us` and `settled_us` are both empty if no row has a time.
+    /// `joined_us` and `stable_us` are both empty if no row has a time.
     std::span<const std::uint64_t> joined_us;
-    std::span<const std::uint64_t> settled_us;
+    std::span<const std::uint64_t> stable_us;
 
     [[nodiscard]] std::span<const vector_entry> has_of(std::size_t row) const noexcept {
         const std::size_t from = row == 0 ? 0 : has_ends[row - 1];
@@ -48,7 +48,7 @@ struct report_columns {
     }
 };
 
-void check_report(const report_columns& columns, const limits& bounds) {
+void check_report(const ack_columns& columns, const limits& bounds) {
     const std::size_t count = columns.about.size();
     require_at_most("report.about", bounds.peers_max, count);
     require_at_most("report.has", bounds.vector_entries_max, columns.has.size());
@@ -56,9 +56,9 @@ void check_report(const report_columns& columns, const limits& bounds) {
     require_rows("report.flags", count, columns.flags.size());
     require_rows("report.has_ends", count, columns.has_ends.size());
     require_rows("report.neighbour_ends", count, columns.neighbour_ends.size());
-    if (!columns.joined_us.empty() || !columns.settled_us.empty()) {
+    if (!columns.joined_us.empty() || !columns.stable_us.empty()) {
         require_rows("report.joined_us", count, columns.joined_us.size());
-        require_rows("report.settled_us", count, columns.settled_us.size());
+        require_rows("report.stable_us", count, columns.stable_us.size());
     }
     detail::require_ends("report.has_ends", columns.has_ends, columns.has.size());
     detail::require_ends("report.neighbour_ends", columns.neighbour_ends, columns.neighbours.size());
@@ -75,20 +75,20 @@ void check_report(const report_columns& columns, const limits& bounds) {
     }
 }
 
-void check_has(std::string_view place, std::span<const vector_entry> has, const limits& bounds) {
-    require_at_most(place, bounds.vector_entries_max, has.size());
-    detail::require_version_vector(place, has);
+void check_has(std::string_view index, std::span<const vector_entry> has, const limits& bounds) {
+    require_at_most(index, bounds.vector_entries_max, has.size());
+    detail::require_version_vector(index, has);
 }
 
-[[nodiscard]] std::uint8_t flags_of(const peer_report& row) noexcept {
+[[nodiscard]] std::uint8_t flags_of(const peer_ack& row) noexcept {
     return row.tells_neighbours ? tells_neighbours_flag : 0;
 }
 
-[[nodiscard]] bool tells_time(const peer_report& row) noexcept {
-    return row.joined_us != 0 || row.settled_us != 0;
+[[nodiscard]] bool tells_time(const peer_ack& row) noexcept {
+    return row.joined_us != 0 || row.stable_us != 0;
 }
 
-[[nodiscard]] frame write(const report_columns& columns, const report& message, const limits& bounds) {
+[[nodiscard]] frame write(const ack_columns& columns, const report& message, const limits& bounds) {
     check_report(columns, bounds);
     message_builder out(report::kind, bounds,
                         41 * columns.about.size() + 24 * columns.has.size() + 8 * columns.neighbours.size());
@@ -99,14 +99,14 @@ void check_has(std::string_view place, std::span<const vector_entry> has, const 
     const auto neighbour_ends = out.column(columns.neighbour_ends);
     const auto neighbours = out.column(columns.neighbours);
     const auto joined_us = out.column(columns.joined_us);
-    const auto settled_us = out.column(columns.settled_us);
+    const auto stable_us = out.column(columns.stable_us);
     return out.finish(wire::CreateReport(out.flat(), about, flags, has_ends, has, neighbour_ends, neighbours,
                                          message.latest.wall_us, message.latest.logical, joined_us,
-                                         settled_us, static_cast<std::uint8_t>(message.phase), message.asks,
+                                         stable_us, static_cast<std::uint8_t>(message.phase), message.asks,
                                          message.answers, message.tells_more));
 }
 
-[[nodiscard]] report_columns report_columns_of(const wire::Report& flat) {
+[[nodiscard]] ack_columns ack_columns_of(const wire::Report& flat) {
     return {rows<identity>("report.about", flat.about()),
             column("report.flags", flat.flags()),
             column("report.has_ends", flat.has_ends()),
@@ -114,10 +114,10 @@ void check_has(std::string_view place, std::span<const vector_entry> has, const 
             column("report.neighbour_ends", flat.neighbour_ends()),
             column("report.neighbours", flat.neighbours()),
             column("report.joined_us", flat.joined_us()),
-            column("report.settled_us", flat.settled_us())};
+            column("report.stable_us", flat.stable_us())};
 }
 
-void copy_report(const wire::Report& flat, const report_columns& columns, report& message) {
+void copy_report(const wire::Report& flat, const ack_columns& columns, report& message) {
     message.latest = {flat.latest_wall_us(), flat.latest_logical()};
     message.phase = static_cast<node_phase>(flat.phase());
     message.asks = flat.asks();
@@ -127,13 +127,13 @@ void copy_report(const wire::Report& flat, const report_columns& columns, report
     for (std::size_t index = 0; index < columns.about.size(); ++index) {
         const auto has = columns.has_of(index);
         const auto neighbours = columns.neighbours_of(index);
-        peer_report& row = message.peers[index];
+        peer_ack& row = message.peers[index];
         row.about = columns.about[index];
         row.has.assign(has.begin(), has.end());
         row.tells_neighbours = (columns.flags[index] & tells_neighbours_flag) != 0;
         row.neighbours.assign(neighbours.begin(), neighbours.end());
         row.joined_us = columns.joined_us.empty() ? 0 : columns.joined_us[index];
-        row.settled_us = columns.settled_us.empty() ? 0 : columns.settled_us[index];
+        row.stable_us = columns.stable_us.empty() ? 0 : columns.stable_us[index];
     }
 }
 
@@ -147,14 +147,14 @@ template <class Row>
 frame encode(const report& message, const limits& bounds) {
     if (message.peers.size() == 1) {
         // Most reports have a single row, whose lists can serve as the columns without being copied.
-        const peer_report& only = message.peers.front();
+        const peer_ack& only = message.peers.front();
         const std::uint8_t flags = flags_of(only);
         const auto has_end = static_cast<std::uint32_t>(only.has.size());
         const auto neighbour_end = static_cast<std::uint32_t>(only.neighbours.size());
         const std::size_t times = tells_time(only) ? 1 : 0;
         return write({std::span(&only.about, 1), std::span(&flags, 1), std::span(&has_end, 1), only.has,
                       std::span(&neighbour_end, 1), only.neighbours, std::span(&only.joined_us, times),
-                      std::span(&only.settled_us, times)},
+                      std::span(&only.stable_us, times)},
                      message, bounds);
     }
     std::vector<identity> about;
@@ -164,9 +164,9 @@ frame encode(const report& message, const limits& bounds) {
     std::vector<std::uint32_t> neighbour_ends;
     std::vector<std::uint64_t> neighbours;
     std::vector<std::uint64_t> joined_us;
-    std::vector<std::uint64_t> settled_us;
+    std::vector<std::uint64_t> stable_us;
     const bool is_timed = std::ranges::any_of(message.peers, tells_time);
-    for (const peer_report& each : message.peers) {
+    for (const peer_ack& each : message.peers) {
         about.push_back(each.about);
         flags.push_back(flags_of(each));
         has.insert(has.end(), each.has.begin(), each.has.end());
@@ -175,17 +175,17 @@ frame encode(const report& message, const limits& bounds) {
         neighbour_ends.push_back(static_cast<std::uint32_t>(neighbours.size()));
         if (is_timed) {
             joined_us.push_back(each.joined_us);
-            settled_us.push_back(each.settled_us);
+            stable_us.push_back(each.stable_us);
         }
     }
-    return write({about, flags, has_ends, has, neighbour_ends, neighbours, joined_us, settled_us}, message,
+    return write({about, flags, has_ends, has, neighbour_ends, neighbours, joined_us, stable_us}, message,
                  bounds);
 }
 
 template <>
 report decode<report>(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::Report>(report::kind, payload, bounds);
-    const report_columns columns = report_columns_of(flat);
+    const ack_columns columns = ack_columns_of(flat);
     check_report(columns, bounds);
     if (flat.phase() > static_cast<std::uint8_t>(node_phase::stopping)) {
         refuse("report.phase", "0, 1 or 2", flat.phase());
@@ -197,7 +197,7 @@ report decode<report>(std::span<const std::byte> payload, const limits& bounds) 
 
 void decode_trusted(std::span<const std::byte> payload, report& message) {
     const auto& flat = *flatbuffers::GetRoot<wire::Report>(payload.data());
-    copy_report(flat, report_columns_of(flat), message);
+    copy_report(flat, ack_columns_of(flat), message);
 }
 
 frame encode(const batch_prune& message, const limits& bounds) {
@@ -220,14 +220,14 @@ batch_ack decode<batch_ack>(std::span<const std::byte> payload, const limits& bo
     return {.parts = verified<wire::BatchAck>(batch_ack::kind, payload, bounds).parts()};
 }
 
-frame encode(const report_request& /*message*/, const limits& bounds) {
-    message_builder out(report_request::kind, bounds, 0);
+frame encode(const ack_request& /*message*/, const limits& bounds) {
+    message_builder out(ack_request::kind, bounds, 0);
     return out.finish(wire::CreateReportRequest(out.flat()));
 }
 
 template <>
-report_request decode<report_request>(std::span<const std::byte> payload, const limits& bounds) {
-    static_cast<void>(verified<wire::ReportRequest>(report_request::kind, payload, bounds));
+ack_request decode<ack_request>(std::span<const std::byte> payload, const limits& bounds) {
+    static_cast<void>(verified<wire::AckRequest>(ack_request::kind, payload, bounds));
     return {};
 }
 

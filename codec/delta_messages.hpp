@@ -16,7 +16,7 @@
 namespace phoenix::codec {
 
 /// A row of a report: the batches that the node `about` has joined, as far as the sender of the report knows.
-struct peer_report {
+struct peer_ack {
     identity about = {};
     /// The node's version vector, or a part of it, such as the entries that have changed.
     std::vector<vector_entry> has = {};
@@ -29,9 +29,9 @@ struct peer_report {
     /// reported.
     std::uint64_t joined_us = 0;
     /// A cluster time; 0 if not reported. The node `about` has joined everything that any node had at that time.
-    std::uint64_t settled_us = 0;
+    std::uint64_t stable_us = 0;
 
-    friend bool operator==(const peer_report&, const peer_report&) = default;
+    friend bool operator==(const peer_ack&, const peer_ack&) = default;
 };
 
 /// A loading node may lack state. A stopping node accepts no writes.
@@ -41,7 +41,7 @@ struct report {
     static constexpr frame_kind kind = frame_kind::report;
 
     /// Sorted by identity, without duplicates.
-    std::vector<peer_report> peers = {};
+    std::vector<peer_ack> peers = {};
     /// Not earlier than any timestamp in the sender's state.
     stamp latest = {};
     node_phase phase = node_phase::open;
@@ -78,10 +78,10 @@ struct batch_ack {
 };
 
 /// Asks for an immediate report that acknowledges all batches sent before this message.
-struct report_request {
-    static constexpr frame_kind kind = frame_kind::report_request;
+struct ack_request {
+    static constexpr frame_kind kind = frame_kind::ack_request;
 
-    friend bool operator==(const report_request&, const report_request&) = default;
+    friend bool operator==(const ack_request&, const ack_request&) = default;
 };
 
 /// Tells the receiver to request a state transfer. The receiver lacks batches that cannot be sent, either because the
@@ -225,7 +225,7 @@ struct watermark {
 [[nodiscard]] frame encode(const batch_ack& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const barrier& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const watermark& message, const limits& bounds = {});
-[[nodiscard]] frame encode(const report_request& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const ack_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const behind& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const durable_batches& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const sync_request& message, const limits& bounds = {});
@@ -249,7 +249,7 @@ barrier decode<barrier>(std::span<const std::byte> payload, const limits& bounds
 template <>
 watermark decode<watermark>(std::span<const std::byte> payload, const limits& bounds);
 template <>
-report_request decode<report_request>(std::span<const std::byte> payload, const limits& bounds);
+ack_request decode<ack_request>(std::span<const std::byte> payload, const limits& bounds);
 template <>
 behind decode<behind>(std::span<const std::byte> payload, const limits& bounds);
 template <>

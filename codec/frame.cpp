@@ -18,7 +18,7 @@ namespace {
 
 } // namespace
 
-std::string_view to_text(frame_kind kind) noexcept {
+std::string_view to_string(frame_kind kind) noexcept {
     switch (kind) {
     case frame_kind::hello:
         return "hello";
@@ -78,12 +78,12 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "sync_request";
     case frame_kind::clock_readings:
         return "clock_readings";
-    case frame_kind::compact_report:
-        return "compact_report";
+    case frame_kind::compact_ack:
+        return "compact_ack";
     case frame_kind::batch_prune:
         return "batch_prune";
-    case frame_kind::agreed_list:
-        return "agreed_list";
+    case frame_kind::raft_member_list:
+        return "raft_member_list";
     case frame_kind::list_status:
         return "list_status";
     case frame_kind::list_request:
@@ -102,8 +102,8 @@ std::string_view to_text(frame_kind kind) noexcept {
         return "packed_batch";
     case frame_kind::packed_objects:
         return "packed_objects";
-    case frame_kind::report_request:
-        return "report_request";
+    case frame_kind::ack_request:
+        return "ack_request";
     case frame_kind::batch_trace:
         return "batch_trace";
     case frame_kind::field_schema:
@@ -172,7 +172,7 @@ std::string_view to_text(frame_kind kind) noexcept {
     return {};
 }
 
-std::string_view to_text(compression method) noexcept {
+std::string_view to_string(compression method) noexcept {
     switch (method) {
     case compression::none:
         return "none";

@@ -62,7 +62,7 @@ enum class frame_kind : std::uint8_t {
     raft_snapshot_ack = 140,
     packed_batch = 141,
     packed_objects = 142,
-    report_request = 143,
+    ack_request = 143,
     barrier = 144,
     watermark = 145,
     short_batch = 146,
@@ -75,7 +75,7 @@ enum class frame_kind : std::uint8_t {
     causal_state = 153,
     sync_request = 156,
     clock_readings = 158,
-    agreed_list = 160,
+    raft_member_list = 160,
     list_status = 161,
     list_request = 162,
     presence_owners = 166,
@@ -87,7 +87,7 @@ enum class frame_kind : std::uint8_t {
     placement_request = 172,
     placement_reply = 173,
     short_envelope = 174,
-    compact_report = 176,
+    compact_ack = 176,
     batch_prune = 177,
     cache_request = 178,
     cache_reply = 179,
@@ -121,7 +121,7 @@ inline constexpr frame_kind first_application_kind{192};
     case frame_kind::packed_objects:
     case frame_kind::short_batch:
     case frame_kind::short_report:
-    case frame_kind::compact_report:
+    case frame_kind::compact_ack:
     case frame_kind::short_envelope:
         return true;
     default:
@@ -133,8 +133,8 @@ inline constexpr frame_kind first_application_kind{192};
 enum class lane : std::uint8_t { control = 0, bulk = 1 };
 
 /// Returns the enumerator's name, or an empty text if there is none.
-[[nodiscard]] std::string_view to_text(frame_kind kind) noexcept;
-[[nodiscard]] std::string_view to_text(compression method) noexcept;
+[[nodiscard]] std::string_view to_string(frame_kind kind) noexcept;
+[[nodiscard]] std::string_view to_string(compression method) noexcept;
 
 /// Returns the lane for `kind`. Frames of a required kind must use that lane; optional kinds may use either lane.
 [[nodiscard]] constexpr lane lane_of(frame_kind kind) noexcept {
@@ -160,7 +160,7 @@ enum class lane : std::uint8_t { control = 0, bulk = 1 };
     case frame_kind::packed:
     case frame_kind::packed_batch:
     case frame_kind::packed_objects:
-    case frame_kind::report_request:
+    case frame_kind::ack_request:
     case frame_kind::short_batch:
     case frame_kind::placement_request:
     case frame_kind::placement_reply:

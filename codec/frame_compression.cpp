@@ -21,7 +21,7 @@ frame compressible(frame original) {
 }
 
 frame pack(compressor& with, compression method, std::span<const std::byte> raw) {
-    PHOENIX_ASSERT(!raw.empty() && raw.size() % 8 == 0 && raw.size() <= packed_bytes_max,
+    PHOENIX_ASSERT(!raw.empty() && raw.size() % 8 == 0 && raw.size() <= compressed_block_max,
                    "a packed frame contains 8 bytes to 64 KiB", raw.size());
     const std::size_t room = compressed_bytes_max(raw.size());
     auto words = std::make_shared_for_overwrite<std::uint64_t[]>(frame_bytes(room) / 8);
@@ -31,7 +31,7 @@ frame pack(compressor& with, compression method, std::span<const std::byte> raw)
                               static_cast<std::uint32_t>(raw.size()));
 }
 
-void unpacker::unpack(const received_frame& packed) {
+void frame_decompressor::unpack(const received_frame& packed) {
     PHOENIX_ASSERT(unpacked_.empty(), "all frames are taken before the next are unpacked", unpacked_.size());
     const frame_header& header = packed.header();
     if (header.compression != method_) {
@@ -42,7 +42,7 @@ void unpacker::unpack(const received_frame& packed) {
     unpacked_ = from_->decompress(packed.payload(), header.raw_length);
 }
 
-std::optional<received_frame> unpacker::next() {
+std::optional<received_frame> frame_decompressor::next() {
     restored_ = {};
     if (unpacked_.empty()) {
         return std::nullopt;

@@ -3,7 +3,7 @@
 //   const auto with = make_compressor(compression::lz4, window_bytes);
 //   peer.queue(pack(*with, compression::lz4, bytes));    // the next bytes of a stream of frames
 //
-//   unpacker in(bounds, window_bytes);
+//   frame_decompressor in(bounds, window_bytes);
 //   in.unpack(received);                                 // a frame of kind `packed`
 //   while (const auto inner = in.next()) { handle(*inner); }
 //
@@ -25,24 +25,24 @@
 namespace phoenix::codec {
 
 /// Converts a frame to the form that compresses best, without changing its size. Use the result only inside packed
-/// frames. On the receiving side, unpacker::next() restores the original.
+/// frames. On the receiving side, frame_decompressor::next() restores the original.
 [[nodiscard]] frame compressible(frame original);
 
 /// Compresses the next bytes of a stream of frames into one frame. The size of `raw` must be a multiple of 8, from 8 to
-/// `packed_bytes_max`. `method` must be the method that the given compressor uses.
+/// `compressed_block_max`. `method` must be the method that the given compressor uses.
 [[nodiscard]] frame pack(compressor& with, compression method, std::span<const std::byte> raw);
 
 /// Returns how many uncompressed bytes fit into one packed frame, given the peer's payload limit `frame_bytes_max`.
-[[nodiscard]] constexpr std::size_t packable_bytes(std::uint32_t frame_bytes_max) noexcept {
+[[nodiscard]] constexpr std::size_t compressible_bytes(std::uint32_t frame_bytes_max) noexcept {
     const std::size_t fitting = (std::size_t{frame_bytes_max} - 128) / 7 * 6;
-    return (fitting < packed_bytes_max ? fitting : packed_bytes_max) & ~std::size_t{7};
+    return (fitting < compressed_block_max ? fitting : compressed_block_max) & ~std::size_t{7};
 }
 
-class unpacker {
+class frame_decompressor {
 public:
     /// `bounds` limits the frames inside packed frames. `window_bytes` is the largest window that the peer may use.
     /// Memory for the window is allocated only when the first packed frame arrives.
-    unpacker(const limits& bounds, std::uint32_t window_bytes)
+    frame_decompressor(const limits& bounds, std::uint32_t window_bytes)
         : window_bytes_(window_bytes), reader_(bounds) {}
 
     /// Decompresses a frame of kind `packed`. Throws std::system_error (errc::bad_compression) if that fails.

@@ -74,13 +74,13 @@ frame_header frame_reader::checked_header(const std::byte* from) {
         if (header.lane > lane::bulk) [[unlikely]] {
             refuse(errc::malformed_frame, 5, "lane 0 or 1" + found(header.lane));
         }
-    } else if (to_text(header.kind).empty()) [[unlikely]] {
+    } else if (to_string(header.kind).empty()) [[unlikely]] {
         refuse(errc::malformed_frame, 4,
                "a known kind of frame, or an optional one (128 to 255)" + found(header.kind));
     } else if (header.lane != lane_of(header.kind)) [[unlikely]] {
         refuse(errc::malformed_frame, 5,
                "lane " + std::to_string(static_cast<int>(lane_of(header.kind))) + " for " +
-                   std::string(to_text(header.kind)) + found(header.lane));
+                   std::string(to_string(header.kind)) + found(header.lane));
     }
     if (header.flags != 0) [[unlikely]] {
         refuse(errc::malformed_frame, 7, "no flags" + found(header.flags));
@@ -115,11 +115,11 @@ void frame_reader::check_packed(const frame_header& header) {
                "raw_length to be a positive multiple of 8" + found(header.raw_length));
     }
     const std::uint64_t possible = std::uint64_t{header.length} * ratio_max(header.compression);
-    if (const std::uint64_t most = std::min<std::uint64_t>(packed_bytes_max, possible);
+    if (const std::uint64_t most = std::min<std::uint64_t>(compressed_block_max, possible);
         header.raw_length > most) [[unlikely]] {
         refuse(errc::limit_exceeded, 12,
                "raw_length of at most " + std::to_string(most) + " for " + std::to_string(header.length) +
-                   " bytes of " + std::string(to_text(header.compression)) + found(header.raw_length));
+                   " bytes of " + std::string(to_string(header.compression)) + found(header.raw_length));
     }
 }
 

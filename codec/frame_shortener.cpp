@@ -115,7 +115,7 @@ frame frame_shortener::shorten_batch(std::span<const std::byte> payload, batch_r
 frame frame_shortener::shorten_report(const frame& original) {
     decode_trusted(original.payload(), report_);
     frame shortened = codec::shorten(report_, sender_, receiver_);
-    return shortened.empty() ? reports_.compact(report_, bounds_) : std::move(shortened);
+    return shortened.empty() ? acks_.compact(report_, bounds_) : std::move(shortened);
 }
 
 frame frame_shortener::shorten_envelope(const frame& original) {
@@ -135,7 +135,7 @@ frame frame_shortener::shorten_envelope(const frame& original) {
             shortened = shorten_batch(each.payload(), envelopes_.batch(envelope.address));
         } else if (each.header.kind == frame_kind::report) {
             decode_trusted(each.payload(), report_);
-            shortened = reports_.compact(report_, bounds_);
+            shortened = acks_.compact(report_, bounds_);
         }
         const frame_kind kind = shortened.empty() ? each.header.kind : shortened.kind();
         const std::span<const std::byte> content = shortened.empty() ? each.payload() : shortened.payload();
@@ -161,8 +161,8 @@ received_frame frame_expander::expand(const received_frame& received) {
     case frame_kind::short_report:
         restored_ = encode(expand_report(received.payload(), sender_, receiver_), bounds_);
         break;
-    case frame_kind::compact_report:
-        restored_ = encode(reports_.expand(received.payload(), bounds_), bounds_);
+    case frame_kind::compact_ack:
+        restored_ = encode(acks_.expand(received.payload(), bounds_), bounds_);
         break;
     case frame_kind::short_envelope:
         restored_ = expand_envelope(received);
@@ -193,7 +193,7 @@ frame frame_expander::expand_envelope(const received_frame& received) {
 
 frame frame_expander::expand_inner(frame_kind kind, lane on, std::span<const std::byte> payload,
                                    const channel_address& channel) {
-    const bool is_short = kind == frame_kind::short_batch || kind == frame_kind::compact_report;
+    const bool is_short = kind == frame_kind::short_batch || kind == frame_kind::compact_ack;
     if ((is_short || !is_optional(kind)) ? lane_of(kind) != on : is_compressed(kind)) {
         detail::refuse("short_envelope.kind", "a kind that an envelope of this lane may contain",
                        static_cast<std::uint64_t>(kind));
@@ -201,8 +201,8 @@ frame frame_expander::expand_inner(frame_kind kind, lane on, std::span<const std
     if (kind == frame_kind::short_batch) {
         return batches_.expand(payload, envelopes_.batch(channel));
     }
-    if (kind == frame_kind::compact_report) {
-        return encode(reports_.expand(payload, bounds_), bounds_);
+    if (kind == frame_kind::compact_ack) {
+        return encode(acks_.expand(payload, bounds_), bounds_);
     }
     frame whole = frame::of(kind, on, payload, bounds_);
     if (kind == frame_kind::batch) {

@@ -6,7 +6,7 @@
 //   frame_expander in(peer, self, bounds);                            // at the receiver
 //   handle(in.expand(received));                                      // the same bytes that encode() returned
 //
-// Batches become `short_batch` (short_frames.hpp), reports `short_report` or `compact_report` (compact_ack.hpp), and
+// Batches become `short_batch` (short_frames.hpp), reports `short_report` or `compact_ack` (compact_ack.hpp), and
 // the envelopes of placement `short_envelope`. All other frames pass unchanged. A short form refers to earlier frames of
 // its lane, so the expander must get every frame of each lane, in order. WIRE.md specifies the formats. Not thread-safe.
 #pragma once
@@ -95,7 +95,7 @@ private:
     short_batch_cache* cache_ = nullptr;
     batch_reference previous_;
     batch_shortener batches_;
-    report_compactor reports_;
+    ack_compactor acks_;
     detail::envelope_history envelopes_;
     /// Kept between calls, so that their memory is reused.
     report report_;
@@ -125,7 +125,7 @@ private:
     frame whole_batch_;
     batch_reference previous_;
     batch_expander batches_;
-    report_expander reports_;
+    ack_expander acks_;
     detail::envelope_history envelopes_;
     frame restored_;
 };

@@ -42,11 +42,11 @@ constexpr std::uint64_t data_row_flag = 4;
             .keeps_data = (row.flags & data_row_flag) != 0};
 }
 
-void check_list_rows(std::string_view place, std::span<const list_row> all, const limits& bounds) {
+void check_list_rows(std::string_view index, std::span<const list_row> all, const limits& bounds) {
     std::uint64_t previous = 0;
     for (const list_row& each : all) {
         if (each.node <= previous) {
-            detail::refuse(place, "nodes in ascending order, each once, from 1 on", each.node);
+            detail::refuse(index, "nodes in ascending order, each once, from 1 on", each.node);
         }
         previous = each.node;
         detail::require_at_most("an address in bytes", bounds.name_bytes_max, each.address.size());
@@ -55,8 +55,8 @@ void check_list_rows(std::string_view place, std::span<const list_row> all, cons
 
 } // namespace
 
-std::uint32_t checksum_of(const agreed_list& list) noexcept {
-    const std::array head{list.founding, list.group, list.number};
+std::uint32_t checksum_of(const raft_member_list& list) noexcept {
+    const std::array head{list.cluster_id, list.group, list.number};
     std::uint32_t sum = crc32c(std::as_bytes(std::span(head)));
     for (const list_row& each : list.rows) {
         const flat_list_row row = flatten(each);
@@ -66,9 +66,9 @@ std::uint32_t checksum_of(const agreed_list& list) noexcept {
     return sum;
 }
 
-frame encode(const agreed_list& message, const limits& bounds) {
-    detail::require_at_most("agreed_list.rows", bounds.peers_max, message.rows.size());
-    check_list_rows("agreed_list.rows", message.rows, bounds);
+frame encode(const raft_member_list& message, const limits& bounds) {
+    detail::require_at_most("raft_member_list.rows", bounds.peers_max, message.rows.size());
+    check_list_rows("raft_member_list.rows", message.rows, bounds);
     std::vector<flat_list_row> flat;
     std::vector<std::uint32_t> ends;
     std::string addresses;
@@ -77,43 +77,43 @@ frame encode(const agreed_list& message, const limits& bounds) {
         addresses += each.address;
         ends.push_back(static_cast<std::uint32_t>(addresses.size()));
     }
-    detail::message_builder out(agreed_list::kind, bounds,
+    detail::message_builder out(raft_member_list::kind, bounds,
                                 (sizeof(flat_list_row) + 4) * flat.size() + addresses.size());
     const auto flat_rows = out.rows<wire::ListRow>(std::span<const flat_list_row>(flat));
     const auto flat_ends = out.column(std::span<const std::uint32_t>(ends));
     const auto flat_addresses = out.text(addresses);
-    return out.finish(wire::CreateAgreedList(out.flat(), message.founding, message.group, message.number,
+    return out.finish(wire::CreateAgreedList(out.flat(), message.cluster_id, message.group, message.number,
                                              flat_rows, flat_ends, flat_addresses, message.checksum));
 }
 
 template <>
-agreed_list decode<agreed_list>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = detail::verified<wire::AgreedList>(agreed_list::kind, payload, bounds);
-    const auto found = detail::rows<flat_list_row>("agreed_list.rows", flat.rows());
-    const auto ends = detail::column("agreed_list.address_ends", flat.address_ends());
+raft_member_list decode<raft_member_list>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = detail::verified<wire::RaftMemberList>(raft_member_list::kind, payload, bounds);
+    const auto found = detail::rows<flat_list_row>("raft_member_list.rows", flat.rows());
+    const auto ends = detail::column("raft_member_list.address_ends", flat.address_ends());
     const std::string_view addresses = detail::text(flat.addresses());
-    detail::require_at_most("agreed_list.rows", bounds.peers_max, found.size());
-    detail::require_rows("agreed_list.address_ends", found.size(), ends.size());
-    detail::require_ends("agreed_list.address_ends", ends, addresses.size());
-    agreed_list message{flat.founding(), flat.group(), flat.number(), {}, flat.checksum()};
+    detail::require_at_most("raft_member_list.rows", bounds.peers_max, found.size());
+    detail::require_rows("raft_member_list.address_ends", found.size(), ends.size());
+    detail::require_ends("raft_member_list.address_ends", ends, addresses.size());
+    raft_member_list message{flat.cluster_id(), flat.group(), flat.number(), {}, flat.checksum()};
     for (std::size_t row = 0; row < found.size(); ++row) {
         const std::size_t from = row == 0 ? 0 : ends[row - 1];
         message.rows.push_back(expand(found[row], addresses.substr(from, ends[row] - from)));
     }
-    check_list_rows("agreed_list.rows", message.rows, bounds);
+    check_list_rows("raft_member_list.rows", message.rows, bounds);
     return message;
 }
 
 frame encode(const list_status& message, const limits& bounds) {
     detail::message_builder out(list_status::kind, bounds, 0);
-    return out.finish(wire::CreateListStatus(out.flat(), message.founding, message.number, message.admits,
+    return out.finish(wire::CreateListStatus(out.flat(), message.cluster_id, message.number, message.admits,
                                              message.can_vote));
 }
 
 template <>
 list_status decode<list_status>(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = detail::verified<wire::ListStatus>(list_status::kind, payload, bounds);
-    return {flat.founding(), flat.number(), flat.admits(), flat.can_vote()};
+    return {flat.cluster_id(), flat.number(), flat.admits(), flat.can_vote()};
 }
 
 frame encode(const list_request& message, const limits& bounds) {
@@ -121,7 +121,7 @@ frame encode(const list_request& message, const limits& bounds) {
     detail::message_builder out(list_request::kind, bounds, message.row.address.size());
     const flat_list_row row = flatten(message.row);
     const auto address = out.text(message.row.address);
-    return out.finish(wire::CreateListRequest(out.flat(), message.founding, row.node, row.revision,
+    return out.finish(wire::CreateListRequest(out.flat(), message.cluster_id, row.node, row.revision,
                                               row.listing, row.flags, address, message.is_relayed,
                                               message.row.disks));
 }
@@ -130,7 +130,7 @@ template <>
 list_request decode<list_request>(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = detail::verified<wire::ListRequest>(list_request::kind, payload, bounds);
     const flat_list_row row{flat.node(), flat.revision(), flat.listing(), flat.flags()};
-    list_request message{flat.founding(), expand(row, detail::text(flat.address())), flat.is_relayed()};
+    list_request message{flat.cluster_id(), expand(row, detail::text(flat.address())), flat.is_relayed()};
     message.row.disks = flat.disks();
     check_list_rows("list_request.node", {&message.row, 1}, bounds);
     return message;

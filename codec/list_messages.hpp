@@ -1,10 +1,10 @@
 // The messages with which nodes exchange a member list that a Raft group has agreed on.
 //
-//   agreed_list first{.founding = id, .group = group, .number = 1};
+//   raft_member_list first{.founding = id, .group = group, .number = 1};
 //   first.rows.push_back({.node = 7, .revision = 1, .address = "10.0.0.7:7001", .can_vote = true});
 //   const frame sent = encode(first, bounds);
 //
-// Send these messages only to peers that support codec::feature::agreed_list.
+// Send these messages only to peers that support codec::feature::raft_member_list.
 #pragma once
 
 #include <phoenix/codec/message.hpp>
@@ -39,11 +39,11 @@ struct list_row {
     friend bool operator==(const list_row&, const list_row&) = default;
 };
 
-struct agreed_list {
-    static constexpr frame_kind kind = frame_kind::agreed_list;
+struct raft_member_list {
+    static constexpr frame_kind kind = frame_kind::raft_member_list;
 
     /// Identifies the cluster's sequence of lists. Never changes.
-    std::uint64_t founding = 0;
+    std::uint64_t cluster_id = 0;
     /// The founding id of the Raft group that has committed this list. Changes if the group is recovered.
     std::uint64_t group = 0;
     /// Increases with each change; 0 if there is no list yet.
@@ -53,14 +53,14 @@ struct agreed_list {
     /// The checksum_of() the list, as computed by its author. Nodes that relay the list leave it unchanged.
     std::uint32_t checksum = 0;
 
-    friend bool operator==(const agreed_list&, const agreed_list&) = default;
+    friend bool operator==(const raft_member_list&, const raft_member_list&) = default;
 };
 
 /// Names the list that the sender uses.
 struct list_status {
     static constexpr frame_kind kind = frame_kind::list_status;
 
-    std::uint64_t founding = 0;
+    std::uint64_t cluster_id = 0;
     std::uint64_t number = 0;
     /// True if the sender is ready to exchange data with the receiver on this connection.
     bool admits = false;
@@ -74,7 +74,7 @@ struct list_status {
 struct list_request {
     static constexpr frame_kind kind = frame_kind::list_request;
 
-    std::uint64_t founding = 0;
+    std::uint64_t cluster_id = 0;
     list_row row = {};
     /// True if a peer has already relayed the request. Otherwise, the receiver relays it.
     bool is_relayed = false;
@@ -83,14 +83,14 @@ struct list_request {
 };
 
 /// Returns a hash of all fields except `checksum`.
-[[nodiscard]] std::uint32_t checksum_of(const agreed_list& list) noexcept;
+[[nodiscard]] std::uint32_t checksum_of(const raft_member_list& list) noexcept;
 
-[[nodiscard]] frame encode(const agreed_list& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const raft_member_list& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const list_status& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const list_request& message, const limits& bounds = {});
 
 template <>
-agreed_list decode<agreed_list>(std::span<const std::byte> payload, const limits& bounds);
+raft_member_list decode<raft_member_list>(std::span<const std::byte> payload, const limits& bounds);
 template <>
 list_status decode<list_status>(std::span<const std::byte> payload, const limits& bounds);
 template <>

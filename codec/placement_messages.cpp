@@ -12,9 +12,9 @@ namespace phoenix::codec {
 namespace {
 
 template <class Enum>
-[[nodiscard]] Enum checked_enum(std::string_view place, std::uint8_t found, Enum last) {
+[[nodiscard]] Enum checked_enum(std::string_view index, std::uint8_t found, Enum last) {
     if (found > static_cast<std::uint8_t>(last)) {
-        detail::refuse(place, "at most " + std::to_string(static_cast<int>(last)), found);
+        detail::refuse(index, "at most " + std::to_string(static_cast<int>(last)), found);
     }
     return static_cast<Enum>(found);
 }

@@ -64,9 +64,9 @@ raft_hello decode<raft_hello>(std::span<const std::byte> payload, const limits& 
 frame encode(const raft_survey& message, const limits& bounds) {
     message_builder out(raft_survey::kind, bounds, 0);
     return out.finish(wire::CreateRaftSurvey(out.flat(), message.group, message.number, message.disk,
-                                             message.founding, message.founders, message.proposed,
+                                             message.cluster_id, message.initial_members, message.proposed,
                                              message.promised, message.is_answer, message.has_group,
-                                             message.is_founding, message.has_damaged_files));
+                                             message.is_bootstrapping, message.has_damaged_files));
 }
 
 template <>
@@ -75,13 +75,13 @@ raft_survey decode<raft_survey>(std::span<const std::byte> payload, const limits
     return {.group = flat.group(),
             .number = flat.number(),
             .disk = flat.disk(),
-            .founding = flat.founding(),
-            .founders = flat.founders(),
+            .cluster_id = flat.cluster_id(),
+            .initial_members = flat.initial_members(),
             .proposed = flat.proposed(),
             .promised = flat.promised(),
             .is_answer = flat.is_answer(),
             .has_group = flat.has_group(),
-            .is_founding = flat.is_founding(),
+            .is_bootstrapping = flat.is_bootstrapping(),
             .has_damaged_files = flat.has_damaged_files()};
 }
 

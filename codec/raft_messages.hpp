@@ -46,9 +46,9 @@ struct raft_survey {
     std::uint64_t number = 0;
     /// The sender's directory, and the founding id of its group; 0 if unknown.
     std::uint64_t disk = 0;
-    std::uint64_t founding = 0;
+    std::uint64_t cluster_id = 0;
     /// The number of nodes that found groups automatically, by the sender's options.
-    std::uint64_t founders = 0;
+    std::uint64_t initial_members = 0;
     /// The founding id that follows from the founders' disks as the sender sees them, and the one that the sender has
     /// promised; 0 if there is none.
     std::uint64_t proposed = 0;
@@ -56,7 +56,7 @@ struct raft_survey {
     bool is_answer = false;
     bool has_group = false;
     /// True if the sender is about to found the group at an operator's request.
-    bool is_founding = false;
+    bool is_bootstrapping = false;
     bool has_damaged_files = false;
 
     friend bool operator==(const raft_survey&, const raft_survey&) = default;
@@ -88,7 +88,7 @@ struct raft_step {
     std::uint64_t index_term = 0;
     std::uint64_t committed = 0;
     /// Chosen at random when the group was founded; 0 if the sender does not know it yet.
-    std::uint64_t founding = 0;
+    std::uint64_t cluster_id = 0;
     /// The number of elements of `raft_steps::entries` that belong to this message.
     std::uint32_t entries = 0;
     raft_kind kind = raft_kind::append_request;

@@ -31,7 +31,7 @@ namespace {
         for (const wire::named_table& table : wire::message_tables) {
             const std::string name = kind_name_of(table.name);
             for (std::size_t number = 0; number < tables.size(); ++number) {
-                if (to_text(static_cast<frame_kind>(number)) == name) {
+                if (to_string(static_cast<frame_kind>(number)) == name) {
                     tables[number] = table.layout();
                 }
             }

@@ -20,16 +20,16 @@ using detail::require_rows;
 using detail::rows;
 using detail::verified;
 
-void check_hashes(std::string_view place, std::span<const std::uint64_t> numbers) {
+void check_hashes(std::string_view index, std::span<const std::uint64_t> numbers) {
     if (!numbers.empty()) {
-        require_at_most(place, hash_max, std::ranges::max(numbers));
+        require_at_most(index, hash_max, std::ranges::max(numbers));
     }
 }
 
-void check_names(std::string_view place, std::span<const std::uint64_t> names) {
-    check_hashes(place, names);
+void check_names(std::string_view index, std::span<const std::uint64_t> names) {
+    check_hashes(index, names);
     if (std::ranges::count(names, 0) > 0) [[unlikely]] {
-        refuse(place, "names from 1 on", std::uint64_t{0});
+        refuse(index, "names from 1 on", std::uint64_t{0});
     }
 }
 
@@ -123,9 +123,9 @@ struct strings {
         return bytes.subspan(from, ends[row] - from);
     }
 
-    void check(std::string_view place, std::size_t rows) const {
-        require_rows(place, rows, ends.size());
-        detail::require_ends(place, ends, bytes.size());
+    void check(std::string_view index, std::size_t rows) const {
+        require_rows(index, rows, ends.size());
+        detail::require_ends(index, ends, bytes.size());
     }
 };
 

@@ -25,11 +25,11 @@ using detail::verified;
 constexpr const char* hello_identifier = "PHNX";
 
 template <std::size_t Size>
-[[nodiscard]] std::array<std::byte, Size> exactly(std::string_view place,
+[[nodiscard]] std::array<std::byte, Size> exactly(std::string_view index,
                                                   const flatbuffers::Vector<std::uint8_t>* values) {
     const auto found = bytes(values);
     if (found.size() != Size) {
-        refuse(place, std::to_string(Size) + " bytes", found.size());
+        refuse(index, std::to_string(Size) + " bytes", found.size());
     }
     std::array<std::byte, Size> taken;
     std::ranges::copy(found, taken.begin());
@@ -84,13 +84,13 @@ void check_welcome(std::string_view software, std::uint32_t frame_bytes_max, std
 }
 
 void check_packing(std::uint32_t compressions, std::uint32_t window_bytes) {
-    if ((compressions & ~short_forms_bit) != 0 && window_bytes < packing_window_min) {
-        refuse("welcome.packing_window_bytes", std::to_string(packing_window_min) + " or more", window_bytes);
+    if ((compressions & ~short_forms_bit) != 0 && window_bytes < compression_window_min) {
+        refuse("welcome.compression_window_bytes", std::to_string(compression_window_min) + " or more", window_bytes);
     }
 }
 
-void check_text(std::string_view place, std::string_view value, const limits& bounds) {
-    require_at_most(place, bounds.text_bytes_max, value.size());
+void check_text(std::string_view index, std::string_view value, const limits& bounds) {
+    require_at_most(index, bounds.text_bytes_max, value.size());
 }
 
 } // namespace
@@ -143,7 +143,7 @@ frame encode(const welcome& message, const limits& bounds) {
     const type_columns types{std::as_bytes(std::span(names)), name_ends, fingerprints};
     check_welcome(message.software, message.frame_bytes_max, message.window_bytes, types, bounds);
     detail::require_types("welcome.type_ids", message.type_ids, bounds);
-    check_packing(message.compressions, message.packing_window_bytes);
+    check_packing(message.compressions, message.compression_window_bytes);
     const admission_terms& terms = message.terms;
     detail::require_types("welcome.written_type_ids", terms.written_types, bounds);
     detail::require_types("welcome.shared_type_ids", terms.shared.types, bounds);
@@ -161,7 +161,7 @@ frame encode(const welcome& message, const limits& bounds) {
     return out.finish(wire::CreateWelcome(
         out.flat(), software, message.features, message.frame_bytes_max, message.window_bytes, flat_names,
         flat_ends, flat_fingerprints, message.entries_max, message.key_bytes_max, message.object_bytes_max,
-        type_ids, message.compressions, message.packing_window_bytes, terms.flags, written, shared,
+        type_ids, message.compressions, message.compression_window_bytes, terms.flags, written, shared,
         terms.shared.object_bytes_max, terms.shared.frame_bytes_max, terms.shared.entries_max,
         terms.shared.key_bytes_max));
 }
@@ -175,7 +175,7 @@ welcome decode<welcome>(std::span<const std::byte> payload, const limits& bounds
     check_welcome(text(flat.software()), flat.frame_bytes_max(), flat.window_bytes(), types, bounds);
     const auto type_ids = column("welcome.type_ids", flat.type_ids());
     detail::require_types("welcome.type_ids", type_ids, bounds);
-    check_packing(flat.compressions(), flat.packing_window_bytes());
+    check_packing(flat.compressions(), flat.compression_window_bytes());
     welcome message{.software = std::string(text(flat.software())),
                     .features = flat.features(),
                     .frame_bytes_max = flat.frame_bytes_max(),
@@ -186,7 +186,7 @@ welcome decode<welcome>(std::span<const std::byte> payload, const limits& bounds
                     .object_bytes_max = flat.object_bytes_max(),
                     .type_ids = {type_ids.begin(), type_ids.end()},
                     .compressions = flat.compressions(),
-                    .packing_window_bytes = flat.packing_window_bytes()};
+                    .compression_window_bytes = flat.compression_window_bytes()};
     const auto written = column("welcome.written_type_ids", flat.written_type_ids());
     detail::require_types("welcome.written_type_ids", written, bounds);
     const auto shared = column("welcome.shared_type_ids", flat.shared_type_ids());

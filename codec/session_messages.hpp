@@ -65,12 +65,12 @@ struct type_entry {
 };
 
 /// The node id that all visitors use. A visitor is a program that only inspects objects.
-inline constexpr std::uint64_t visitor_node = ~std::uint64_t{0};
+inline constexpr std::uint64_t admin_node = ~std::uint64_t{0};
 /// The node id that all clients use. A client is a visitor that may also subscribe and write (client_messages.hpp).
-inline constexpr std::uint64_t client_node = visitor_node - 1;
+inline constexpr std::uint64_t client_node = admin_node - 1;
 
 /// True for the ids of visitors, including clients. No member has such an id.
-[[nodiscard]] constexpr bool is_visitor(std::uint64_t node) noexcept {
+[[nodiscard]] constexpr bool is_admin_client(std::uint64_t node) noexcept {
     return node >= client_node;
 }
 
@@ -80,7 +80,7 @@ namespace feature {
 /// The sender traces writes, and wants frames of kind `batch_trace`.
 inline constexpr std::uint64_t tracing = 128;
 /// The messages in list_messages.hpp. Only nodes that use an agreed member list announce this bit.
-inline constexpr std::uint64_t agreed_list = 1024;
+inline constexpr std::uint64_t raft_member_list = 1024;
 /// The sender answers a visitor's `conflict_request` (state_messages.hpp).
 inline constexpr std::uint64_t conflicts = 32768;
 /// The sender has a Raft service, which answers each `raft_survey` once it has started.
@@ -92,7 +92,7 @@ inline constexpr std::uint64_t raft_survey = 1048576;
 inline constexpr std::uint32_t short_forms_bit = 1U << 16U;
 
 /// The types that one or more nodes can read, and their limits. A limit of 0 is unknown.
-struct abilities {
+struct capabilities {
     /// Ascending ids.
     std::vector<std::uint64_t> types = {};
     std::uint64_t object_bytes_max = 0;
@@ -100,7 +100,7 @@ struct abilities {
     std::uint32_t entries_max = 0;
     std::uint32_t key_bytes_max = 0;
 
-    friend bool operator==(const abilities&, const abilities&) = default;
+    friend bool operator==(const capabilities&, const capabilities&) = default;
 };
 
 /// The conditions on which the sender of a `welcome` links with its receiver (WIRE.md, "Admission"). By default, there
@@ -120,8 +120,8 @@ struct admission_terms {
     std::uint32_t flags = 0;
     /// The ascending ids of the type versions that the sender writes; empty if it admits nodes that lack them.
     std::vector<std::uint64_t> written_types = {};
-    /// The abilities that the sender shares with all of its members.
-    abilities shared = {};
+    /// The capabilities that the sender shares with all of its members.
+    capabilities shared = {};
 
     [[nodiscard]] bool has(std::uint32_t flag) const noexcept { return (flags & flag) != 0; }
 
@@ -146,7 +146,7 @@ struct welcome {
     /// The compressions that the sender accepts: `short_forms_bit`, and bit n for value n of codec::compression.
     std::uint32_t compressions = 0;
     /// The largest compression window that the sender accepts. At least 4 KiB, if it accepts `packed` frames.
-    std::uint32_t packing_window_bytes = 0;
+    std::uint32_t compression_window_bytes = 0;
     admission_terms terms = {};
 
     friend bool operator==(const welcome&, const welcome&) = default;

@@ -241,8 +241,8 @@ frame shorten(const report& message, const identity& sender, const identity& rec
         message.answers != 0 || message.tells_more) {
         return {};
     }
-    const peer_report& row = message.peers.front();
-    if (row.about != sender || row.tells_neighbours || row.joined_us != 0 || row.settled_us != 0) {
+    const peer_ack& row = message.peers.front();
+    if (row.about != sender || row.tells_neighbours || row.joined_us != 0 || row.stable_us != 0) {
         return {};
     }
     std::uint64_t of_receiver = 0;
@@ -265,7 +265,7 @@ frame shorten(const report& message, const identity& sender, const identity& rec
 report expand_report(std::span<const std::byte> payload, const identity& sender, const identity& receiver) {
     sparse_reader in("short_report", payload);
     report message;
-    peer_report& row = message.peers.emplace_back();
+    peer_ack& row = message.peers.emplace_back();
     row.about = sender;
     for (const identity& origin : {receiver, sender}) {
         if (const std::uint64_t number = in.read_word(); number != 0) {

@@ -23,7 +23,7 @@ constexpr std::uint32_t state_window_bytes = 64 * 1024;
 
 void expect_available(compression algorithm) {
     if (!is_available(algorithm)) {
-        const std::string name(to_text(algorithm));
+        const std::string name(to_string(algorithm));
         throw_error(
             errc::unsupported_compression,
             "expected a compression algorithm that this build has, found " +
@@ -71,7 +71,7 @@ template <class Number>
 [[nodiscard]] std::vector<std::byte> compress_blocks(std::span<const std::byte> state,
                                                      compression algorithm) {
     const std::unique_ptr<compressor> stream = make_compressor(algorithm, state_window_bytes);
-    const std::size_t block_bytes = std::min<std::size_t>(state.size(), packed_bytes_max);
+    const std::size_t block_bytes = std::min<std::size_t>(state.size(), compressed_block_max);
     std::vector<std::byte> buffer(compressed_bytes_max(block_bytes));
     std::vector<std::byte> out;
     while (!state.empty()) {
@@ -94,7 +94,7 @@ template <class Number>
     while (state.size() < length) {
         const auto size = take_state_field<std::uint32_t>(in);
         const auto expected =
-            static_cast<std::uint32_t>(std::min<std::size_t>(length - state.size(), packed_bytes_max));
+            static_cast<std::uint32_t>(std::min<std::size_t>(length - state.size(), compressed_block_max));
         if (size > compressed_bytes_max(expected)) {
             refuse_state("expected a block of at most " + std::to_string(compressed_bytes_max(expected)) +
                          " bytes, found " + std::to_string(size));
@@ -105,7 +105,7 @@ template <class Number>
             state.insert(state.end(), raw.begin(), raw.end());
         } catch (const std::system_error&) {
             refuse_state("expected " + std::to_string(expected) + " bytes compressed with " +
-                         std::string(to_text(algorithm)) + ", found an invalid block");
+                         std::string(to_string(algorithm)) + ", found an invalid block");
         }
     }
     return state;

@@ -31,10 +31,10 @@ struct text_column_writer {
 class text_column_reader {
 public:
     template <class Table>
-    text_column_reader(std::string_view place, const Table& flat, std::size_t count)
-        : ends_(detail::column(place, flat.text_ends())), texts_(detail::bytes(flat.texts())) {
-        detail::require_rows(place, count, ends_.size());
-        detail::require_ends(place, ends_, texts_.size());
+    text_column_reader(std::string_view index, const Table& flat, std::size_t count)
+        : ends_(detail::column(index, flat.text_ends())), texts_(detail::bytes(flat.texts())) {
+        detail::require_rows(index, count, ends_.size());
+        detail::require_ends(index, ends_, texts_.size());
     }
 
     [[nodiscard]] std::string next() {
@@ -50,9 +50,9 @@ private:
 };
 
 template <class Enum>
-[[nodiscard]] Enum read_state_enum(std::string_view place, std::uint8_t found, Enum last) {
+[[nodiscard]] Enum read_state_enum(std::string_view index, std::uint8_t found, Enum last) {
     if (found > static_cast<std::uint8_t>(last)) {
-        detail::refuse(place, "at most " + std::to_string(static_cast<int>(last)), found);
+        detail::refuse(index, "at most " + std::to_string(static_cast<int>(last)), found);
     }
     return static_cast<Enum>(found);
 }

@@ -11,12 +11,12 @@ namespace phoenix::codec {
 
 namespace {
 
-void check_trace_id(std::string_view place, std::span<const std::byte> id, std::size_t size) {
+void check_trace_id(std::string_view index, std::span<const std::byte> id, std::size_t size) {
     if (id.size() != size) {
-        detail::refuse(place, std::to_string(size) + " bytes", id.size());
+        detail::refuse(index, std::to_string(size) + " bytes", id.size());
     }
     if (std::ranges::all_of(id, [](std::byte each) { return each == std::byte{0}; })) {
-        detail::refuse(place, "an id other than zero", "zero");
+        detail::refuse(index, "an id other than zero", "zero");
     }
 }
 

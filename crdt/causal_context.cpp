@@ -189,9 +189,9 @@ replica_slot causal_context::add_slot(const replica_id& replica) {
         std::iota(by_replica_.begin(), by_replica_.end(), replica_slot(0));
         std::ranges::sort(by_replica_, {}, [this](replica_slot slot) { return entries_[slot].replica; });
     } else if (entries_.size() > most_scanned) {
-        const auto place = std::ranges::lower_bound(
+        const auto index = std::ranges::lower_bound(
             by_replica_, replica, {}, [this](replica_slot slot) { return entries_[slot].replica; });
-        by_replica_.insert(place, added);
+        by_replica_.insert(index, added);
     }
     return added;
 }
@@ -243,12 +243,12 @@ causal_context causal_context::read(byte_reader& in) {
         std::uint64_t before = 0;
         for (std::size_t part = 0; part < parts; ++part) {
             // Intervals are stored as gaps and lengths, so they are sorted and disjoint for any input.
-            const std::size_t place = in.position();
+            const std::size_t index = in.position();
             const std::uint64_t first =
                 before + 1 + in.read_varint(detail::max_counter, "a gap between dots");
             const std::uint64_t last = first + in.read_varint(detail::max_counter, "an interval length");
             if (last > detail::max_counter) {
-                byte_reader::fail_at(place, "dot counters of at most 2^47 - 1");
+                byte_reader::fail_at(index, "dot counters of at most 2^47 - 1");
             }
             known.insert(interval{first, last});
             before = last + 1;

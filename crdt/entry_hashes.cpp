@@ -16,12 +16,12 @@ entry_hashes::buckets entry_hashes::add(const keyed_hash& hash, std::span<const 
     // sums, the upper 96 bits of `of_key` choose the buckets, and the lowest 32 bits of `of_all` go into the sums.
     const std::array<std::uint64_t, rows> words{of_key.high >> 32, of_key.high & 0xffff'ffff,
                                                 of_key.low >> 32};
-    buckets places;
+    buckets indices;
     for (std::size_t row = 0; row < rows; ++row) {
-        places[row] = static_cast<std::uint32_t>(words[row] * sums_.size() >> 32);
-        sums_[places[row]][row] += static_cast<std::uint32_t>(of_all.low);
+        indices[row] = static_cast<std::uint32_t>(words[row] * sums_.size() >> 32);
+        sums_[indices[row]][row] += static_cast<std::uint32_t>(of_all.low);
     }
-    return places;
+    return indices;
 }
 
 bool entry_hashes::differs(const entry_hashes& other, const buckets& of) const noexcept {

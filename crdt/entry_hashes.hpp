@@ -48,12 +48,12 @@ public:
     void for_each_different(const Table& entries, const Write& write, Visitor&& visit) const {
         entry_hashes mine(seed_, sums_.size());
         const std::vector<buckets> all = mine.add(entries, write);
-        auto places = all.begin();
+        auto indices = all.begin();
         for (const auto& each : entries) {
-            if (differs(mine, *places)) {
+            if (differs(mine, *indices)) {
                 visit(each);
             }
-            ++places;
+            ++indices;
         }
     }
 

@@ -22,7 +22,7 @@ std::string joined(const std::vector<std::string>& parts) {
 
 } // namespace
 
-const char* to_text(explanation::verdict outcome) noexcept {
+const char* to_string(explanation::verdict outcome) noexcept {
     switch (outcome) {
     case explanation::verdict::stands:
         return "stands";
@@ -50,15 +50,15 @@ void explanation::add_gone(const causal_context& context, const causal_context& 
         });
 }
 
-std::string to_text(const dot& d) {
+std::string to_string(const dot& d) {
     return std::to_string(d.replica.node) + "." + std::to_string(d.replica.incarnation) + ":" +
            std::to_string(d.counter);
 }
 
-std::string to_text(const explanation& facts) {
+std::string to_string(const explanation& facts) {
     std::string text;
     for (const explanation::entry& each : facts.entries) {
-        text += to_text(each.outcome);
+        text += to_string(each.outcome);
         if (!each.where.empty()) {
             text += " " + each.where;
         }
@@ -68,7 +68,7 @@ std::string to_text(const explanation& facts) {
         if (!each.dots.empty()) {
             text += each.value.empty() ? ":" : " by";
             for (const dot& by : each.dots) {
-                text += " " + to_text(by);
+                text += " " + to_string(by);
             }
         }
         if (!each.why.empty()) {
@@ -82,7 +82,7 @@ std::string to_text(const explanation& facts) {
 std::string to_json(const explanation& facts) {
     std::string text;
     for (const explanation::entry& each : facts.entries) {
-        text += "{\"where\":" + quoted_text(each.where) + ",\"outcome\":\"" + to_text(each.outcome) +
+        text += "{\"where\":" + quoted_text(each.where) + ",\"outcome\":\"" + to_string(each.outcome) +
                 "\",\"value\":" + quoted_text(each.value) + ",\"why\":" + quoted_text(each.why) +
                 ",\"dots\":[";
         for (std::size_t i = 0; i < each.dots.size(); ++i) {

@@ -1,6 +1,6 @@
 // Explains why a state has its current value: which writes are visible, and which ones lost or were removed.
 //
-//   std::cout << to_text(explain(basket)); // for people
+//   std::cout << to_string(explain(basket)); // for people
 //   to_json(explain(basket));              // for tools, one object per line
 //
 // explain() supports all replicated types of the library. Other types need a member `void explain(explanation&) const`.
@@ -47,10 +47,10 @@ struct explanation {
     void add_gone(const causal_context& context, const causal_context& live);
 };
 
-[[nodiscard]] std::string to_text(const explanation& facts);
+[[nodiscard]] std::string to_string(const explanation& facts);
 [[nodiscard]] std::string to_json(const explanation& facts);
-[[nodiscard]] std::string to_text(const dot& d);
-[[nodiscard]] const char* to_text(explanation::verdict outcome) noexcept;
+[[nodiscard]] std::string to_string(const dot& d);
+[[nodiscard]] const char* to_string(explanation::verdict outcome) noexcept;
 
 template <class T>
 concept explainable = requires(const T& value, explanation& facts) { value.explain(facts); };

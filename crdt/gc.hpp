@@ -40,7 +40,7 @@ struct used_numbers {
 /// `forget(stable, here)` drops the record of each removal that `stable` contains. Readers see no difference, and each
 /// replica can forget independently. `has_garbage()` is false if neither forget() nor retire() would drop anything.
 template <class T>
-concept forgetful = delta_crdt<T> && requires(T& mine, const T& stable, const replica_id& here) {
+concept collectable = delta_crdt<T> && requires(T& mine, const T& stable, const replica_id& here) {
     { stable.has_garbage() } -> std::same_as<bool>;
     mine.forget(stable, here);
 };
@@ -48,14 +48,14 @@ concept forgetful = delta_crdt<T> && requires(T& mine, const T& stable, const re
 /// `has_writes_of(writer)` is true if the state contains data from that replica, or the record that such data was
 /// removed. A node keeps these records for as long as a former member may return with the removed write.
 template <class T>
-concept attributable = forgetful<T> && requires(const T& value, const replica_id& writer) {
+concept attributable = collectable<T> && requires(const T& value, const replica_id& writer) {
     { value.has_writes_of(writer) } -> std::same_as<bool>;
 };
 
 /// Some data is invisible, but still affects later writes: the deadline of a removed object, for example. All replicas
 /// must drop such data, so `retire(here, stable)` removes it with an ordinary write and returns the delta.
 template <class T>
-concept retiring = forgetful<T> && requires(T& mine, const replica_id& here, const T& stable) {
+concept retiring = collectable<T> && requires(T& mine, const replica_id& here, const T& stable) {
     { mine.retire(here, stable) } -> std::same_as<T>;
 };
 
@@ -70,7 +70,7 @@ concept retiring = forgetful<T> && requires(T& mine, const replica_id& here, con
 ///   Removals are kept. `writers` must be sorted.
 template <class T>
 concept removable =
-    forgetful<T> && requires(T& mine, const T& value, const replica_id& here, const used_numbers& numbers,
+    collectable<T> && requires(T& mine, const T& value, const replica_id& here, const used_numbers& numbers,
                              std::span<const replica_id> writers) {
         { mine.remove_all(here) } -> std::same_as<T>;
         { value.is_removed() } -> std::same_as<bool>;

@@ -7,7 +7,7 @@
 
 namespace phoenix::crdt {
 
-std::string to_text(const timestamp& when) {
+std::string to_string(const timestamp& when) {
     constexpr std::uint64_t second_us = 1'000'000;
     const std::string fraction = std::to_string(when.wall_us % second_us);
     return std::to_string(when.wall_us / second_us) + "." + std::string(6 - fraction.size(), '0') + fraction +
@@ -31,8 +31,8 @@ timestamp hybrid_clock::receive(const timestamp& remote, std::uint64_t wall_us) 
     if (!accepts(remote, wall_us)) {
         throw_error(errc::clock_too_far_ahead, "hybrid_clock: expected a timestamp at most " +
                                                    std::to_string(options_.future_max.count()) +
-                                                   " us after " + to_text(timestamp{wall_us}) + ", found " +
-                                                   to_text(remote) +
+                                                   " us after " + to_string(timestamp{wall_us}) + ", found " +
+                                                   to_string(remote) +
                                                    ": correct the clock of the sender or of this machine");
     }
     return advance(std::max(last_, remote), wall_us);

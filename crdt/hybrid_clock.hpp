@@ -50,7 +50,7 @@ struct timestamp {
 };
 
 /// Formats the seconds since 1970 and the counter, for example `1700000000.000123+4`.
-[[nodiscard]] std::string to_text(const timestamp& when);
+[[nodiscard]] std::string to_string(const timestamp& when);
 
 struct hybrid_clock_options {
     /// Maximum time by which a received timestamp may be ahead of the local wall time. One minute is far more than the

@@ -9,19 +9,19 @@ namespace phoenix::crdt {
 keyed_hash::keyed_hash(std::span<const std::byte> key) noexcept {
     static_assert(sizeof secret_ >= XXH3_SECRET_SIZE_MIN);
     std::uint64_t word = 0;
-    for (std::size_t place = 0; place < secret_.size(); ++place) {
-        if (place % sizeof word == 0) {
-            word = XXH3_64bits_withSeed(key.data(), key.size(), place / sizeof word);
+    for (std::size_t index = 0; index < secret_.size(); ++index) {
+        if (index % sizeof word == 0) {
+            word = XXH3_64bits_withSeed(key.data(), key.size(), index / sizeof word);
         }
-        secret_[place] = static_cast<std::byte>(word >> 8 * (place % sizeof word));
+        secret_[index] = static_cast<std::byte>(word >> 8 * (index % sizeof word));
     }
 }
 
 keyed_hash::keyed_hash(std::uint64_t seed) noexcept
     : keyed_hash([&] {
           std::array<std::byte, sizeof seed> key;
-          for (std::size_t place = 0; place < key.size(); ++place) {
-              key[place] = static_cast<std::byte>(seed >> 8 * place);
+          for (std::size_t index = 0; index < key.size(); ++index) {
+              key[index] = static_cast<std::byte>(seed >> 8 * index);
           }
           return key;
       }()) {}

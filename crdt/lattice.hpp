@@ -40,14 +40,14 @@ concept delta_crdt = lattice<T> && byte_value<T>;
 
 /// `delta_and_merge(theirs)` joins `theirs` and returns the smallest state that would have had the same effect.
 template <class T>
-concept news_crdt = lattice<T> && requires(T& mine, const T& theirs) {
+concept delta_reporting_crdt = lattice<T> && requires(T& mine, const T& theirs) {
     { mine.delta_and_merge(theirs) } -> std::same_as<T>;
 };
 
-/// Joins `theirs` into `mine` and returns the part that was new. Returns all of `theirs` if `T` is not a news_crdt.
+/// Joins `theirs` into `mine` and returns the part that was new. Returns all of `theirs` if `T` is not a delta_reporting_crdt.
 template <lattice T>
 [[nodiscard]] T delta_and_merge(T& mine, const T& theirs) {
-    if constexpr (news_crdt<T>) {
+    if constexpr (delta_reporting_crdt<T>) {
         return mine.delta_and_merge(theirs);
     } else {
         mine.join(theirs);

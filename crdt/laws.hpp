@@ -92,33 +92,33 @@ template <delta_crdt T>
 }
 
 template <lattice T>
-[[nodiscard]] report check_lattice(const subject<T>& of, const options& how = {}) {
-    return check(lattice_laws(of), how);
+[[nodiscard]] report check_lattice(const subject<T>& of, const options& settings = {}) {
+    return check(lattice_laws(of), settings);
 }
 
 template <delta_crdt T>
-[[nodiscard]] report check_delta(const subject<T>& of, const options& how = {}) {
-    return check(delta_laws(of), how);
+[[nodiscard]] report check_delta(const subject<T>& of, const options& settings = {}) {
+    return check(delta_laws(of), settings);
 }
 
 template <decomposable T>
-[[nodiscard]] report check_decomposition(const subject<T>& of, const options& how = {}) {
-    return check(decomposition_laws(of), how);
+[[nodiscard]] report check_decomposition(const subject<T>& of, const options& settings = {}) {
+    return check(decomposition_laws(of), settings);
 }
 
 template <delta_crdt T>
-[[nodiscard]] report check_convergence(const subject<T>& of, const options& how = {}) {
-    return check(convergence_laws(of), how);
+[[nodiscard]] report check_convergence(const subject<T>& of, const options& settings = {}) {
+    return check(convergence_laws(of), settings);
 }
 
 template <delta_crdt T>
-[[nodiscard]] report check_bytes(const subject<T>& of, const options& how = {}) {
-    return check(bytes_laws(of), how);
+[[nodiscard]] report check_bytes(const subject<T>& of, const options& settings = {}) {
+    return check(bytes_laws(of), settings);
 }
 
 template <delta_crdt T>
-[[nodiscard]] report check_all(const subject<T>& of, const options& how = {}) {
-    return check(all_laws(of), how);
+[[nodiscard]] report check_all(const subject<T>& of, const options& settings = {}) {
+    return check(all_laws(of), settings);
 }
 
 } // namespace phoenix::crdt::laws

@@ -269,9 +269,9 @@ public:
             facts.path.push_back(value_text(each->key));
             if (each->value) {
                 facts.add(explanation::verdict::stands, value_text(*each->value),
-                          "last put " + to_text(each->stamp));
+                          "last put " + to_string(each->stamp));
             } else {
-                facts.add(explanation::verdict::gone, {}, "removed " + to_text(each->stamp));
+                facts.add(explanation::verdict::gone, {}, "removed " + to_string(each->stamp));
             }
             facts.path.pop_back();
         }

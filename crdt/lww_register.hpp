@@ -134,7 +134,7 @@ public:
 
     void explain(explanation& facts) const {
         if (value_) {
-            facts.add(explanation::verdict::stands, value_text(*value_), "last set " + to_text(stamp_));
+            facts.add(explanation::verdict::stands, value_text(*value_), "last set " + to_string(stamp_));
         }
     }
 

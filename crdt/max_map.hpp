@@ -149,8 +149,8 @@ private:
             }
             return nullptr;
         }
-        const auto place = lower_bound(entries_.begin(), key);
-        return place != entries_.end() && place->key == key ? &*place : nullptr;
+        const auto index = lower_bound(entries_.begin(), key);
+        return index != entries_.end() && index->key == key ? &*index : nullptr;
     }
 
     [[nodiscard]] const entry* lower_bound(typename storage::const_iterator from,
@@ -241,16 +241,16 @@ template <class Key, std::size_t N, std::size_t Inline>
 void max_map<Key, N, Inline>::insert_missing(const max_map& theirs, std::size_t missing) {
     std::size_t mine = entries_.size();
     entries_.grow_to(mine + missing);
-    std::size_t place = entries_.size();
+    std::size_t index = entries_.size();
     for (const entry* each = theirs.end(); each-- != theirs.begin();) {
         while (mine > 0 && each->key < entries_[mine - 1].key) {
-            entries_[--place] = entries_[--mine];
+            entries_[--index] = entries_[--mine];
         }
         if (mine == 0 || entries_[mine - 1].key != each->key) {
-            entries_[--place] = *each;
+            entries_[--index] = *each;
         }
     }
-    PHOENIX_ASSERT(place == mine, "a merge fills every place", place, mine);
+    PHOENIX_ASSERT(index == mine, "a merge fills every place", index, mine);
 }
 
 } // namespace phoenix::crdt

@@ -61,7 +61,7 @@ public:
 
     operation_batch() = default;
 
-    explicit operation_batch(const options& how) : options_(how) { options_.validate(); }
+    explicit operation_batch(const options& settings) : options_(settings) { options_.validate(); }
 
     /// Throws errc::limit_exceeded if the batch is full.
     template <class Type>

@@ -45,8 +45,8 @@ std::vector<replica_id> replicas_of(const causal_context& context) {
 }
 
 void write_seen_dot(byte_writer& out, const dot& d, const std::vector<replica_id>& replicas) {
-    const auto place = std::ranges::lower_bound(replicas, d.replica);
-    out.write_varint(static_cast<std::uint64_t>(place - replicas.begin()));
+    const auto index = std::ranges::lower_bound(replicas, d.replica);
+    out.write_varint(static_cast<std::uint64_t>(index - replicas.begin()));
     out.write_varint(d.counter);
 }
 

@@ -143,12 +143,12 @@ public:
     void explain(explanation& facts, const causal_context& context) const {
         const entry* const winner = visible(context);
         for (const entry* const each : detail::siblings_by_dot(this->inner_, context)) {
-            std::string why = "at " + to_text(each->value.time);
+            std::string why = "at " + to_string(each->value.time);
             if (each != winner) {
                 why +=
                     std::string(each->value.time < winner->value.time ? ", earlier than the winner "
                                                                       : ", at the same time as the winner ") +
-                    to_text(context.expand(winner->under));
+                    to_string(context.expand(winner->under));
             } else if (size() > 1) {
                 why += ", the last of " + std::to_string(size()) + " concurrent writes";
             }

@@ -165,19 +165,19 @@ public:
     }
 
 private:
-    /// Replaces all dots of the element by a new one. `place` is `adds` or `removes`.
-    void write(const Element& element, detail::dot_set detail::rw_element::* place) {
+    /// Replaces all dots of the element by a new one. `index` is `adds` or `removes`.
+    void write(const Element& element, detail::dot_set detail::rw_element::* index) {
         detail::expect_ordered("rw_set", element);
         const detail::compact_dot minted = edit_.mint();
         mine_.inner_.update(element, edit_.mine, [&](detail::rw_element& dots) {
             dots.for_each_dot([&](detail::compact_dot each) { edit_.supersede(each); });
             dots.clear(edit_.mine);
-            dots.*place = detail::dot_set(minted);
+            dots.*index = detail::dot_set(minted);
             edit_.mine.added.push_back(minted);
         });
         delta_.inner_.update(element, edit_.delta, [&](detail::rw_element& dots) {
             dots.clear(edit_.delta);
-            dots.*place = detail::dot_set(edit_.in_delta(minted));
+            dots.*index = detail::dot_set(edit_.in_delta(minted));
             edit_.delta.added.push_back(edit_.in_delta(minted));
         });
     }

@@ -183,9 +183,9 @@ public:
     /// The reference is valid until the sequence changes. Precondition: `index < size()`.
     [[nodiscard]] const Value& operator[](std::uint64_t index) const {
         PHOENIX_ASSERT(index < size(), "an index is less than size()", index, size());
-        const auto place = tree_.at(index);
-        const detail::sequence_span& span = tree_[place.node];
-        return values_.from(span.slot(), span.first.counter() + place.offset).front();
+        const auto position = tree_.at(index);
+        const detail::sequence_span& span = tree_[position.node];
+        return values_.from(span.slot(), span.first.counter() + position.offset).front();
     }
 
     /// Like operator[], but throws errc::invalid_operation if the index is out of range.
@@ -217,7 +217,7 @@ public:
 
     /// Returns the current index of a position, from 0 to size(). If the position's neighbour was erased, returns the
     /// index where that element would be. Returns nothing if the neighbour has not arrived yet or is hidden.
-    [[nodiscard]] std::optional<std::uint64_t> index_of(const position& place) const;
+    [[nodiscard]] std::optional<std::uint64_t> index_of(const position& slot) const;
 
     void explain(explanation& facts) const;
 
@@ -381,22 +381,22 @@ sequence_position sequence<Value>::position_at(std::uint64_t index, position::ne
     if (index == (next ? size() : 0)) {
         return {{}, stays_with};
     }
-    const auto place = tree_.at(next ? index : index - 1);
-    return {seen_.expand(tree_[place.node].at(place.offset)), stays_with};
+    const auto slot = tree_.at(next ? index : index - 1);
+    return {seen_.expand(tree_[slot.node].at(slot.offset)), stays_with};
 }
 
 template <class Value>
     requires std::regular<Value> && byte_value<Value>
-std::optional<std::uint64_t> sequence<Value>::index_of(const position& place) const {
-    const bool next = place.stays_with == position::neighbour::next;
-    if (place.element.counter == 0) {
+std::optional<std::uint64_t> sequence<Value>::index_of(const position& chosen_position) const {
+    const bool next = chosen_position.stays_with == position::neighbour::next;
+    if (chosen_position.element.counter == 0) {
         return next ? size() : 0;
     }
-    const detail::replica_slot slot = seen_.find_slot(place.element.replica);
-    if (slot == detail::no_slot || !seen_.contains(place.element)) {
+    const detail::replica_slot slot = seen_.find_slot(chosen_position.element.replica);
+    if (slot == detail::no_slot || !seen_.contains(chosen_position.element)) {
         return std::nullopt;
     }
-    const detail::compact_dot element(slot, place.element.counter);
+    const detail::compact_dot element(slot, chosen_position.element.counter);
     auto index = tree_.index_of(element);
     if (index && !next && tree_[tree_.find(element).node].live) {
         ++*index;
@@ -437,7 +437,7 @@ void sequence<Value>::explain(explanation& facts) const {
     for (const detail::replica_slot slot : seen_.sorted_slots()) {
         tree_.for_each_in(slot, {1, detail::max_counter}, [&](const detail::sequence_span& span) {
             if (span.live && tree_.waits(tree_.find(span.first).node)) {
-                add(explanation::verdict::loses, span, "waits for " + to_text(seen_.expand(span.parent)));
+                add(explanation::verdict::loses, span, "waits for " + to_string(seen_.expand(span.parent)));
             }
         });
     }

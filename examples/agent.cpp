@@ -15,9 +15,9 @@ namespace example {
 
 using namespace phoenix;
 using namespace std::chrono_literals;
-using namespace replication::state;
-using replication::level;
-using replication::state::log; // hides the logarithm
+using namespace replication::agents;
+using replication::consistency_level;
+using replication::agents::log; // hides the logarithm
 
 struct configuration {
     static constexpr bool is_memberwise = true; // lets Phoenix serialize the struct
@@ -35,8 +35,8 @@ struct worker_state {
 };
 
 struct server {
-    server(net::loop& loop, const replication::node_options& how)
-        : self(loop, schema().add<worker_state>("worker"), how), worker(self.open<worker_state>("7")) {}
+    server(net::loop& loop, const replication::node_options& options)
+        : self(loop, schema().add<worker_state>("worker"), options), worker(self.open<worker_state>("7")) {}
 
     replication::state_node self;
     agent<worker_state> worker;
@@ -45,7 +45,7 @@ struct server {
 void report(const std::string& action, const update_result& result) {
     std::cout << "  " << action << ": " << (result ? "done" : "not done") << std::endl;
     if (!result) {
-        std::cerr << "    " << to_text(result) << std::endl;
+        std::cerr << "    " << to_string(result) << std::endl;
     }
 }
 
@@ -142,24 +142,24 @@ net::task<> restart(server* one, server* three) {
 using port_list = std::vector<std::string>;
 
 replication::node_options options_for(int id, const port_list& ports, const std::filesystem::path& folder) {
-    replication::node_options how;
-    how.id = id;
-    how.cluster = "agents";
-    how.secret = "a real cluster reads this from a file";
-    how.members = {1, 2, 3};
+    replication::node_options options;
+    options.id = id;
+    options.cluster = "agents";
+    options.secret = "a real cluster reads this from a file";
+    options.members = {1, 2, 3};
     for (const std::string& port : ports) {
-        how.peers.push_back("127.0.0.1:" + port);
+        options.peers.push_back("127.0.0.1:" + port);
     }
-    how.listen = net::endpoint::parse(how.peers[id - 1]);
-    how.directory = folder / std::to_string(id);
-    std::filesystem::create_directories(how.directory);
-    return how;
+    options.listen = net::endpoint::parse(options.peers[id - 1]);
+    options.directory = folder / std::to_string(id);
+    std::filesystem::create_directories(options.directory);
+    return options;
 }
 
-net::task<> run_node_3_twice(server* one, replication::node_options how) {
+net::task<> run_node_3_twice(server* one, replication::node_options options) {
     net::loop& loop = co_await net::this_loop();
     for (const auto chapter : {partition, restart}) {
-        server three(loop, how);
+        server three(loop, options);
         co_await net::when_any(three.self.run(), chapter(one, &three));
     }
 }

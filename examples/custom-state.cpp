@@ -46,12 +46,12 @@ struct lap_times {
 };
 
 replication::node_options options(std::uint64_t id) {
-    replication::node_options how;
-    how.id = id;
-    how.cluster = "racing";
-    how.secret = "a real cluster reads this from a file";
-    how.listen = {net::endpoint::loopback_v4(0)};
-    return how;
+    replication::node_options settings;
+    settings.id = id;
+    settings.cluster = "racing";
+    settings.secret = "a real cluster reads this from a file";
+    settings.listen = {net::endpoint::loopback_v4(0)};
+    return settings;
 }
 
 net::task<> race(replication::node& pit, replication::node& track) {
@@ -60,7 +60,7 @@ net::task<> race(replication::node& pit, replication::node& track) {
         return laps.drive("ann", 107'300);
     };
     auto spa = track.open<lap_times>("spa");
-    const auto sent = co_await spa.change(drive, replication::level::others(1), std::chrono::seconds(5));
+    const auto sent = co_await spa.change(drive, replication::consistency_level::others(1), std::chrono::seconds(5));
     std::cout << (sent ? "" : "the pit has not answered\n");
     std::cout << "drivers with a time: " << pit.open<lap_times>("spa")->best_ms.size() << '\n';
 }

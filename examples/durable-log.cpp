@@ -58,10 +58,10 @@ std::vector<std::string> lines_of(std::string_view log) {
 /// sync the log, some lines may exist only in the page cache, and syncing the same file again might not write them. All
 /// lines are therefore copied to a new file, which replaces the log once the copy is durable.
 net::task<net::file> recover(std::string folder, std::vector<std::string>& lines) {
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
-    net::file old = co_await net::file::open(folder + "/log", how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
+    net::file old = co_await net::file::open(folder + "/log", options);
     const std::uint64_t size = co_await old.size();
     std::string content(size, '\0');
     const std::size_t taken = co_await old.read_at(0, std::as_writable_bytes(std::span(content)));
@@ -72,16 +72,16 @@ net::task<net::file> recover(std::string folder, std::vector<std::string>& lines
     for (const std::string& each : lines) {
         whole += record_of(each);
     }
-    how.truncate = true;
+    options.truncate = true;
     if (whole.size() < content.size()) {
         // The rest of the log is usually an incomplete line that was never acknowledged. After disk corruption, though,
         // the rest may contain acknowledged lines, so save it in log.rest. A later recovery may overwrite that file.
-        net::file rest = co_await net::file::open(folder + "/log.rest", how);
+        net::file rest = co_await net::file::open(folder + "/log.rest", options);
         const std::string_view unread = std::string_view(content).substr(whole.size());
         co_await rest.write_at(0, unread);
         co_await rest.sync_data();
     }
-    net::file fresh = co_await net::file::open(folder + "/log.new", how);
+    net::file fresh = co_await net::file::open(folder + "/log.new", options);
     co_await fresh.write_at(0, whole);
     co_await fresh.sync_data();
     co_await net::rename_file(folder + "/log.new", folder + "/log");
@@ -191,14 +191,14 @@ net::task<> send_lines(net::sim::node& self, std::vector<std::string>& acknowled
 
 /// Runs for ten seconds with the faults that the seed selects. Afterwards, the server must acknowledge lines again.
 /// After one more power failure, it must still have every acknowledged line.
-net::sim::outcome keep(const net::sim::run_options& how) {
+net::sim::outcome keep(const net::sim::run_options& options) {
     std::vector<std::string> found;
     std::vector<std::string> acknowledged;
-    net::sim::plan drawn = net::sim::plan::drawn_from(how.seed, 10s);
+    net::sim::plan drawn = net::sim::plan::drawn_from(options.seed, 10s);
     drawn.restart_after = 100ms; // like a service manager
     drawn.disk.corrupt_rate = 0; // corrupted lines are lost, since there is only one copy of the log
     drawn.disk.misdirect_rate = 0;
-    net::sim::world all = how.make_world(drawn);
+    net::sim::world all = options.make_world(drawn);
     net::sim::node& server = all.add_node(
         [&found](net::sim::node&) { return serve_log(net::endpoint::any_v4(7000), "/", found); });
     for (int clients = 0; clients < 3; ++clients) {

@@ -71,18 +71,18 @@ int main(int argc, char** argv) try {
     types.add<counter>("counter");
     types.add<last_visits>("last visits");
 
-    replication::node_options how;
-    how.id = net::parse_number<std::uint64_t>(argv[1]);
-    how.cluster = "hello";
-    how.secret = "a real cluster reads this from a file";
-    how.listen = {net::endpoint::parse(std::string("127.0.0.1:") + argv[2])};
-    how.peers = {std::string("127.0.0.1:") + argv[3]};
+    replication::node_options options;
+    options.id = net::parse_number<std::uint64_t>(argv[1]);
+    options.cluster = "hello";
+    options.secret = "a real cluster reads this from a file";
+    options.listen = {net::endpoint::parse(std::string("127.0.0.1:") + argv[2])};
+    options.peers = {std::string("127.0.0.1:") + argv[3]};
 
     asio::io_context host;
     net::loop loop(net::make_asio_driver(host));
-    replication::node self(loop, std::move(types), how);
+    replication::node self(loop, std::move(types), options);
     visitor visits(host, self);
-    const auto watching = self.on_change_elsewhere([&](const replication::change& seen) {
+    const auto watching = self.on_remote_change([&](const replication::change& seen) {
         if (seen.object.key() != "last") {
             return; // each visit changes both objects, so print once
         }

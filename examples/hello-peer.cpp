@@ -28,7 +28,7 @@ int main(int argc, char** argv) try {
     types.add<counter>("counter");
     types.add<names>("names");
 
-    const replication::node_options how{
+    const replication::node_options options{
         .id = net::parse_number<std::uint64_t>(argv[1]),
         .cluster = "hello",
         .secret = "a real cluster reads this from a file",
@@ -37,7 +37,7 @@ int main(int argc, char** argv) try {
     };
 
     net::loop loop;
-    replication::node self(loop, std::move(types), how);
+    replication::node self(loop, std::move(types), options);
     auto hits = self.open<counter>("hits");
     auto guests = self.open<names>("guests");
 

@@ -45,7 +45,7 @@ net::task<> take_locks(raft::group locks, std::string name) {
     for (const std::vector<std::byte> command;;) {
         const raft::outcome asked = co_await locks.propose(command);
         if (!asked.is_committed()) {
-            std::cerr << to_text(asked.kind) << ": " << asked.reason << std::endl;
+            std::cerr << to_string(asked.kind) << ": " << asked.reason << std::endl;
         } else if (asked.result.front() == std::byte(1)) {
             std::cout << name << " has the lock, with number " << asked.index.value << std::endl;
         }
@@ -59,17 +59,17 @@ int main(int count, char** arguments) {
         std::cerr << "usage: lock-service 1|2|3 NAME\n";
         return 2;
     }
-    replication::node_options how;
-    how.id = *id;
-    how.cluster = "locks";
-    how.secret = "read it from a file in your own program";
-    how.listen = net::endpoint::parse("127.0.0.1:790" + std::to_string(how.id));
-    how.peers = {"127.0.0.1:7901", "127.0.0.1:7902", "127.0.0.1:7903"};
+    replication::node_options options;
+    options.id = *id;
+    options.cluster = "locks";
+    options.secret = "read it from a file in your own program";
+    options.listen = net::endpoint::parse("127.0.0.1:790" + std::to_string(options.id));
+    options.peers = {"127.0.0.1:7901", "127.0.0.1:7902", "127.0.0.1:7903"};
     net::loop here;
     lock_state state;
     // With a directory, the lock would survive a restart of all nodes.
-    raft::raft_service service(here, how.id, {.bootstrap_expect = 3});
-    replication::node self(here, {}, how);
+    raft::raft_service service(here, options.id, {.bootstrap_expect = 3});
+    replication::node self(here, {}, options);
     self.add(service);
     net::task<> client = take_locks(service.open("locks", state), arguments[2]);
     here.run(net::when_any(net::until_signal(), self.run(), service.run(), std::move(client)));

@@ -24,15 +24,15 @@ int main(int argc, char** argv) try {
         std::cerr << "usage: presence ID PORT PEER_PORT NAME\n";
         return 2;
     }
-    replication::node_options how;
-    how.id = net::parse_number<std::uint64_t>(argv[1]);
-    how.cluster = "chat";
-    how.secret = "a real cluster reads this from a file";
-    how.listen = net::endpoint::parse(std::string("127.0.0.1:") + argv[2]);
-    how.peers = {std::string("127.0.0.1:") + argv[3]};
+    replication::node_options options;
+    options.id = net::parse_number<std::uint64_t>(argv[1]);
+    options.cluster = "chat";
+    options.secret = "a real cluster reads this from a file";
+    options.listen = net::endpoint::parse(std::string("127.0.0.1:") + argv[2]);
+    options.peers = {std::string("127.0.0.1:") + argv[3]};
 
     net::loop loop;
-    replication::node self(loop, {}, how);
+    replication::node self(loop, {}, options);
     auto lobby = self.open_presence<std::string>("lobby");
 
     const auto watching = lobby.on_change([&](presence_event what, const auto& user) {

@@ -30,13 +30,13 @@ struct bid {
 net::task<> auction(net::sim::node& self, std::uint64_t& shown) {
     replication::type_registry types;
     types.add<bid>("bid");
-    replication::node_options how;
-    how.id = self.number();
-    how.cluster = "auction";
-    how.secret = "known to this test alone";
-    how.listen = {net::endpoint::any_v4(7000)};
-    how.peers = {"10.0.0." + std::to_string(self.number() % 3 + 1) + ":7000"}; // machine N is at 10.0.0.N
-    replication::node peer(self.here(), types, how);
+    replication::node_options options;
+    options.id = self.number();
+    options.cluster = "auction";
+    options.secret = "known to this test alone";
+    options.listen = {net::endpoint::any_v4(7000)};
+    options.peers = {"10.0.0." + std::to_string(self.number() % 3 + 1) + ":7000"}; // machine N is at 10.0.0.N
+    replication::node peer(self.here(), types, options);
     auto lot = peer.open<bid>("lot 7");
     const auto watch = lot.on_change([&shown](const bid& now) { shown = now.amount; });
     lot.change([&](auto& now, auto&) { return now.delta_and_merge({self.here().random() % 1'000'000}); });
@@ -45,9 +45,9 @@ net::task<> auction(net::sim::node& self, std::uint64_t& shown) {
 
 /// Runs for ten seconds with the faults that the seed selects. All machines must then show the same bid within a
 /// minute.
-net::sim::outcome sell(const net::sim::run_options& how) {
+net::sim::outcome sell(const net::sim::run_options& options) {
     std::vector<std::uint64_t> bids(3);
-    net::sim::world all = how.make_world(10s);
+    net::sim::world all = options.make_world(10s);
     for (std::uint64_t& each : bids) {
         all.add_node([&each](net::sim::node& self) { return auction(self, each); });
     }

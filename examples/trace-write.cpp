@@ -27,7 +27,7 @@ public:
         if (event.step == trace_step::changed || event.step == trace_step::joined) {
             of.parent = event.context.traceparent();
         }
-        std::string text(to_text(event.step));
+        std::string text(to_string(event.step));
         if (event.step == trace_step::batched) {
             text += ", batch " + std::to_string(event.batch);
         }
@@ -35,7 +35,7 @@ public:
             text += ", peer " + std::to_string(event.peer);
         }
         if (event.step == trace_step::abandoned || event.step == trace_step::ended) {
-            text.append(", ").append(to_text(event.outcome));
+            text.append(", ").append(to_string(event.outcome));
         }
         of.events.emplace_back(event.time, text);
     }
@@ -76,17 +76,17 @@ net::task<> handle_request(net::loop* here, replication::node* self, net::wall_t
 net::task<> serve(net::sim::node* machine, span_recorder* spans, net::wall_time* began) {
     replication::type_registry types;
     types.add<crdt::pn_counter>("counter");
-    replication::node_options how;
-    how.id = machine->number();
-    how.cluster = "tea";
-    how.secret = "read it from a file in your own program";
-    how.listen = net::endpoint::any_v4(7000);
-    if (how.id > 1) {
-        how.peers = {"10.0.0." + std::to_string(how.id - 1) + ":7000"}; // machine N is at 10.0.0.N
+    replication::node_options options;
+    options.id = machine->number();
+    options.cluster = "tea";
+    options.secret = "read it from a file in your own program";
+    options.listen = net::endpoint::any_v4(7000);
+    if (options.id > 1) {
+        options.peers = {"10.0.0." + std::to_string(options.id - 1) + ":7000"}; // machine N is at 10.0.0.N
     }
-    replication::node self(machine->here(), types, how);
+    replication::node self(machine->here(), types, options);
     const auto tracing = self.on_trace([spans](const auto& event) { spans->add(event); });
-    if (how.id == 1) {
+    if (options.id == 1) {
         co_await net::when_all(self.run(), handle_request(&machine->here(), &self, began));
     } else {
         co_await self.run();

@@ -20,7 +20,7 @@ bool cpu_set::apply() const noexcept {
     return ::sched_setaffinity(0, sizeof cpus_, &cpus_) == 0;
 }
 
-std::string cpu_set::to_text() const {
+std::string cpu_set::to_string() const {
     std::string text;
     for (unsigned cpu = 0; cpu <= cpu_max; ++cpu) {
         if (!CPU_ISSET(cpu, &cpus_)) {
@@ -43,7 +43,7 @@ cpu_pin::cpu_pin(std::optional<unsigned> cpu) {
     before_ = cpu_set::of_this_thread();
     if (!cpu_set::of(*cpu).apply()) {
         detail::refuse_option("loop_options", "cpu", std::to_string(*cpu),
-                              "a CPU that this process may use, such as one of " + before_->to_text());
+                              "a CPU that this process may use, such as one of " + before_->to_string());
     }
 }
 

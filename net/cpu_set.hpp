@@ -27,7 +27,7 @@ public:
     bool apply() const noexcept; // NOLINT(modernize-use-nodiscard)
 
     /// Returns the numbers of the CPUs, as in "0-3,8".
-    [[nodiscard]] std::string to_text() const;
+    [[nodiscard]] std::string to_string() const;
 
 private:
     cpu_set_t cpus_{};

@@ -1,9 +1,9 @@
 // A file that can be read and written at any offset without blocking the loop.
 //
-//   file_options how;
-//   how.access = file_access::read_write;
-//   how.creation = file_creation::if_missing;
-//   file log = co_await file::open("/var/lib/tea/log", how);
+//   file_options options;
+//   options.access = file_access::read_write;
+//   options.creation = file_creation::if_missing;
+//   file log = co_await file::open("/var/lib/tea/log", options);
 //   co_await sync_directory("/var/lib/tea");              // makes the name durable
 //   co_await log.write_at(0, record);
 //   co_await log.sync_data();                             // makes the data durable

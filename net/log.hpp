@@ -97,7 +97,7 @@ public:
     }
 
     /// Passes the message to the sink, unless `level` is too low or the rate limit for `component` and `key` is
-    /// reached. `now` is the loop's monotonic time, which the limiter uses. `told` is the wall-clock time for the
+    /// reached. `now` is the loop's monotonic time, which the limiter uses. `callback` is the wall-clock time for the
     /// record.
     void log(log_level level, std::string_view component, std::string_view key, monotonic_time now,
              std::string_view message, wall_time told = {}, std::span<const log_field> fields = {}) noexcept;

@@ -50,7 +50,7 @@ const serve_options& validated(const serve_options& options) {
 } // namespace
 
 server::server(loop& owner, listener& door, const serve_options& options)
-    : connections(owner), places(validated(options).max_connections), loop_(owner), door_(door),
+    : connections(owner), indices(validated(options).max_connections), loop_(owner), door_(door),
       options_(options), pause_(options.first_pause) {}
 
 task<std::optional<stream>> server::next() {

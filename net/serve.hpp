@@ -64,7 +64,7 @@ public:
     void handler_failed(const std::exception_ptr& error);
 
     scope connections;
-    semaphore places;
+    semaphore indices;
 
 private:
     [[nodiscard]] nanoseconds pause_after(const std::error_code& refusal);
@@ -97,13 +97,13 @@ task<> serve(listener& door, Handler handler, serve_options options) {
     std::exception_ptr failure;
     try {
         for (;;) {
-            semaphore::permit place = co_await state.places.acquire();
+            semaphore::permit index = co_await state.indices.acquire();
             std::optional<stream> peer = co_await state.next();
             if (!peer) {
                 break;
             }
             state.connections.spawn(
-                detail::serve_one<Handler>(state, handler, std::move(*peer), std::move(place)));
+                detail::serve_one<Handler>(state, handler, std::move(*peer), std::move(index)));
         }
     } catch (...) {
         failure = std::current_exception();

@@ -39,10 +39,10 @@ extern "C" void count_signal(int signal) {
     threads_in_handler.fetch_add(1);
     arrived.add(signal);
     for (const std::atomic<int>& each : wakers) {
-        const int place = each.load();
-        if (place != 0) {
+        const int index = each.load();
+        if (index != 0) {
             // If the socket is full, a wake-up is already pending.
-            static_cast<void>(::send(place - 1, "", 1, MSG_DONTWAIT | MSG_NOSIGNAL));
+            static_cast<void>(::send(index - 1, "", 1, MSG_DONTWAIT | MSG_NOSIGNAL));
         }
     }
     threads_in_handler.fetch_sub(1);
@@ -72,7 +72,7 @@ public:
         for (std::atomic<int>& each : wakers) {
             int free = 0;
             if (each.compare_exchange_strong(free, ends[1] + 1)) {
-                place_ = &each;
+                index_ = &each;
                 return;
             }
         }
@@ -83,7 +83,7 @@ public:
     waker& operator=(const waker&) = delete;
 
     ~waker() {
-        place_->store(0);
+        index_->store(0);
         while (threads_in_handler.load() != 0) {
             ::sched_yield();
         }
@@ -95,7 +95,7 @@ public:
 private:
     detail::owned_fd reading_;
     detail::owned_fd writing_;
-    std::atomic<int>* place_ = nullptr;
+    std::atomic<int>* index_ = nullptr;
 };
 
 /// The signals that one call of until_signal() waits for. For each signal, the class also stores how many arrivals

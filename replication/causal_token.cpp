@@ -63,7 +63,7 @@ constexpr std::string_view base64_digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghij
 
 causal_token::causal_token() noexcept = default;
 
-std::string causal_token::to_text() const {
+std::string causal_token::to_string() const {
     crdt::byte_writer out;
     out.write_byte(token_format);
     out.write_fixed64(cluster_);

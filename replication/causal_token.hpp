@@ -1,7 +1,7 @@
 // A causal token names everything that a client has read or written, so the client can move to another node.
 //
 //   hits.edit([](auto counter) { counter.increment(); });
-//   const std::string cookie = self.token().to_text();             // after each request of the client
+//   const std::string cookie = self.token().to_string();             // after each request of the client
 //
 //   co_await other.reach(causal_token::parse(cookie), 50ms);       // before its next request, on any node
 //
@@ -35,11 +35,11 @@ public:
     /// The token of a new client. Every node of every cluster has reached it.
     causal_token() noexcept;
 
-    /// Reads a result of to_text(). Throws errc::invalid_token for any other text.
+    /// Reads a result of to_string(). Throws errc::invalid_token for any other text.
     [[nodiscard]] static causal_token parse(std::string_view text);
 
     /// Returns a text of letters, digits, `-` and `_`, which is safe in URLs and cookies.
-    [[nodiscard]] std::string to_text() const;
+    [[nodiscard]] std::string to_string() const;
 
     /// Adds everything that `other` names. Throws errc::invalid_token if the tokens are from different clusters.
     void merge(const causal_token& other);

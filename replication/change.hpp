@@ -20,7 +20,7 @@ struct change {
     /// True if a delta or a state from another node changed the object.
     bool elsewhere = false;
     /// The join of all changes since the last notification; null unless a subscriber of this object has asked for it.
-    const object_news* news = nullptr;
+    const object_delta* news = nullptr;
 
     /// Returns the object's state; null if the state is not a `T`.
     template <class T>
@@ -36,7 +36,7 @@ namespace detail {
 
 /// Calls change_feed::subscribe(), so that object.hpp need not include change_feed.hpp.
 [[nodiscard]] subscription subscribe(change_feed& changes, const object_type& type, std::string key,
-                                     change_callback told, bool wants_news);
+                                     change_callback callback, bool wants_delta);
 
 } // namespace detail
 

@@ -77,8 +77,8 @@ struct client_options {
 };
 
 struct client_write_options {
-    /// The members that must acknowledge the write. level::local is the member that applies it.
-    level wanted = level::local;
+    /// The members that must acknowledge the write. consistency_level::local is the member that applies it.
+    consistency_level wanted = consistency_level::local;
     /// The time to wait for a link and for the level. The member's answer may take session_options::silence_max longer.
     net::nanoseconds timeout = std::chrono::seconds(5);
 };

@@ -29,7 +29,7 @@ bool cluster_lag::has_converged() const noexcept {
     return !is_incomplete && missing_batches == 0 && up_to_date() == members.size();
 }
 
-std::string_view to_text(member_route route) noexcept {
+std::string_view to_string(member_route route) noexcept {
     switch (route) {
     case member_route::linked:
         return "linked";
@@ -41,7 +41,7 @@ std::string_view to_text(member_route route) noexcept {
     return {};
 }
 
-std::string to_text(const member_lag& lag) {
+std::string to_string(const member_lag& lag) {
     std::string text = "node " + std::to_string(lag.node);
     if (lag.changes > 0) {
         text += " is " + count_in_words(lag.changes, "change", "changes") + " and " + age_in_words(lag.age) +
@@ -59,7 +59,7 @@ std::string to_text(const member_lag& lag) {
     return text;
 }
 
-std::string to_text(const cluster_lag& lag) {
+std::string to_string(const cluster_lag& lag) {
     const std::string self = "node " + std::to_string(lag.self);
     if (lag.members.empty()) {
         return self + " is the only member\n";
@@ -71,7 +71,7 @@ std::string to_text(const cluster_lag& lag) {
         text += self + " lacks " + count_in_words(lag.missing_batches, "batch", "batches") + " of changes\n";
     }
     for (const member_lag& each : lag.members) {
-        text += to_text(each) + "\n";
+        text += to_string(each) + "\n";
     }
     return text;
 }

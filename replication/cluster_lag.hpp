@@ -1,7 +1,7 @@
 // How far each member is behind a node, in changes and in seconds.
 //
 //   const cluster_lag lag = self.lag();
-//   std::cout << to_text(lag);
+//   std::cout << to_string(lag);
 //   // 2 of 3 other members have everything that node 1 has
 //   // node 2 is up to date
 //   // node 3 is up to date (no direct link)
@@ -63,12 +63,12 @@ struct cluster_lag {
 };
 
 /// Returns the enumerator's name.
-[[nodiscard]] std::string_view to_text(member_route route) noexcept;
+[[nodiscard]] std::string_view to_string(member_route route) noexcept;
 
 /// Returns one line, without a line break.
-[[nodiscard]] std::string to_text(const member_lag& lag);
+[[nodiscard]] std::string to_string(const member_lag& lag);
 
 /// Returns a summary and a line for each member. Each line ends with a line break.
-[[nodiscard]] std::string to_text(const cluster_lag& lag);
+[[nodiscard]] std::string to_string(const cluster_lag& lag);
 
 } // namespace phoenix::replication

@@ -14,7 +14,7 @@ namespace {
 
 } // namespace
 
-bool level::is_met_by(bool has_self, std::size_t others, std::size_t members) const noexcept {
+bool consistency_level::is_met_by(bool has_self, std::size_t others, std::size_t members) const noexcept {
     const std::size_t total = others + (has_self ? 1 : 0);
     switch (kind_) {
     case kind::local:
@@ -31,7 +31,7 @@ bool level::is_met_by(bool has_self, std::size_t others, std::size_t members) co
     return false;
 }
 
-std::string to_text(const acknowledgements& result) {
+std::string to_string(const acknowledgements& result) {
     return std::string(result.is_met ? "level met" : "level not met") + ": acknowledged by " +
            list_nodes(result.nodes) + "; missing " + list_nodes(result.missing) +
            (result.knows_members ? "" : "; this node does not know all members yet");

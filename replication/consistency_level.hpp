@@ -1,10 +1,10 @@
 // Consistency levels: how many nodes must acknowledge a write or a read, and which nodes did.
 //
 //   const auto increment = [](auto counter) { counter.increment(); };
-//   const acknowledgements written = co_await hits.edit(increment, level::majority, 50ms);
-//   if (!written) { std::cerr << to_text(written); }       // the write stays, and is still sent to the other nodes
+//   const acknowledgements written = co_await hits.edit(increment, consistency_level::majority, 50ms);
+//   if (!written) { std::cerr << to_string(written); }       // the write stays, and is still sent to the other nodes
 //
-//   const acknowledgements fresh = co_await other.read_barrier(level::majority, 50ms);      // on any node
+//   const acknowledgements fresh = co_await other.read_barrier(consistency_level::majority, 50ms);      // on any node
 //   if (fresh) { std::cout << hits_there->value(); }       // includes every write that a majority has acknowledged
 //
 // CONSISTENCY.md lists the failures that a write survives at each level.
@@ -18,27 +18,27 @@
 namespace phoenix::replication {
 
 /// The nodes that must acknowledge a write or a read. Only members count (BEHAVIOUR.md), whether linked or not.
-class level {
+class consistency_level {
 public:
     enum class kind : std::uint8_t { local, nodes, others, majority, all };
 
     /// This node.
-    static const level local;
+    static const consistency_level local;
     /// More than half of the members.
-    static const level majority;
+    static const consistency_level majority;
     /// Every member.
-    static const level all;
+    static const consistency_level all;
 
     /// Returns the level of any `count` members. This node may be one of them.
-    [[nodiscard]] static constexpr level nodes(std::size_t count) noexcept { return {kind::nodes, count}; }
+    [[nodiscard]] static constexpr consistency_level nodes(std::size_t count) noexcept { return {kind::nodes, count}; }
 
     /// Returns the level of `count` members other than this node.
-    [[nodiscard]] static constexpr level others(std::size_t count) noexcept { return {kind::others, count}; }
+    [[nodiscard]] static constexpr consistency_level others(std::size_t count) noexcept { return {kind::others, count}; }
 
     /// Returns the same level, but a node counts only once the write is on its disk. By default, a node counts once it
     /// has joined the write in memory.
-    [[nodiscard]] constexpr level durable() const noexcept {
-        level made = *this;
+    [[nodiscard]] constexpr consistency_level durable() const noexcept {
+        consistency_level made = *this;
         made.is_durable_ = true;
         return made;
     }
@@ -50,7 +50,7 @@ public:
 
     [[nodiscard]] constexpr bool is_durable() const noexcept { return is_durable_; }
 
-    /// True for level::local, unless it is durable.
+    /// True for consistency_level::local, unless it is durable.
     [[nodiscard]] constexpr bool is_local() const noexcept { return kind_ == kind::local && !is_durable_; }
 
     /// True if the number of required nodes depends on the number of members.
@@ -63,16 +63,16 @@ public:
     [[nodiscard]] bool is_met_by(bool has_self, std::size_t others, std::size_t members) const noexcept;
 
 private:
-    constexpr level(kind of, std::size_t count) noexcept : count_(count), kind_(of) {}
+    constexpr consistency_level(kind of, std::size_t count) noexcept : count_(count), kind_(of) {}
 
     std::size_t count_;
     kind kind_;
     bool is_durable_ = false;
 };
 
-inline constexpr level level::local{kind::local, 0};
-inline constexpr level level::majority{kind::majority, 0};
-inline constexpr level level::all{kind::all, 0};
+inline constexpr consistency_level consistency_level::local{kind::local, 0};
+inline constexpr consistency_level consistency_level::majority{kind::majority, 0};
+inline constexpr consistency_level consistency_level::all{kind::all, 0};
 
 /// The members that have acknowledged a write or a read, and whether they meet its level.
 struct [[nodiscard]] acknowledgements {
@@ -83,13 +83,13 @@ struct [[nodiscard]] acknowledgements {
     std::vector<std::uint64_t> missing;
     /// The number of ids in `nodes`, not counting this node.
     std::size_t others = 0;
-    /// False while this node does not know who the members are. level::majority and level::all are not met then.
+    /// False while this node does not know who the members are. consistency_level::majority and consistency_level::all are not met then.
     bool knows_members = true;
 
     explicit operator bool() const noexcept { return is_met; }
 };
 
 /// Returns a line for a log, such as "level not met: acknowledged by 1; missing 2, 3".
-[[nodiscard]] std::string to_text(const acknowledgements& result);
+[[nodiscard]] std::string to_string(const acknowledgements& result);
 
 } // namespace phoenix::replication

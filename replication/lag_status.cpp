@@ -2,7 +2,7 @@
 
 namespace phoenix::replication {
 
-std::string_view to_text(lag_reason reason) noexcept {
+std::string_view to_string(lag_reason reason) noexcept {
     switch (reason) {
     case lag_reason::idle:
         return "idle";

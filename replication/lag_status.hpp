@@ -35,7 +35,7 @@ enum class lag_reason : std::uint8_t {
 };
 
 /// Returns the enumerator's name.
-[[nodiscard]] std::string_view to_text(lag_reason reason) noexcept;
+[[nodiscard]] std::string_view to_string(lag_reason reason) noexcept;
 
 /// The backlog of a peer: all batches at this node that the peer has not acknowledged, whether or not they were sent.
 /// If there is no link to the peer, only the batches that this process has made are counted.

@@ -25,7 +25,7 @@ namespace {
 constexpr record_kind list_record_kind{1};
 
 /// Returns a list with the number 0 if the file does not exist. Throws errc::unreadable_data if it is damaged.
-[[nodiscard]] net::task<codec::agreed_list> read_list_file(std::string path) {
+[[nodiscard]] net::task<codec::raft_member_list> read_list_file(std::string path) {
     try {
         raft::file_records from = co_await raft::file_records::open(std::move(path));
         const std::span<const std::byte> only = co_await from.next();
@@ -35,7 +35,7 @@ constexpr record_kind list_record_kind{1};
             throw;
         }
     }
-    co_return codec::agreed_list();
+    co_return codec::raft_member_list();
 }
 
 [[nodiscard]] net::task<> write_list_file(std::string path, codec::frame list) {
@@ -51,7 +51,7 @@ void member_options::validate() const {
     constexpr options_check expect("member_options");
     expect(is_member_address(address), "address",
            "empty, or HOST:PORT at which other nodes can dial this one (no wildcard, and not port 0)");
-    expect(founding_delay >= net::nanoseconds(0), "founding_delay", "no less than zero");
+    expect(bootstrap_delay >= net::nanoseconds(0), "bootstrap_delay", "no less than zero");
 }
 
 class member_service::parts {
@@ -59,13 +59,13 @@ public:
     /// Returns an outcome once there is one.
     using condition = std::function<std::optional<list_outcome>()>;
 
-    parts(net::loop& owner, const member_options& how, raft::raft_service* voting)
-        : loop(owner), options(how), groups(voting),
-          exchange(how.address, can_vote(), founders(), [this] { changed(); }) {
-        how.validate();
+    parts(net::loop& owner, const member_options& settings, raft::raft_service* voting)
+        : loop(owner), options(settings), groups(voting),
+          exchange(settings.address, can_vote(), initial_members(), [this] { changed(); }) {
+        settings.validate();
         if (can_vote()) {
             constexpr options_check expect("member_options");
-            expect(!how.directory.empty(), "directory", "set on a node that can vote");
+            expect(!settings.directory.empty(), "directory", "set on a node that can vote");
             keeper = std::make_unique<detail::list_keeper>(owner, *voting, exchange);
         }
     }
@@ -83,7 +83,7 @@ public:
         return groups != nullptr && !groups->options().directory.empty();
     }
 
-    [[nodiscard]] std::uint64_t founders() const noexcept {
+    [[nodiscard]] std::uint64_t initial_members() const noexcept {
         return groups != nullptr ? groups->options().bootstrap_expect : 0;
     }
 
@@ -101,13 +101,13 @@ private:
     [[nodiscard]] net::task<> save_lists();
     [[nodiscard]] net::task<> keep_list();
     [[nodiscard]] std::string diagnose() const;
-    /// Waits until `founding_due_`. Returns the reason if this node must not found a list; otherwise, an empty string.
-    [[nodiscard]] net::task<std::string> delay_founding();
+    /// Waits until `bootstrap_due_`. Returns the reason if this node must not found a list; otherwise, an empty string.
+    [[nodiscard]] net::task<std::string> delay_bootstrap();
 
     [[nodiscard]] std::string path() const { return options.directory + "/members"; }
 
-    /// The end of member_options::founding_delay. Unknown until run() begins.
-    net::monotonic_time founding_due_ = net::no_deadline;
+    /// The end of member_options::bootstrap_delay. Unknown until run() begins.
+    net::monotonic_time bootstrap_due_ = net::no_deadline;
     net::event saving_due_;
     net::event keeping_due_;
     detail::change_signal progress_;
@@ -128,9 +128,9 @@ void member_service::parts::changed() {
 // NOLINTNEXTLINE(cppcoreguidelines-avoid-reference-coroutine-parameters): with_scope() keeps the scope alive
 net::task<> member_service::parts::serve(net::scope& children, parts* self) {
     constexpr options_check expect("service_options");
-    expect(self->can_vote() || !self->exchange.is_founder(), "directory",
+    expect(self->can_vote() || !self->exchange.is_initial_member(), "directory",
            "set on the nodes that found the member list");
-    self->founding_due_ = net::later(self->loop.now(), self->options.founding_delay);
+    self->bootstrap_due_ = net::later(self->loop.now(), self->options.bootstrap_delay);
     self->progress_.notify();
     if (self->options.directory.empty()) {
         self->exchange.use(self->exchange.latest());
@@ -146,7 +146,7 @@ net::task<> member_service::parts::serve(net::scope& children, parts* self) {
 }
 
 net::task<> member_service::parts::restore() {
-    codec::agreed_list saved;
+    codec::raft_member_list saved;
     try {
         saved = co_await read_list_file(path());
     } catch (const std::system_error& e) {
@@ -159,7 +159,7 @@ net::task<> member_service::parts::restore() {
     }
     exchange.offer(saved);
     // The Raft group may have supplied a list first. If that list has another founding, it replaces the saved one.
-    exchange.use(saved.founding == exchange.latest().founding ? saved : codec::agreed_list());
+    exchange.use(saved.cluster_id == exchange.latest().cluster_id ? saved : codec::raft_member_list());
 }
 
 net::task<> member_service::parts::save_lists() {
@@ -171,7 +171,7 @@ net::task<> member_service::parts::save_lists() {
         if (exchange.latest().number <= std::max(saved, exchange.current().number)) {
             continue;
         }
-        const codec::agreed_list list = exchange.latest();
+        const codec::raft_member_list list = exchange.latest();
         try {
             co_await write_list_file(path(), codec::encode(list));
             saved = list.number;
@@ -204,12 +204,12 @@ net::task<> member_service::parts::keep_list() {
 // --- Waiting for changes.
 
 std::string member_service::parts::diagnose() const {
-    const codec::agreed_list& list = exchange.current();
+    const codec::raft_member_list& list = exchange.current();
     if (exchange.latest().number > list.number) {
         return "this node has not saved the latest list yet";
     }
-    if (list.number == 0 && founders() != 0) {
-        return "no linked peer has a member list: check that the nodes 1 to " + std::to_string(founders()) +
+    if (list.number == 0 && initial_members() != 0) {
+        return "no linked peer has a member list: check that the nodes 1 to " + std::to_string(initial_members()) +
                " run, and see their logs";
     }
     if (list.number == 0) {
@@ -250,11 +250,11 @@ net::task<list_outcome> member_service::parts::wait(condition is_done, net::nano
     }
 }
 
-net::task<std::string> member_service::parts::delay_founding() {
+net::task<std::string> member_service::parts::delay_bootstrap() {
     // Other obstacles are checked only once, since a link that is still opening would count as one.
-    std::string obstacle = loop.now() < founding_due_ ? exchange.founding_obstacle() : std::string();
-    while (obstacle.empty() && loop.now() < founding_due_ && exchange.latest().number == 0) {
-        co_await progress_.wait_until(founding_due_);
+    std::string obstacle = loop.now() < bootstrap_due_ ? exchange.bootstrap_obstacle() : std::string();
+    while (obstacle.empty() && loop.now() < bootstrap_due_ && exchange.latest().number == 0) {
+        co_await progress_.wait_until(bootstrap_due_);
     }
     co_return obstacle;
 }
@@ -267,7 +267,7 @@ net::task<list_outcome> member_service::parts::establish(bool recovers, net::nan
         co_return list_outcome::rejected("this node has no member list");
     }
     if (!recovers) {
-        std::string obstacle = co_await delay_founding();
+        std::string obstacle = co_await delay_bootstrap();
         if (!obstacle.empty()) {
             co_return list_outcome::rejected(std::move(obstacle));
         }
@@ -291,8 +291,8 @@ net::task<list_outcome> member_service::parts::establish(bool recovers, net::nan
 
 // --- The interface.
 
-member_service::member_service(net::loop& owner, const member_options& how, raft::raft_service* voting)
-    : parts_(std::make_unique<parts>(owner, how, voting)) {}
+member_service::member_service(net::loop& owner, const member_options& options, raft::raft_service* voting)
+    : parts_(std::make_unique<parts>(owner, options, voting)) {}
 
 member_service::~member_service() = default;
 
@@ -306,7 +306,7 @@ net::task<> member_service::run() {
 }
 
 net::task<list_outcome> member_service::found(net::nanoseconds timeout) {
-    return parts_->founders() != 0 ? until_joined(timeout) : parts_->establish(false, timeout);
+    return parts_->initial_members() != 0 ? until_joined(timeout) : parts_->establish(false, timeout);
 }
 
 net::task<list_outcome> member_service::recover(net::nanoseconds timeout) {
@@ -315,7 +315,7 @@ net::task<list_outcome> member_service::recover(net::nanoseconds timeout) {
 
 net::task<list_outcome> member_service::until_joined(net::nanoseconds timeout) {
     const auto has_joined = [&with = *parts_]() -> std::optional<list_outcome> {
-        const codec::agreed_list& list = with.exchange.current();
+        const codec::raft_member_list& list = with.exchange.current();
         const std::uint64_t self = with.exchange.self();
         if (with.exchange.is_leaving()) {
             return list_outcome::rejected("this node was told to leave: restart it to join again");
@@ -365,7 +365,7 @@ net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
     co_return co_await parts_->wait(has_left, deadline - parts_->loop.now());
 }
 
-net::task<list_outcome> member_service::remove(std::uint64_t node, departure how, net::nanoseconds timeout) {
+net::task<list_outcome> member_service::remove(std::uint64_t node, departure kind, net::nanoseconds timeout) {
     const list_exchange& lists = parts_->exchange;
     const std::string name = "node " + std::to_string(node);
     if (node == lists.self() || lists.list_at(node)) {
@@ -378,7 +378,7 @@ net::task<list_outcome> member_service::remove(std::uint64_t node, departure how
                                                                      : "expected the id of a member, but " +
                                                                            name + " has never been one");
     }
-    const codec::list_row removed = removing_row(*present, how);
+    const codec::list_row removed = removing_row(*present, kind);
     // A higher listing shows that the node was removed, and has joined again since.
     const parts::condition is_removed = [&]() -> std::optional<list_outcome> {
         // A recovered list may lack the row. `wanted` is called only after this check.
@@ -390,7 +390,7 @@ net::task<list_outcome> member_service::remove(std::uint64_t node, departure how
         return std::nullopt;
     };
     const std::function<codec::list_row()> wanted = [&] {
-        return removing_row(*find_row(lists.current(), node), how);
+        return removing_row(*find_row(lists.current(), node), kind);
     };
     co_return co_await parts_->wait(is_removed, timeout, wanted);
 }

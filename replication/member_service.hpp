@@ -2,7 +2,7 @@
 //
 //   raft::raft_service agreed(here, 1, raft_options);       // with a directory
 //   member_service members(here, {.address = "10.0.0.1:7001", .directory = "/var/lib/tea"}, &agreed);
-//   replication::node self(here, types, how);               // how.peers: the address of any member
+//   replication::node self(here, types, options);               // options.peers: the address of any member
 //   self.add(agreed);
 //   self.add(members.exchange());
 //   children.spawn(agreed.run());
@@ -51,7 +51,7 @@ struct member_options {
     /// A node founds no list for this long after its start. If it is a member that has lost its disk, the other members
     /// dial it meanwhile. The delay must exceed the time between their attempts (session_options::longest_pause plus
     /// connect_deadline). The timeout of found() begins after this delay.
-    net::nanoseconds founding_delay = std::chrono::seconds(5);
+    net::nanoseconds bootstrap_delay = std::chrono::seconds(5);
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;
@@ -107,10 +107,10 @@ class member_service {
 public:
     static constexpr net::nanoseconds default_timeout = std::chrono::seconds(10);
 
-    /// If `voting` has a directory, this node can become a voter; `how` then needs a directory, too. The constructor opens
+    /// If `voting` has a directory, this node can become a voter; `options` then needs a directory, too. The constructor opens
     /// a Raft group in `voting`. So construct this object before raft_service::run(), and keep it until that task has
     /// ended. The options `voters_max` and `bootstrap_expect` of `voting` apply to the list. Throws errc::invalid_options.
-    member_service(net::loop& owner, const member_options& how, raft::raft_service* voting = nullptr);
+    member_service(net::loop& owner, const member_options& options, raft::raft_service* voting = nullptr);
 
     member_service(const member_service&) = delete;
     member_service& operator=(const member_service&) = delete;
@@ -127,7 +127,7 @@ public:
     /// Creates the first list from this node's present members. Rejected if this node cannot vote, or if there is a
     /// list already. Also rejected unless all members and dialled peers are linked to this node and have a
     /// member_service. Of the members that can vote, only the one with the lowest id may found the list. Waits until
-    /// member_options::founding_delay has passed since run() began. With `bootstrap_expect`, only waits for the list.
+    /// member_options::bootstrap_delay has passed since run() began. With `bootstrap_expect`, only waits for the list.
     [[nodiscard]] net::task<list_outcome> found(net::nanoseconds timeout = default_timeout);
 
     /// Waits until the list contains this node with its present address. Rejected if the node has left, or if the list
@@ -149,7 +149,7 @@ public:
     /// Takes an unreachable node off the list, so that the others no longer wait for it. If the node returns, it joins
     /// again and hands over its changes. Rejected if `node` is the local node, is linked to the local node, or was
     /// never a member.
-    [[nodiscard]] net::task<list_outcome> remove(std::uint64_t node, departure how = departure::for_now,
+    [[nodiscard]] net::task<list_outcome> remove(std::uint64_t node, departure kind = departure::for_now,
                                                  net::nanoseconds timeout = default_timeout);
 
     /// Makes this voter the only one, after a majority of the voters has been lost for good; see

@@ -13,14 +13,14 @@ namespace phoenix::replication {
 
 namespace detail {
 
-handshake_options handshake_of(const node_options& how, const type_registry& types,
+handshake_options handshake_of(const node_options& options, const type_registry& types,
                                const crdt::replica_id& self) {
     handshake_options made;
-    made.packing_window_bytes = how.session.packing_window_bytes;
+    made.compression_window_bytes = options.session.compression_window_bytes;
     made.self = self;
-    made.cluster = how.cluster;
-    made.secret = how.secret;
-    made.secret_fallbacks = how.secret_fallbacks;
+    made.cluster = options.cluster;
+    made.secret = options.secret;
+    made.secret_fallbacks = options.secret_fallbacks;
     for (const auto& each : types.all()) {
         made.types.push_back({each->name(), each->fingerprint()});
     }
@@ -31,15 +31,15 @@ handshake_options handshake_of(const node_options& how, const type_registry& typ
                 {each->name(), type_fingerprint(each->name(), each->version() - 1)});
         }
     }
-    made.window_bytes = how.delta.window_bytes;
-    made.frames = how.delta.frames;
-    made.software = how.software;
-    made.accepts_traces = how.tracing.writes_max > 0;
-    made.security = how.security;
+    made.window_bytes = options.delta.window_bytes;
+    made.frames = options.delta.frames;
+    made.software = options.software;
+    made.accepts_traces = options.tracing.writes_max > 0;
+    made.security = options.security;
     return made;
 }
 
-net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta, const level& wanted,
+net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta, const consistency_level& wanted,
                                                net::nanoseconds timeout) {
     PHOENIX_ASSERT(owner != nullptr, "a write with a level needs a handle from node::open()");
     // A write without a delta relies on an earlier write with the same effect, and any node may have made that one.
@@ -52,7 +52,7 @@ net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta, 
 void node_options::validate() const {
     constexpr options_check expect("node_options");
     expect(id > 0, "id", "at least 1");
-    expect(!codec::is_visitor(id), "id", "at most 2^64 - 3");
+    expect(!codec::is_admin_client(id), "id", "at most 2^64 - 3");
     expect(members.empty() || std::ranges::find(members, id) != members.end(), "members",
            "empty, or to contain this node's id");
     expect(std::ranges::find(members, 0U) == members.end(), "members", "ids above 0");
@@ -66,7 +66,7 @@ void node_options::validate() const {
     delta.validate();
     repair.validate();
     durability.validate();
-    forgetting.validate();
+    gc.validate();
     life.validate();
     tracing.validate();
     detector.validate();
@@ -74,8 +74,8 @@ void node_options::validate() const {
     recording.validate();
 }
 
-node::node(net::loop& owner, type_registry types, const node_options& how)
-    : impl_(std::make_unique<detail::node_impl>(owner, std::move(types), detail::with_memory_shares(how))),
+node::node(net::loop& owner, type_registry types, const node_options& options)
+    : impl_(std::make_unique<detail::node_impl>(owner, std::move(types), detail::with_memory_shares(options))),
       objects_(impl_->objects()), changes_(impl_->changes()) {}
 
 node::~node() = default;
@@ -129,20 +129,20 @@ bool node::is_time_provisional() const noexcept {
     return impl_->objects().is_time_provisional();
 }
 
-std::uint64_t node::settled_until() const noexcept {
-    return impl_->others().settled_until();
+std::uint64_t node::stable_time() const noexcept {
+    return impl_->others().stable_time();
 }
 
-subscription node::on_change(change_callback told) {
-    return changes_.subscribe(std::move(told));
+subscription node::on_change(change_callback callback) {
+    return changes_.subscribe(std::move(callback));
 }
 
-subscription node::on_change_elsewhere(change_callback told) {
-    return changes_.subscribe(std::move(told), false);
+subscription node::on_remote_change(change_callback callback) {
+    return changes_.subscribe(std::move(callback), false);
 }
 
-subscription node::on_peer(std::function<void(const peer_event&)> told) {
-    return impl_->peer_events().subscribe(std::move(told));
+subscription node::on_peer(std::function<void(const peer_event&)> callback) {
+    return impl_->peer_events().subscribe(std::move(callback));
 }
 
 subscription node::on_trace(std::function<void(const trace_event&)> hook) {
@@ -162,20 +162,20 @@ write_mark node::mark() {
     return impl_->mark();
 }
 
-acknowledgements node::acknowledged(const write_mark& mark, const level& wanted) const {
+acknowledgements node::acknowledged(const write_mark& mark, const consistency_level& wanted) const {
     return impl_->writes().acknowledged(mark, wanted);
 }
 
-net::task<acknowledgements> node::until_acknowledged(write_mark mark, const level& wanted,
+net::task<acknowledgements> node::until_acknowledged(write_mark mark, const consistency_level& wanted,
                                                      net::nanoseconds timeout) {
     return impl_->writes().until_acknowledged(mark, wanted, timeout);
 }
 
-net::task<acknowledgements> node::write_barrier(const level& wanted, net::nanoseconds timeout) {
+net::task<acknowledgements> node::write_barrier(const consistency_level& wanted, net::nanoseconds timeout) {
     return impl_->writes().write_barrier(mark(), wanted, timeout);
 }
 
-net::task<acknowledgements> node::read_barrier(const level& wanted, net::nanoseconds timeout) {
+net::task<acknowledgements> node::read_barrier(const consistency_level& wanted, net::nanoseconds timeout) {
     return impl_->reads().read_barrier(wanted, timeout);
 }
 
@@ -211,8 +211,8 @@ bool node::repair_now(std::uint64_t peer) {
     return impl_->repairs().repair_now(peer);
 }
 
-bool node::forget(std::uint64_t node, departure how) {
-    return impl_->forget(node, how);
+bool node::forget(std::uint64_t node, departure kind) {
+    return impl_->forget(node, kind);
 }
 
 std::shared_ptr<presence_registry> node::rooms() noexcept {
@@ -235,8 +235,8 @@ void node::heal(std::uint64_t node) {
     impl_->sessions().heal(node);
 }
 
-bool node::is_overtaken() const noexcept {
-    return impl_->is_overtaken();
+bool node::is_fenced() const noexcept {
+    return impl_->is_fenced();
 }
 
 node_status node::status() const {

@@ -3,13 +3,13 @@
 //   net::loop loop;
 //   replication::type_registry types;
 //   types.add<crdt::pn_counter>("counter");
-//   replication::node_options how;
-//   how.id = 1;                                          // 1 to 2^64 - 3, unique in the cluster
-//   how.cluster = "tea";
-//   how.secret = read_secret();                          // the same on all nodes
-//   how.listen = net::endpoint::parse("127.0.0.1:7001");
-//   how.peers = {"127.0.0.1:7002", "127.0.0.1:7003"};    // all other nodes; a node ignores its own address
-//   replication::node self(loop, std::move(types), how);
+//   replication::node_options options;
+//   options.id = 1;                                          // 1 to 2^64 - 3, unique in the cluster
+//   options.cluster = "tea";
+//   options.secret = read_secret();                          // the same on all nodes
+//   options.listen = net::endpoint::parse("127.0.0.1:7001");
+//   options.peers = {"127.0.0.1:7002", "127.0.0.1:7003"};    // all other nodes; a node ignores its own address
+//   replication::node self(loop, std::move(types), options);
 //   auto hits = self.open<crdt::pn_counter>("hits");
 //   hits.edit([](auto counter) { counter.increment(); });
 //   loop.run(self.run());                                // until the loop stops
@@ -97,7 +97,7 @@ namespace detail {
 class node_impl;
 }
 
-/// One address or several: `how.listen = net::endpoint::parse("127.0.0.1:7001")`.
+/// One address or several: `options.listen = net::endpoint::parse("127.0.0.1:7001")`.
 class listen_addresses : public std::vector<net::endpoint> {
 public:
     using std::vector<net::endpoint>::vector;
@@ -150,7 +150,7 @@ struct node_options {
     delta_options delta = {};
     repair_options repair = {};
     durability_options durability = {};
-    forgetting_options forgetting = {};
+    gc_options gc = {};
     life_cycle_options life = {};
     trace_options tracing = {};
     failure_detector_options detector = {};
@@ -173,7 +173,7 @@ class node {
 public:
     /// Binds the listen addresses. Sends nothing before run(). Throws std::system_error for an invalid option
     /// (errc::invalid_options, net::errc::invalid_endpoint) or an unavailable address.
-    node(net::loop& owner, type_registry types, const node_options& how);
+    node(net::loop& owner, type_registry types, const node_options& options);
 
     node(const node&) = delete;
     node& operator=(const node&) = delete;
@@ -221,7 +221,7 @@ public:
 
     /// Returns a cluster time such that all earlier changes have reached every member that is not excluded; 0 if unknown.
     /// May decrease when a node restarts or returns.
-    [[nodiscard]] std::uint64_t settled_until() const noexcept;
+    [[nodiscard]] std::uint64_t stable_time() const noexcept;
 
     /// Returns the ids of the unreachable members that keep this node from freeing expired and removed data, ascending.
     [[nodiscard]] std::vector<std::uint64_t> absent_members() const;
@@ -259,11 +259,11 @@ public:
     [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
 
     /// Calls change(), which may change any number of objects. Other nodes see either all of these changes or none:
-    /// `self.change_together([&] { from.change(...); to.change(...); })`. However, a partial result can be visible if
+    /// `self.batch([&] { from.change(...); to.change(...); })`. However, a partial result can be visible if
     /// the changes together exceed delta_options::group_bytes_max or a member's size limit for objects, or if they
     /// arrive in a state transfer.
     template <class Change>
-    void change_together(Change&& change) {
+    void batch(Change&& change) {
         struct keeper {
             ~keeper() { objects.keep_together(); }
 
@@ -287,14 +287,14 @@ public:
     /// at the end of a turn, and when the node stops. The hook may use the node. If it throws, the exception is logged.
     [[nodiscard]] subscription on_trace(std::function<void(const trace_event&)> hook);
 
-    /// Calls `told` for every object that changes, here or on another node.
-    [[nodiscard]] subscription on_change(change_callback told);
+    /// Calls `callback` for every object that changes, here or on another node.
+    [[nodiscard]] subscription on_change(change_callback callback);
 
-    /// Calls `told` for every object that another node changes, and not for local writes.
-    [[nodiscard]] subscription on_change_elsewhere(change_callback told);
+    /// Calls `callback` for every object that another node changes, and not for local writes.
+    [[nodiscard]] subscription on_remote_change(change_callback callback);
 
-    /// Calls `told` whenever a link to a peer comes up or goes down.
-    [[nodiscard]] subscription on_peer(std::function<void(const peer_event&)> told);
+    /// Calls `callback` whenever a link to a peer comes up or goes down.
+    [[nodiscard]] subscription on_peer(std::function<void(const peer_event&)> callback);
 
     /// The identity of this node: its id and current incarnation.
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return objects_.self(); }
@@ -308,24 +308,24 @@ public:
 
     /// Returns the members that are known to have all writes up to `mark`. Include consistency_level.hpp. Copies lost in a restart
     /// do not count, and durable copies count only while their node is linked to this one.
-    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, const level& wanted) const;
+    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, const consistency_level& wanted) const;
 
     /// Waits until the writes up to `mark` meet a level, or until `timeout` has passed. The writes stay in either case.
     /// For a durable level, the nodes sync their disks at once. object::edit() does this for a single write.
-    [[nodiscard]] net::task<acknowledgements> until_acknowledged(write_mark mark, const level& wanted,
+    [[nodiscard]] net::task<acknowledgements> until_acknowledged(write_mark mark, const consistency_level& wanted,
                                                                  net::nanoseconds timeout);
 
     /// Like until_acknowledged(mark(), ...), but also waits for all writes that this node has received from others.
-    [[nodiscard]] net::task<acknowledgements> write_barrier(const level& wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<acknowledgements> write_barrier(const consistency_level& wanted, net::nanoseconds timeout);
 
     /// Waits until this node has everything that enough members had when the wait began, or until `timeout` has passed.
-    /// Once level::majority is met, local reads see every write that a majority had acknowledged before the wait. Nodes
+    /// Once consistency_level::majority is met, local reads see every write that a majority had acknowledged before the wait. Nodes
     /// that are loading do not count. Include consistency_level.hpp. Throws errc::invalid_options for a durable level.
-    [[nodiscard]] net::task<acknowledgements> read_barrier(const level& wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<acknowledgements> read_barrier(const consistency_level& wanted, net::nanoseconds timeout);
 
     /// Returns a token for everything that was written or could be read on this node so far. Include causal_token.hpp.
     /// It covers only ordinary objects: no placed objects, causal operations, presence or Raft groups.
-    /// Never call it within change_together(). Throws errc::limit_exceeded while a change is too large to be sent,
+    /// Never call it within batch(). Throws errc::limit_exceeded while a change is too large to be sent,
     /// and errc::unsupported_type while one needs a version of its type that a member lacks.
     [[nodiscard]] causal_token token();
 
@@ -361,9 +361,9 @@ public:
 
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the
     /// node returns, it becomes a member again, and may have to reload its data. Returns false if the node is linked to
-    /// this node or to a peer, if it is unknown, if it was already removed with the same `how`, or if
+    /// this node or to a peer, if it is unknown, if it was already removed with the same `options`, or if
     /// node_options::members is set or the list is agreed (member_service.hpp).
-    bool forget(std::uint64_t node, departure how = departure::for_now);
+    bool forget(std::uint64_t node, departure kind = departure::for_now);
 
     /// True if the heartbeats of a node are overdue (cluster/failure_detector.hpp). False if it was never linked.
     [[nodiscard]] bool is_suspected(std::uint64_t node) const noexcept;
@@ -380,7 +380,7 @@ public:
 
     /// True while a later process runs with this node's id. Changing an object then throws errc::overtaken. Give
     /// each process an id of its own.
-    [[nodiscard]] bool is_overtaken() const noexcept;
+    [[nodiscard]] bool is_fenced() const noexcept;
 
     /// Include node_status.hpp to use the result.
     [[nodiscard]] node_status status() const;

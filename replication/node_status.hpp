@@ -39,7 +39,7 @@ struct link_status {
     std::uint64_t sent_bytes = 0;
     std::size_t queued_bytes = 0;
     /// Compression statistics for the frames that this node has sent.
-    packing_figures packing;
+    compression_figures packing;
     /// Totals over all links to the peer's node id, including links to its earlier incarnations.
     link_totals totals;
     /// The send window: the size of the batches that were sent and are not acknowledged yet, and its limit.
@@ -91,7 +91,7 @@ struct memory_status {
     /// The backlog of changes not yet written to disk. The share is 0 without node_options::directory.
     buffer_status journal;
     /// Temporary copies of objects, made in order to drop their tombstones (shard/gc/tombstone_collector.hpp).
-    buffer_status forgetting;
+    buffer_status gc;
     /// The rest of the limit, less the buffer of a recording, for the objects and the links; 0 without a limit.
     std::size_t objects_share = 0;
 };
@@ -116,7 +116,7 @@ struct node_status {
     std::vector<net::endpoint> listens;
     /// Phase of the node's life cycle (shard/progress/life_cycle.hpp).
     codec::node_phase phase = codec::node_phase::loading;
-    bool is_overtaken = false;
+    bool is_fenced = false;
     /// In microseconds since 1970.
     std::uint64_t cluster_time = 0;
     /// See node::is_time_provisional().
@@ -141,7 +141,7 @@ struct node_status {
     std::uint64_t evicted_batches = 0;
     bool receives_transfer = false;
     convergence_status convergence;
-    forgetting_status forgetting;
+    gc_status gc;
     memory_status memory;
     /// Empty without node_options::directory.
     std::optional<durability_status> durability;

@@ -8,7 +8,7 @@
 //   const subscription watching = names.on_change([](const auto& all, const auto& added) { ... });
 //   names.remove();
 //   const auto add_bob = [](auto set) { set.add("bob"); };
-//   const acknowledgements written = co_await names.edit(add_bob, level::majority, 50ms);      // consistency_level.hpp
+//   const acknowledgements written = co_await names.edit(add_bob, consistency_level::majority, 50ms);      // consistency_level.hpp
 //   auto visits = self.open<crdt::expiring<crdt::folding_counter>>("visits");
 //   visits.edit([](auto counter) { counter.increment(); });
 //   visits.expire_after(std::chrono::minutes(1));
@@ -34,7 +34,7 @@
 
 namespace phoenix::replication {
 
-class level;
+class consistency_level;
 class node;
 struct acknowledgements;
 
@@ -43,7 +43,7 @@ namespace detail {
 /// Marks the writes that `owner` has made so far, and returns a task that waits for their acknowledgements.
 /// `has_own_delta` is false if the last write may have changed nothing.
 [[nodiscard]] net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta,
-                                                             const level& wanted, net::nanoseconds timeout);
+                                                             const consistency_level& wanted, net::nanoseconds timeout);
 
 } // namespace detail
 
@@ -93,9 +93,9 @@ public:
     /// Like edit() and change(), but returns a task. The task waits until this write and all earlier ones of the node
     /// meet a level, or until `timeout` has passed. Include consistency_level.hpp. The call itself, not the task, makes or refuses
     /// the write. The write stays even if the level is not met, or if the task is cancelled. Never call these within
-    /// node::change_together().
+    /// node::batch().
     template <class Edit>
-    [[nodiscard]] net::task<acknowledgements> edit(Edit&& edit, const level& wanted,
+    [[nodiscard]] net::task<acknowledgements> edit(Edit&& edit, const consistency_level& wanted,
                                                    net::nanoseconds timeout) {
         check_awaitable<Edit>();
         const bool had_delta = has_delta();
@@ -104,7 +104,7 @@ public:
     }
 
     template <class Change>
-    [[nodiscard]] net::task<acknowledgements> change(Change&& change, const level& wanted,
+    [[nodiscard]] net::task<acknowledgements> change(Change&& change, const consistency_level& wanted,
                                                      net::nanoseconds timeout) {
         check_awaitable<Change>();
         const bool had_delta = has_delta();
@@ -127,7 +127,7 @@ public:
         const bool is_visible = !has_expired();
         // An object that a provisional time hides could otherwise reappear.
         if (is_visible || store_->is_time_provisional()) {
-            store_->remove(found->place());
+            store_->remove(found->index());
         }
         return is_visible;
     }
@@ -167,21 +167,21 @@ public:
     template <class Told>
     [[nodiscard]] subscription on_change(Told told) const {
         using value = decltype(**this);
-        constexpr bool wants_news = std::is_invocable_v<Told&, value, value>;
+        constexpr bool wants_delta = std::is_invocable_v<Told&, value, value>;
         return detail::subscribe(
             *changes_, *type_, key_,
             [told = std::move(told), store = store_](const replication::change& seen) mutable {
                 value state = visible(static_cast<const typed_object<T>&>(seen.object).state(), *store);
-                if constexpr (!wants_news) {
+                if constexpr (!wants_delta) {
                     told(state);
                 } else if (seen.news != nullptr) {
-                    value news = visible(static_cast<const typed_news<T>*>(seen.news)->delta, *store);
+                    value news = visible(static_cast<const typed_delta<T>*>(seen.news)->delta, *store);
                     if (!crdt::is_bottom(news)) {
                         told(state, news);
                     }
                 }
             },
-            wants_news);
+            wants_delta);
     }
 
 private:
@@ -201,7 +201,7 @@ private:
 
     /// Returns the store, prepared for a quick lookup of this object.
     [[nodiscard]] object_store& store() const {
-        store_->table().locate(*type_, key_, place_);
+        store_->table().locate(*type_, key_, index_);
         return *store_;
     }
 
@@ -241,7 +241,7 @@ private:
     const object_type* type_;
     std::string key_;
     /// The object's index in the store at the last lookup; a hint for the next one.
-    mutable std::size_t place_ = no_place;
+    mutable std::size_t index_ = no_index;
 };
 
 } // namespace phoenix::replication

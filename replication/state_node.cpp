@@ -17,39 +17,39 @@ namespace {
 constexpr std::size_t agent_id_bytes_max = 256;
 
 /// Throws errc::invalid_options if a node with these options cannot keep the promise of a field.
-void check_policies(const state::schema& declared, const node_options& how) {
+void check_policies(const agents::schema& declared, const node_options& options) {
     for (const auto& field : declared.fields()) {
-        const state::policy& rules = field->declared;
-        const std::string start = "the field " + field->name + " has the policy \"" + to_text(rules) + "\", ";
-        if (rules.durability() != state::durability_level::memory && how.directory.empty()) {
+        const agents::policy& rules = field->declared;
+        const std::string start = "the field " + field->name + " has the policy \"" + to_string(rules) + "\", ";
+        if (rules.durability() != agents::durability_level::memory && options.directory.empty()) {
             throw_error(errc::invalid_options, start + "which needs a disk: set node_options::directory");
         }
-        const bool counts_nodes = rules.durability() == state::durability_level::replicated ||
-                                  rules.consistency() == state::tier::consensus;
-        if (counts_nodes && !how.members.empty() && how.members.size() < rules.factor()) {
+        const bool counts_nodes = rules.durability() == agents::durability_level::replicated ||
+                                  rules.consistency() == agents::tier::consensus;
+        if (counts_nodes && !options.members.empty() && options.members.size() < rules.factor()) {
             throw_error(errc::invalid_options, start + "but the number of node_options::members is " +
-                                                   std::to_string(how.members.size()) +
+                                                   std::to_string(options.members.size()) +
                                                    ": add members, or use with_factor()");
         }
     }
 }
 
-[[nodiscard]] raft::service_options raft_options_for(const node_options& how, raft::service_options given) {
-    if (given.directory.empty() && !how.directory.empty()) {
-        given.directory = how.directory + "/raft";
+[[nodiscard]] raft::service_options raft_options_for(const node_options& options, raft::service_options given) {
+    if (given.directory.empty() && !options.directory.empty()) {
+        given.directory = options.directory + "/raft";
     }
     return given;
 }
 
 } // namespace
 
-class state_node::parts final : public state::field_host {
+class state_node::parts final : public agents::field_host {
 public:
-    parts(net::loop& owner, state::schema declared, const node_options& how, const state_options& more)
-        : agreement(owner, how.id, raft_options_for(how, more.raft)),
-          fields(owner, *this, agreement, std::move(declared), more.cache, !how.directory.empty()),
-          self(owner, fields.declared().types(), how),
-          raft_parent_(more.raft.directory.empty() ? how.directory : std::string()) {
+    parts(net::loop& owner, agents::schema declared, const node_options& options, const state_options& more)
+        : agreement(owner, options.id, raft_options_for(options, more.raft)),
+          fields(owner, *this, agreement, std::move(declared), more.cache, !options.directory.empty()),
+          self(owner, fields.declared().types(), options),
+          raft_parent_(more.raft.directory.empty() ? options.directory : std::string()) {
         fields.attach(self.objects());
         self.add(agreement);
         for (protocol* const each : fields.protocols()) {
@@ -58,7 +58,7 @@ public:
         if (more.members) {
             member_options list = *more.members;
             if (list.directory.empty()) {
-                list.directory = how.directory.empty() ? more.raft.directory : how.directory;
+                list.directory = options.directory.empty() ? more.raft.directory : options.directory;
             }
             self.add(members.emplace(owner, list, &agreement).exchange());
         }
@@ -88,7 +88,7 @@ public:
     }
 
     raft::raft_service agreement;
-    state::detail::field_service fields;
+    agents::detail::field_service fields;
     std::optional<member_service> members;
     node self;
 
@@ -114,12 +114,12 @@ private:
 
     [[nodiscard]] net::task<> caught_up() override { return self.caught_up(); }
 
-    [[nodiscard]] net::task<acknowledgements> read_barrier(const level& wanted,
+    [[nodiscard]] net::task<acknowledgements> read_barrier(const consistency_level& wanted,
                                                            net::nanoseconds timeout) override {
         return self.read_barrier(wanted, timeout);
     }
 
-    [[nodiscard]] net::task<acknowledgements> acknowledge_writes(bool has_own_delta, const level& wanted,
+    [[nodiscard]] net::task<acknowledgements> acknowledge_writes(bool has_own_delta, const consistency_level& wanted,
                                                                  net::nanoseconds timeout) override {
         return detail::acknowledge_writes(&self, has_own_delta, wanted, timeout);
     }
@@ -129,12 +129,12 @@ private:
     telemetry::registration metrics_;
 };
 
-state_node::state_node(net::loop& owner, state::schema declared, const node_options& how,
+state_node::state_node(net::loop& owner, agents::schema declared, const node_options& options,
                        const state_options& more)
     : parts_([&] {
-          how.validate();
-          check_policies(declared, how);
-          return std::make_unique<parts>(owner, std::move(declared), how, more);
+          options.validate();
+          check_policies(declared, options);
+          return std::make_unique<parts>(owner, std::move(declared), options, more);
       }()) {}
 
 state_node::~state_node() = default;
@@ -143,18 +143,18 @@ net::task<> state_node::run() {
     return net::with_scope(&parts::serve, parts_.get());
 }
 
-const state::schema::kind& state_node::kind_of(std::type_index type) const {
+const agents::schema::kind& state_node::kind_of(std::type_index type) const {
     return parts_->fields.declared().kind_of(type);
 }
 
-std::vector<std::shared_ptr<state::detail::field_slot>>
-state_node::open_slots(const state::schema::kind& kind, std::size_t count, std::string_view id) {
+std::vector<std::shared_ptr<agents::detail::field_slot>>
+state_node::open_slots(const agents::schema::kind& kind, std::size_t count, std::string_view id) {
     if (id.empty() || id.size() > agent_id_bytes_max) {
         throw_error(errc::invalid_options, "opening a " + kind.name +
                                                ": expected an id of 1 to 256 bytes, found " +
                                                std::to_string(id.size()));
     }
-    std::vector<std::shared_ptr<state::detail::field_slot>> slots;
+    std::vector<std::shared_ptr<agents::detail::field_slot>> slots;
     for (const auto& field : parts_->fields.declared().fields().subspan(kind.first_field, count)) {
         slots.push_back(parts_->fields.open(*field, id));
     }
@@ -165,19 +165,19 @@ net::task<> state_node::found(net::nanoseconds timeout) {
     return group().found_if_missing(timeout);
 }
 
-net::task<std::vector<state::field_conflict>> state_node::conflicts() {
+net::task<std::vector<agents::field_conflict>> state_node::conflicts() {
     return parts_->fields.conflicts();
 }
 
-net::task<state::update_result> state_node::resolve(const state::field_conflict& found, std::size_t write) {
+net::task<agents::update_result> state_node::resolve(const agents::field_conflict& found, std::size_t write) {
     return parts_->fields.resolve(found.field, found.agent, found.ticket, write);
 }
 
-std::vector<state::dispute> state_node::disputes() const {
+std::vector<agents::dispute> state_node::disputes() const {
     return parts_->fields.context().schema.disputes();
 }
 
-state::cache_status state_node::cache_status() const {
+agents::cache_status state_node::cache_status() const {
     return parts_->fields.context().cache.status();
 }
 

@@ -1,11 +1,11 @@
 // A node for agents whose fields each have a policy: start here, and read agents/README.md.
 //
 //   struct worker_state {
-//       state::field<state::counter> request_count{state::policy::request_count};
-//       state::field<std::string> region{state::policy::configuration};
+//       agents::field<agents::counter> request_count{agents::policy::request_count};
+//       agents::field<std::string> region{agents::policy::configuration};
 //   };
-//   state_node self(loop, state::schema().add<worker_state>("worker"), how);       // `how`: see node.hpp
-//   state::agent<worker_state> worker = self.open<worker_state>("7");
+//   state_node self(loop, agents::schema().add<worker_state>("worker"), options);       // `options`: see node.hpp
+//   agents::agent<worker_state> worker = self.open<worker_state>("7");
 //   loop.run(net::when_any(self.run(), work(worker)));
 //
 // A state_node consists of a node, a Raft service and a cache. Give all nodes of a cluster the same schema. Before
@@ -37,13 +37,13 @@ namespace raft {
 class group;
 }
 
-namespace state {
+namespace agents {
 struct cache_status;
 struct dispute;
 } // namespace state
 
 struct state_options {
-    state::cache_options cache = {};
+    agents::cache_options cache = {};
     /// If `raft.directory` is empty and the node has a directory, the groups use its subfolder `raft`.
     raft::service_options raft = {};
     /// Set this for a member list on which the nodes agree (MEMBERS.md). An empty `directory` means that of the node.
@@ -53,8 +53,8 @@ struct state_options {
 class state_node {
 public:
     /// Throws like the constructor of `node`. Throws errc::invalid_options with the field's name if a policy needs a
-    /// disk and `how` has no directory, or if it needs more nodes than `how.members` lists.
-    state_node(net::loop& owner, state::schema declared, const node_options& how,
+    /// disk and `options` has no directory, or if it needs more nodes than `options.members` lists.
+    state_node(net::loop& owner, agents::schema declared, const node_options& options,
                const state_options& more = {});
 
     state_node(const state_node&) = delete;
@@ -67,30 +67,30 @@ public:
     /// Opens the agent with this id, which may be any text of 1 to 256 bytes. Needs no other node. Throws
     /// errc::unknown_type if State is not in the schema, and errc::invalid_options for an invalid id.
     template <class State>
-    [[nodiscard]] state::agent<State> open(std::string_view id) {
-        const state::schema::kind& found = kind_of(typeid(State));
+    [[nodiscard]] agents::agent<State> open(std::string_view id) {
+        const agents::schema::kind& found = kind_of(typeid(State));
         return {std::static_pointer_cast<const State>(found.layout),
-                open_slots(found, state::detail::member_count<State>(), id)};
+                open_slots(found, agents::detail::member_count<State>(), id)};
     }
 
     /// Founds the fields' Raft group, unless some node has it; its leader then adds the other members. Any number of nodes
     /// may call this, at any time. Throws errc::unavailable if run() is not active, or if a peer or a member does not
     /// confirm in time that it lacks the group.
-    [[nodiscard]] net::task<> found(net::nanoseconds timeout = state::default_timeout);
+    [[nodiscard]] net::task<> found(net::nanoseconds timeout = agents::default_timeout);
 
     /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Throws like
-    /// state::field::read().
-    [[nodiscard]] net::task<std::vector<state::field_conflict>> conflicts();
+    /// agents::field::read().
+    [[nodiscard]] net::task<std::vector<agents::field_conflict>> conflicts();
 
-    /// Resolves a conflict in favour of `found.writes[write]`. state::field::resolve() takes any value instead.
-    [[nodiscard]] net::task<state::update_result> resolve(const state::field_conflict& found,
+    /// Resolves a conflict in favour of `found.writes[write]`. agents::field::resolve() takes any value instead.
+    [[nodiscard]] net::task<agents::update_result> resolve(const agents::field_conflict& found,
                                                           std::size_t write);
 
     /// Returns the fields that a member declares differently. Include agents/exchange/schema_exchange.hpp.
-    [[nodiscard]] std::vector<state::dispute> disputes() const;
+    [[nodiscard]] std::vector<agents::dispute> disputes() const;
 
     /// Include agents/cache/cache_status.hpp.
-    [[nodiscard]] state::cache_status cache_status() const;
+    [[nodiscard]] agents::cache_status cache_status() const;
 
     /// The node that carries the fields, for its status, its metrics and further objects.
     [[nodiscard]] node& base() noexcept;
@@ -104,9 +104,9 @@ public:
 private:
     class parts;
 
-    [[nodiscard]] const state::schema::kind& kind_of(std::type_index type) const;
-    [[nodiscard]] std::vector<std::shared_ptr<state::detail::field_slot>>
-    open_slots(const state::schema::kind& kind, std::size_t count, std::string_view id);
+    [[nodiscard]] const agents::schema::kind& kind_of(std::type_index type) const;
+    [[nodiscard]] std::vector<std::shared_ptr<agents::detail::field_slot>>
+    open_slots(const agents::schema::kind& kind, std::size_t count, std::string_view id);
 
     const std::unique_ptr<parts> parts_;
 };

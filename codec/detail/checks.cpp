@@ -10,8 +10,8 @@ namespace {
     return std::to_string(each.node) + "/" + std::to_string(each.incarnation);
 }
 
-[[nodiscard]] std::string row(std::string_view place, std::size_t index) {
-    return std::string(place) + "[" + std::to_string(index) + "]";
+[[nodiscard]] std::string row(std::string_view position, std::size_t index) {
+    return std::string(position) + "[" + std::to_string(index) + "]";
 }
 
 [[nodiscard]] std::string more_than(const std::string& before) {
@@ -20,64 +20,64 @@ namespace {
 
 } // namespace
 
-void refuse(std::string_view place, std::string_view expected, std::string_view found) {
-    std::string what(place);
+void refuse(std::string_view index, std::string_view expected, std::string_view found) {
+    std::string what(index);
     what.append(": expected ").append(expected).append(", found ").append(found);
     throw_error(errc::malformed_message, what);
 }
 
-void refuse(std::string_view place, std::string_view expected, std::uint64_t found) {
-    refuse(place, expected, std::to_string(found));
+void refuse(std::string_view index, std::string_view expected, std::uint64_t found) {
+    refuse(index, expected, std::to_string(found));
 }
 
-void refuse_limit(std::string_view place, std::uint64_t most, std::uint64_t found) {
-    throw_error(errc::limit_exceeded, std::string(place) + ": expected at most " + std::to_string(most) +
+void refuse_limit(std::string_view index, std::uint64_t most, std::uint64_t found) {
+    throw_error(errc::limit_exceeded, std::string(index) + ": expected at most " + std::to_string(most) +
                                           ", found " + std::to_string(found));
 }
 
-void require_ends(std::string_view place, std::span<const std::uint32_t> ends, std::size_t size) {
+void require_ends(std::string_view index, std::span<const std::uint32_t> ends, std::size_t size) {
     for (std::size_t i = 1; i < ends.size(); ++i) {
         if (ends[i] < ends[i - 1]) [[unlikely]] {
-            refuse(row(place, i), std::to_string(ends[i - 1]) + " or more", ends[i]);
+            refuse(row(index, i), std::to_string(ends[i - 1]) + " or more", ends[i]);
         }
     }
     const std::size_t last = ends.empty() ? 0 : ends.back();
     if (last != size) [[unlikely]] {
-        refuse(place,
+        refuse(index,
                "the last end position to be " + std::to_string(size) +
                    " (the size of the column that the positions divide)",
                last);
     }
 }
 
-void require_ascending(std::string_view place, std::span<const std::uint64_t> numbers) {
+void require_ascending(std::string_view index, std::span<const std::uint64_t> numbers) {
     for (std::size_t i = 1; i < numbers.size(); ++i) {
         if (numbers[i] <= numbers[i - 1]) [[unlikely]] {
-            refuse(row(place, i), more_than(std::to_string(numbers[i - 1])), numbers[i]);
+            refuse(row(index, i), more_than(std::to_string(numbers[i - 1])), numbers[i]);
         }
     }
 }
 
-void require_ascending(std::string_view place, std::span<const identity> identities) {
+void require_ascending(std::string_view index, std::span<const identity> identities) {
     for (std::size_t i = 1; i < identities.size(); ++i) {
         if (identities[i] <= identities[i - 1]) [[unlikely]] {
-            refuse(row(place, i), more_than(text_of(identities[i - 1])), text_of(identities[i]));
+            refuse(row(index, i), more_than(text_of(identities[i - 1])), text_of(identities[i]));
         }
     }
 }
 
-void require_types(std::string_view place, std::span<const std::uint64_t> ids, const limits& bounds) {
-    require_at_most(place, bounds.types_max, ids.size());
-    require_ascending(place, ids);
+void require_types(std::string_view index, std::span<const std::uint64_t> ids, const limits& bounds) {
+    require_at_most(index, bounds.types_max, ids.size());
+    require_ascending(index, ids);
 }
 
-void require_version_vector(std::string_view place, std::span<const vector_entry> has) {
+void require_version_vector(std::string_view index, std::span<const vector_entry> has) {
     for (std::size_t i = 0; i < has.size(); ++i) {
         if (has[i].number == 0) [[unlikely]] {
-            refuse(row(place, i), "a number of 1 or more", std::uint64_t{0});
+            refuse(row(index, i), "a number of 1 or more", std::uint64_t{0});
         }
         if (i > 0 && has[i].origin <= has[i - 1].origin) [[unlikely]] {
-            refuse(row(place, i), more_than(text_of(has[i - 1].origin)), text_of(has[i].origin));
+            refuse(row(index, i), more_than(text_of(has[i - 1].origin)), text_of(has[i].origin));
         }
     }
 }

@@ -57,7 +57,7 @@ message_builder::message_builder(frame_kind kind, const limits& bounds, std::siz
 frame message_builder::seal() {
     const auto length = static_cast<std::uint32_t>(builder_.GetSize());
     if (length > bytes_max_) {
-        refuse_limit(std::string(to_text(kind_)) + " in bytes", bytes_max_, length);
+        refuse_limit(std::string(to_string(kind_)) + " in bytes", bytes_max_, length);
     }
     const lane on = PHOENIX_PLANTED(violates_lane) ? lane::control : lane_;
     return frame::seal(memory_.words_before(builder_.GetBufferPointer()), kind_, on, length);
@@ -69,7 +69,7 @@ flatbuffers::Verifier make_verifier(frame_kind kind, std::span<const std::byte> 
     const auto misaligned_by = reinterpret_cast<std::uintptr_t>(payload.data()) % 8;
     PHOENIX_ASSERT(misaligned_by == 0, "a payload must be aligned to 8 bytes: copy it to aligned memory",
                    misaligned_by);
-    require_at_most(to_text(kind), bounds.frame_bytes_max, payload.size());
+    require_at_most(to_string(kind), bounds.frame_bytes_max, payload.size());
     flatbuffers::Verifier::Options options;
     options.max_depth = 1;
     options.max_tables = 1;
@@ -78,13 +78,13 @@ flatbuffers::Verifier make_verifier(frame_kind kind, std::span<const std::byte> 
 }
 
 void refuse_buffer(frame_kind kind, std::size_t size) {
-    refuse(to_text(kind), "a valid FlatBuffer of this kind",
+    refuse(to_string(kind), "a valid FlatBuffer of this kind",
            std::to_string(size) + " bytes that do not form one");
 }
 
-void require_aligned(std::string_view place, const void* at, std::size_t alignment) {
+void require_aligned(std::string_view index, const void* at, std::size_t alignment) {
     if (reinterpret_cast<std::uintptr_t>(at) % alignment != 0) [[unlikely]] {
-        refuse(place, "elements aligned to " + std::to_string(alignment) + " bytes", "misaligned ones");
+        refuse(index, "elements aligned to " + std::to_string(alignment) + " bytes", "misaligned ones");
     }
 }
 

@@ -21,7 +21,7 @@ constexpr std::uint32_t lz4_window_max = 64 * 1024;
 class lz4_history {
 public:
     explicit lz4_history(std::uint32_t window_bytes)
-        : window_(std::min(window_bytes, lz4_window_max)), bytes_(window_ + 2 * packed_bytes_max) {}
+        : window_(std::min(window_bytes, lz4_window_max)), bytes_(window_ + 2 * compressed_block_max) {}
 
     [[nodiscard]] bool has_room(std::size_t size) const noexcept { return used_ + size <= bytes_.size(); }
 

@@ -22,7 +22,7 @@ inline constexpr std::size_t spare_bytes = 8;
 [[noreturn, gnu::cold]] inline void refuse_block(compression method, std::uint32_t raw_length,
                                                  std::string_view found) {
     throw_error(errc::bad_compression, "expected " + std::to_string(raw_length) + " bytes compressed with " +
-                                           std::string(to_text(method)) + ", found " + std::string(found));
+                                           std::string(to_string(method)) + ", found " + std::string(found));
 }
 
 [[nodiscard]] std::unique_ptr<compressor> make_zlib_compressor(std::uint32_t window_bytes);

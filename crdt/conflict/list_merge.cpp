@@ -128,26 +128,26 @@ value::list merge_lists(const value::list& ancestor, std::span<const value::list
     for (const value::list* const items : made) {
         matches kept = edit_graph(before, number(*items)).longest(edits_max);
         kept.emplace_back(ancestor.size(), items->size());
-        std::size_t place = 0;
+        std::size_t index = 0;
         std::size_t next = 0;
         for (const auto& [in_ancestor, in_items] : kept) {
             for (; next < in_items; ++next) {
-                inserted[place].push_back(&(*items)[next]);
+                inserted[index].push_back(&(*items)[next]);
             }
             if (in_ancestor < ancestor.size()) {
                 ++kept_by[in_ancestor];
             }
-            place = in_ancestor + 1;
+            index = in_ancestor + 1;
             next = in_items + 1;
         }
     }
     value::list merged;
-    for (std::size_t place = 0; place <= ancestor.size(); ++place) {
-        for (const value* const each : inserted[place]) {
+    for (std::size_t index = 0; index <= ancestor.size(); ++index) {
+        for (const value* const each : inserted[index]) {
             merged.push_back(*each);
         }
-        if (place < ancestor.size() && kept_by[place] == made.size()) {
-            merged.push_back(ancestor[place]);
+        if (index < ancestor.size() && kept_by[index] == made.size()) {
+            merged.push_back(ancestor[index]);
         }
     }
     return merged;

@@ -177,7 +177,7 @@ metric_set metric_set::read(byte_reader& in) {
     return made;
 }
 
-std::string to_text(const metric& shown) {
+std::string to_string(const metric& shown) {
     if (const auto* const counter = std::get_if<metric_counter>(&shown)) {
         return std::to_string(counter->count);
     }

@@ -85,7 +85,7 @@ struct metric_set {
 
 using metric = std::variant<metric_counter, metric_gauge, metric_histogram, metric_set>;
 
-[[nodiscard]] std::string to_text(const metric& shown);
+[[nodiscard]] std::string to_string(const metric& shown);
 
 /// Merges histograms; their order does not matter. Throws like validate().
 [[nodiscard]] metric_histogram merged(std::span<const metric_histogram> all);

@@ -2,7 +2,7 @@
 //
 //   const auto found = resolve(about, last_writer<std::string>());
 //   if (found) {
-//       to_text(explain(found.result()));   // the winner, the rule, and the writes that lost
+//       to_string(explain(found.result()));   // the winner, the rule, and the writes that lost
 //   }
 //
 // The apply() functions of versioned.hpp and in_register.hpp write a resolution back into a register.
@@ -40,7 +40,7 @@ struct resolution {
         facts.add(verdict::stands, shown(value), decided_by + ": " + why);
         for (const sibling<Value>& each : stands_for) {
             const bool won = encode(each.value) == encode(value);
-            facts.add(won ? verdict::stands : verdict::loses, shown(each.value), "at " + to_text(each.time),
+            facts.add(won ? verdict::stands : verdict::loses, shown(each.value), "at " + to_string(each.time),
                       {each.by});
         }
         for (const dot& each : supersedes) {

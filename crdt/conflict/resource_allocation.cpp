@@ -89,7 +89,7 @@ claims claims::read(byte_reader& in) {
     return made;
 }
 
-std::string to_text(const claims& shown) {
+std::string to_string(const claims& shown) {
     std::string text;
     for (const auto& [name, amount] : shown.amounts) {
         text += (text.empty() ? "" : ", ") + name + " " + std::to_string(amount);

@@ -30,7 +30,7 @@ struct claims {
     [[nodiscard]] static claims read(byte_reader& in);
 };
 
-[[nodiscard]] std::string to_text(const claims& shown);
+[[nodiscard]] std::string to_string(const claims& shown);
 
 struct resource_options {
     /// Units to distribute, at least 0. The entry "available" in the context's metadata overrides this number. If

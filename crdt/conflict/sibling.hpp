@@ -120,7 +120,7 @@ private:
 
     static void expect_equal(const sibling<Value>& a, const sibling<Value>& b) {
         if (encode(a) != encode(b)) {
-            throw_error(errc::invalid_operation, "expected one value for the dot " + to_text(a.by) +
+            throw_error(errc::invalid_operation, "expected one value for the dot " + to_string(a.by) +
                                                      ", found two: a replica that was restored from a backup "
                                                      "must start a new incarnation");
         }
@@ -163,23 +163,23 @@ struct context {
 
 namespace detail {
 
-// Hides the `to_text` functions of outer namespaces, so that only the value's own namespace is searched. An outer
+// Hides the `to_string` functions of outer namespaces, so that only the value's own namespace is searched. An outer
 // function could accept the value through an implicit conversion.
-void to_text();
+void to_string();
 
 template <class Value>
 concept has_text = requires(const Value& value) {
-    { to_text(value) } -> std::convertible_to<std::string>;
+    { to_string(value) } -> std::convertible_to<std::string>;
 };
 
 template <has_text Value>
 [[nodiscard]] std::string text_of(const Value& value) {
-    return to_text(value);
+    return to_string(value);
 }
 
 } // namespace detail
 
-/// Returns a value as readable text. Uses `to_text(value)` if the value's own namespace has such a function.
+/// Returns a value as readable text. Uses `to_string(value)` if the value's own namespace has such a function.
 template <byte_value Value>
 [[nodiscard]] std::string shown(const Value& value) {
     if constexpr (detail::has_text<Value>) {

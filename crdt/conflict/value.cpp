@@ -175,9 +175,9 @@ const char* name(value::kind kind) noexcept {
     return "unknown";
 }
 
-std::string to_text(const value& shown) {
+std::string to_string(const value& shown) {
     const auto plain = [](const value& each) {
-        return to_text(each);
+        return to_string(each);
     };
     if (const auto* const number = shown.as<std::int64_t>()) {
         return std::to_string(*number);
@@ -199,7 +199,7 @@ std::string to_text(const value& shown) {
     }
     return "{" +
            joined(*shown.as<value::map>(),
-                  [](const auto& each) { return quoted_text(each.first) + ": " + to_text(each.second); }) +
+                  [](const auto& each) { return quoted_text(each.first) + ": " + to_string(each.second); }) +
            "}";
 }
 

@@ -2,7 +2,7 @@
 //
 //   const value cart(value::map{{"tea", 2}, {"notes", value(value::list{"green", "loose"})}});
 //   if (const auto* const items = cart.as<value::map>()) { ... items->at("tea") ... }
-//   to_text(cart);                               // {"notes": ["green", "loose"], "tea": 2}
+//   to_string(cart);                               // {"notes": ["green", "loose"], "tea": 2}
 //
 // Values of different kinds are ordered by kind and never equal, not even the integer 1 and the real 1.0. To keep
 // equality, ordering and serialization consistent, -0.0 becomes 0.0, and all NaNs are one value that is greater than
@@ -106,6 +106,6 @@ private:
 [[nodiscard]] const char* name(value::kind kind) noexcept;
 
 /// Returns the value as readable text: like JSON, but with sets in {braces} and bytes in hexadecimal.
-[[nodiscard]] std::string to_text(const value& shown);
+[[nodiscard]] std::string to_string(const value& shown);
 
 } // namespace phoenix::crdt::conflict

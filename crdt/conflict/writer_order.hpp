@@ -47,7 +47,7 @@ template <byte_value Value>
 
 template <byte_value Value>
 [[nodiscard]] std::string write_text(const sibling<Value>& written) {
-    return to_text(written.by) + " at " + to_text(written.time);
+    return to_string(written.by) + " at " + to_string(written.time);
 }
 
 template <byte_value Value>

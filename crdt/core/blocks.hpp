@@ -16,12 +16,12 @@ class blocks {
 public:
     [[nodiscard]] std::size_t size() const noexcept { return size_; }
 
-    [[nodiscard]] Value& operator[](std::size_t place) noexcept {
-        return all_[place / length][place % length];
+    [[nodiscard]] Value& operator[](std::size_t index) noexcept {
+        return all_[index / length][index % length];
     }
 
-    [[nodiscard]] const Value& operator[](std::size_t place) const noexcept {
-        return all_[place / length][place % length];
+    [[nodiscard]] const Value& operator[](std::size_t index) const noexcept {
+        return all_[index / length][index % length];
     }
 
     Value& grow() {
@@ -31,9 +31,9 @@ public:
         return (*this)[size_++];
     }
 
-    /// The longest contiguous range of elements that starts at `place`.
-    [[nodiscard]] std::span<const Value> run_from(std::size_t place) const noexcept {
-        return {&(*this)[place], std::min(length - place % length, size_ - place)};
+    /// The longest contiguous range of elements that starts at `index`.
+    [[nodiscard]] std::span<const Value> run_from(std::size_t index) const noexcept {
+        return {&(*this)[index], std::min(length - index % length, size_ - index)};
     }
 
     void pop_back() { (*this)[--size_] = Value(); }

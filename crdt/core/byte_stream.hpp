@@ -29,7 +29,7 @@ class byte_writer {
 public:
     byte_writer() = default;
 
-    explicit byte_writer(large_strings how) noexcept : large_strings_(how) {}
+    explicit byte_writer(large_strings options) noexcept : large_strings_(options) {}
 
     // Defined out of line, because their code is slow to compile.
     byte_writer(const byte_writer& other);

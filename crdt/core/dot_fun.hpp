@@ -42,8 +42,8 @@ public:
     }
 
     [[nodiscard]] const Value* find(compact_dot d) const noexcept {
-        const auto place = lower_bound(d);
-        return place != entries_.end() && place->under == d ? &place->value : nullptr;
+        const auto index = lower_bound(d);
+        return index != entries_.end() && index->under == d ? &index->value : nullptr;
     }
 
     template <std::convertible_to<Value> Source = Value>
@@ -52,15 +52,15 @@ public:
             entries_.emplace_back(d, std::forward<Source>(value));
             return;
         }
-        const auto place = lower_bound(d);
-        PHOENIX_ASSERT(place == entries_.end() || place->under != d, "a dot is minted once", d.counter());
-        entries_.insert(place, entry(d, std::forward<Source>(value)));
+        const auto index = lower_bound(d);
+        PHOENIX_ASSERT(index == entries_.end() || index->under != d, "a dot is minted once", d.counter());
+        entries_.insert(index, entry(d, std::forward<Source>(value)));
     }
 
     void erase(compact_dot d) {
-        const auto place = lower_bound(d);
-        if (place != entries_.end() && place->under == d) {
-            entries_.erase(place);
+        const auto index = lower_bound(d);
+        if (index != entries_.end() && index->under == d) {
+            entries_.erase(index);
         }
     }
 

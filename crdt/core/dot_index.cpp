@@ -7,14 +7,14 @@
 
 namespace phoenix::crdt::detail {
 
-void sort_places(place_list& places) {
-    std::ranges::sort(places);
-    places.truncate(std::ranges::unique(places).begin());
+void sort_indices(index_list& indices) {
+    std::ranges::sort(indices);
+    indices.truncate(std::ranges::unique(indices).begin());
 }
 
 const std::uint32_t* dot_index::find_chapter(std::uint64_t number) const noexcept {
     return directory_.find(mix(number),
-                           [&](std::uint32_t place) { return chapters_[place].number == number; });
+                           [&](std::uint32_t index) { return chapters_[index].number == number; });
 }
 
 std::uint32_t dot_index::find(compact_dot d) const noexcept {
@@ -23,7 +23,7 @@ std::uint32_t dot_index::find(compact_dot d) const noexcept {
         return no_position;
     }
     const std::uint32_t where = chapters_[*found].pages[place_in_chapter(page_of(d))];
-    return where == no_position ? no_position : pages_[where][place_of(d)];
+    return where == no_position ? no_position : pages_[where][index_of(d)];
 }
 
 void dot_index::prefetch(compact_dot d) const noexcept {
@@ -35,27 +35,27 @@ void dot_index::prefetch(compact_dot d) const noexcept {
         detail::prefetch(&in.number);
         detail::prefetch(&in.pages_used);
         if (const std::uint32_t where = in.pages[place_in_chapter(page_of(d))]; where != no_position) {
-            detail::prefetch(&pages_[where][place_of(d)]);
+            detail::prefetch(&pages_[where][index_of(d)]);
         }
     }
 }
 
 void dot_index::open_page(std::uint64_t number) {
     const std::uint32_t* const found = find_chapter(chapter_of(number));
-    std::uint32_t place = 0;
+    std::uint32_t index = 0;
     if (found != nullptr) {
-        place = *found;
+        index = *found;
     } else {
         directory_.make_room();
-        place = chapters_.take();
-        chapter& made = chapters_[place];
+        index = chapters_.take();
+        chapter& made = chapters_[index];
         made.number = chapter_of(number);
         made.pages.fill(no_position);
         made.used.fill(0);
         made.pages_used = 0;
-        directory_.insert(mix(made.number), place);
+        directory_.insert(mix(made.number), index);
     }
-    chapter& in = chapters_[place];
+    chapter& in = chapters_[index];
     std::uint32_t& where = in.pages[place_in_chapter(number)];
     if (where == no_position) {
         where = pages_.take();
@@ -73,13 +73,13 @@ void dot_index::erase(compact_dot d) noexcept {
     if (found == nullptr) {
         return;
     }
-    const std::uint32_t place = *found;
-    chapter& in = chapters_[place];
+    const std::uint32_t index = *found;
+    chapter& in = chapters_[index];
     std::uint32_t& where = in.pages[place_in_chapter(number)];
-    if (where == no_position || pages_[where][place_of(d)] == no_position) {
+    if (where == no_position || pages_[where][index_of(d)] == no_position) {
         return;
     }
-    pages_[where][place_of(d)] = no_position;
+    pages_[where][index_of(d)] = no_position;
     if (--in.used[place_in_chapter(number)] > 0) {
         return;
     }
@@ -89,8 +89,8 @@ void dot_index::erase(compact_dot d) noexcept {
     pages_.give_back(where);
     where = no_position;
     if (--in.pages_used == 0) {
-        directory_.erase(mix(in.number), place);
-        chapters_.give_back(place);
+        directory_.erase(mix(in.number), index);
+        chapters_.give_back(index);
     }
 }
 

@@ -18,10 +18,10 @@
 namespace phoenix::crdt::detail {
 
 /// Positions of entries. Most deltas affect so few entries that the list needs no heap memory.
-using place_list = short_vector<std::uint32_t, 4>;
+using index_list = short_vector<std::uint32_t, 4>;
 
 /// Sorts places and removes duplicates.
-void sort_places(place_list& places);
+void sort_indices(index_list& indices);
 
 class dot_index {
 public:
@@ -46,9 +46,9 @@ public:
         if (page_of(d) != recent_number_) {
             open_page(page_of(d));
         }
-        std::uint32_t& place = (*recent_page_)[place_of(d)];
-        if (place == no_position) [[likely]] {
-            place = position;
+        std::uint32_t& index = (*recent_page_)[index_of(d)];
+        if (index == no_position) [[likely]] {
+            index = position;
             ++*recent_used_;
         }
     }
@@ -103,7 +103,7 @@ private:
 
     [[nodiscard]] static std::uint64_t page_of(compact_dot d) noexcept { return d.word() >> page_bits; }
 
-    [[nodiscard]] static std::size_t place_of(compact_dot d) noexcept { return d.word() & (page_size - 1); }
+    [[nodiscard]] static std::size_t index_of(compact_dot d) noexcept { return d.word() & (page_size - 1); }
 
     [[nodiscard]] static std::uint64_t chapter_of(std::uint64_t page) noexcept {
         return page >> chapter_bits;

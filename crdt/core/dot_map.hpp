@@ -67,8 +67,8 @@ public:
     [[nodiscard]] const entry& front() const noexcept { return entries_.front(); }
 
     [[nodiscard]] const Store* find(sought<Key> key) const {
-        const std::uint32_t place = entries_.find(key);
-        return place == no_position ? nullptr : &entries_.at(place).store;
+        const std::uint32_t index = entries_.find(key);
+        return index == no_position ? nullptr : &entries_.at(index).store;
     }
 
     [[nodiscard]] bool contains(sought<Key> key) const { return entries_.find(key) != no_position; }
@@ -94,7 +94,7 @@ public:
         expect_idle();
         const auto found = entries_.find_or_add(key);
         const busy_here busy(*this);
-        update_at(found.here.store, found.place, changes, std::forward<Change>(change));
+        update_at(found.here.store, found.index, changes, std::forward<Change>(change));
         entries_.tidy();
     }
 
@@ -123,7 +123,7 @@ public:
         }
         mine = Store(only);
         ++present_;
-        entries_.index_dot(only, found.place);
+        entries_.index_dot(only, found.index);
     }
 
     /// Like replace(), for a map that was just constructed.
@@ -142,19 +142,19 @@ public:
         } else {
             found.here.store.insert(d);
         }
-        entries_.index_dot(d, found.place);
+        entries_.index_dot(d, found.index);
     }
 
     /// If the key is present, calls gone(dot) for each of its dots, then removes the key and the dots.
     template <class Gone>
     void erase(sought<Key> key, dot_changes& changes, Gone&& gone) {
         expect_idle();
-        const std::uint32_t place = entries_.find(key);
-        if (place != no_position) {
-            Store& mine = entries_.at(place).store;
+        const std::uint32_t index = entries_.find(key);
+        if (index != no_position) {
+            Store& mine = entries_.at(index).store;
             changes.removed.make_room_for(mine);
             mine.for_each_dot(gone);
-            update_at(mine, place, changes, [&](Store& store) { store.clear(changes); });
+            update_at(mine, index, changes, [&](Store& store) { store.clear(changes); });
             entries_.tidy();
         }
     }
@@ -175,10 +175,10 @@ public:
     {
         expect_idle();
         // Backwards, because in a small map the last entry takes the place of a removed one.
-        for (auto place = static_cast<std::uint32_t>(entries_.places()); place-- > 0;) {
-            Store& mine = entries_.at(place).store;
+        for (auto index = static_cast<std::uint32_t>(entries_.indices()); index-- > 0;) {
+            Store& mine = entries_.at(index).store;
             if (!mine.empty()) {
-                update_at(mine, place, changes, [&](Store& store) { store.compact(stable, changes); });
+                update_at(mine, index, changes, [&](Store& store) { store.compact(stable, changes); });
             }
         }
         entries_.tidy();
@@ -215,10 +215,10 @@ public:
             };
             if (any_new) {
                 const auto found = entries_.find_or_add(each.key);
-                update_at(found.here.store, found.place, changes, take);
-            } else if (const std::uint32_t place = entries_.find(each.key); place != no_position) {
+                update_at(found.here.store, found.index, changes, take);
+            } else if (const std::uint32_t index = entries_.find(each.key); index != no_position) {
                 // Their entry has no new dots, so do not create an entry that would have to be removed again.
-                update_at(entries_.at(place).store, place, changes, take);
+                update_at(entries_.at(index).store, index, changes, take);
             }
         }
         if (drops_later) {
@@ -237,9 +237,9 @@ public:
         };
         if (entries_.prefers_index(wanted.count())) {
             const slot_map to_mine(slots, wanted.slot_count());
-            for (const std::uint32_t place :
-                 entries_.places_of(wanted, to_mine, [](compact_dot) { return true; })) {
-                keep(entries_.at(place));
+            for (const std::uint32_t index :
+                 entries_.indices_of(wanted, to_mine, [](compact_dot) { return true; })) {
+                keep(entries_.at(index));
             }
             return kept;
         }
@@ -326,35 +326,35 @@ private:
     }
 
     template <class Change>
-    void update_at(Store& store, std::uint32_t place, dot_changes& changes, Change&& change) {
+    void update_at(Store& store, std::uint32_t index, dot_changes& changes, Change&& change) {
         const auto mark = changes.now();
         const bool was_present = is_present(store);
         try {
             change(store);
         } catch (...) {
-            settle(store, place, changes, mark, was_present);
+            settle(store, index, changes, mark, was_present);
             throw;
         }
-        settle(store, place, changes, mark, was_present);
+        settle(store, index, changes, mark, was_present);
     }
 
     /// Updates the index with the changes since `mark`, and removes the entry if its store is empty.
-    [[gnu::always_inline]] void settle(const Store& store, std::uint32_t place, const dot_changes& changes,
+    [[gnu::always_inline]] void settle(const Store& store, std::uint32_t index, const dot_changes& changes,
                                        dot_changes::mark mark, bool was_present) {
         present_ += is_present(store);
         present_ -= was_present;
         if (entries_.has_dot_index()) {
-            index_changes(place, changes, mark);
+            index_changes(index, changes, mark);
         }
         if (store.empty()) {
-            entries_.take_out(place);
+            entries_.take_out(index);
         }
     }
 
-    void index_changes(std::uint32_t place, const dot_changes& changes, dot_changes::mark mark) noexcept {
+    void index_changes(std::uint32_t index, const dot_changes& changes, dot_changes::mark mark) noexcept {
         // Additions come first: a dot that was added and removed in the same update is in both lists.
         for (std::size_t i = mark.added; i < changes.added.size(); ++i) {
-            entries_.index_dot(changes.added[i], place);
+            entries_.index_dot(changes.added[i], index);
         }
         for (std::size_t i = mark.removed; i < changes.removed.size(); ++i) {
             entries_.unindex_dot(changes.removed[i]);
@@ -362,23 +362,23 @@ private:
     }
 
     /// If `theirs` lacks the key of this entry, removes from the entry all dots that `theirs` has seen.
-    void drop_at(std::uint32_t place, const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
-        entry& each = entries_.at(place);
+    void drop_at(std::uint32_t index, const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
+        entry& each = entries_.at(index);
         if (theirs.entries_.find(each.key) == no_position) {
             const Store nothing;
-            update_at(each.store, place, changes, [&](Store& mine) { mine.join(nothing, scope, changes); });
+            update_at(each.store, index, changes, [&](Store& mine) { mine.join(nothing, scope, changes); });
         }
     }
 
     /// Scans all entries, and calls drop_at() for each entry that holds a dot seen by `theirs`.
     void drop_removed(const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
         // Backwards, because in a small map the last entry takes the place of a removed one.
-        for (auto place = static_cast<std::uint32_t>(entries_.places()); place-- > 0;) {
+        for (auto index = static_cast<std::uint32_t>(entries_.indices()); index-- > 0;) {
             bool any = false;
-            entries_.at(place).store.for_each_dot(
+            entries_.at(index).store.for_each_dot(
                 [&](compact_dot each) { any = any || scope.they_saw(each); });
             if (any) {
-                drop_at(place, theirs, scope, changes);
+                drop_at(index, theirs, scope, changes);
             }
         }
     }
@@ -393,8 +393,8 @@ private:
         const auto both_saw = [&](compact_dot each) {
             return scope.we_saw(each);
         };
-        for (const std::uint32_t place : entries_.places_of(scope.theirs(), scope.to_mine(), both_saw)) {
-            drop_at(place, theirs, scope, changes);
+        for (const std::uint32_t index : entries_.indices_of(scope.theirs(), scope.to_mine(), both_saw)) {
+            drop_at(index, theirs, scope, changes);
         }
     }
 

@@ -22,11 +22,11 @@ bool has_duplicates(std::span<compact_dot> dots) {
     if (dots.size() > 32 && highest.word() - lowest.word() < 64 * dots.size()) {
         std::vector<bool> is_seen(highest.word() - lowest.word() + 1);
         for (const compact_dot each : dots) {
-            const std::uint64_t place = each.word() - lowest.word();
-            if (is_seen[place]) {
+            const std::uint64_t index = each.word() - lowest.word();
+            if (is_seen[index]) {
                 return true;
             }
-            is_seen[place] = true;
+            is_seen[index] = true;
         }
         return false;
     }

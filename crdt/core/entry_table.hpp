@@ -81,7 +81,7 @@ public:
         void enter(std::span<const entry> run) noexcept {
             at_ = run.data();
             run_end_ = at_ + run.size();
-            places_seen_ += run.size();
+            indices_seen_ += run.size();
         }
 
         void skip_holes() noexcept {
@@ -92,11 +92,11 @@ public:
                 if (at_ != run_end_) {
                     return;
                 }
-                if (places_seen_ == of_->places()) {
+                if (indices_seen_ == of_->indices()) {
                     at_ = nullptr;
                     return;
                 }
-                enter(of_->tables_->entries.run_from(places_seen_));
+                enter(of_->tables_->entries.run_from(indices_seen_));
             }
         }
 
@@ -104,13 +104,13 @@ public:
         /// The current entry, or null at the end; and the end of the contiguous range that contains this entry.
         const entry* at_ = nullptr;
         const entry* run_end_ = nullptr;
-        std::size_t places_seen_ = 0;
+        std::size_t indices_seen_ = 0;
     };
 
     /// Returned by find_or_add(). A new key's store is empty: fill it, or call take_out(), before adding the next key.
     struct added {
         entry& here;
-        std::uint32_t place;
+        std::uint32_t index;
         bool is_new;
     };
 
@@ -155,16 +155,16 @@ public:
     [[nodiscard]] const entry& front() const noexcept { return tables_ == nullptr ? few_.front() : *begin(); }
 
     /// Number of places, including holes.
-    [[nodiscard]] std::size_t places() const noexcept {
+    [[nodiscard]] std::size_t indices() const noexcept {
         return tables_ != nullptr ? tables_->entries.size() : few_.size();
     }
 
-    [[nodiscard, gnu::always_inline]] entry& at(std::size_t place) noexcept {
-        return tables_ != nullptr ? tables_->entries[place] : few_[place];
+    [[nodiscard, gnu::always_inline]] entry& at(std::size_t index) noexcept {
+        return tables_ != nullptr ? tables_->entries[index] : few_[index];
     }
 
-    [[nodiscard]] const entry& at(std::size_t place) const noexcept {
-        return tables_ != nullptr ? tables_->entries[place] : few_[place];
+    [[nodiscard]] const entry& at(std::size_t index) const noexcept {
+        return tables_ != nullptr ? tables_->entries[index] : few_[index];
     }
 
     [[nodiscard, gnu::always_inline]] std::uint32_t find(sought<Key> key) const {
@@ -185,8 +185,8 @@ public:
             tables_->by_key.prefetch(hashes[count++]);
         }
         for (std::size_t i = 0; i < count; ++i) {
-            (void)tables_->by_key.find(hashes[i], [&](std::uint32_t place) {
-                detail::prefetch(&tables_->entries[place]);
+            (void)tables_->by_key.find(hashes[i], [&](std::uint32_t index) {
+                detail::prefetch(&tables_->entries[index]);
                 return true;
             });
         }
@@ -196,8 +196,8 @@ public:
     [[nodiscard]] added find_or_add(sought<Key> key) {
         if (tables_ != nullptr) {
             const std::uint64_t hash = hash_of(key);
-            const std::uint32_t place = tables_->find(key, hash);
-            return place != no_position ? added{tables_->entries[place], place, false}
+            const std::uint32_t index = tables_->find(key, hash);
+            return index != no_position ? added{tables_->entries[index], index, false}
                                         : add_to_tables(Key(key), hash);
         }
         const std::uint32_t found = find(key);
@@ -215,22 +215,22 @@ public:
     entry& add(Key key, Store&& store) {
         const added made = insert(std::move(key));
         made.here.store = std::move(store);
-        made.here.store.for_each_dot([&](compact_dot each) { index_dot(each, made.place); });
+        made.here.store.for_each_dot([&](compact_dot each) { index_dot(each, made.index); });
         return made.here;
     }
 
     /// Removes an entry whose store has become empty. In a plain array, the last entry takes its place.
-    void take_out(std::uint32_t place) {
+    void take_out(std::uint32_t index) {
         if (tables_ == nullptr) {
-            if (place + 1 < few_.size()) {
-                few_[place] = std::move(few_.back());
+            if (index + 1 < few_.size()) {
+                few_[index] = std::move(few_.back());
             }
             few_.pop_back();
         } else {
-            entry& gone = tables_->entries[place];
-            tables_->by_key.erase(hash_of(gone.key), place);
+            entry& gone = tables_->entries[index];
+            tables_->by_key.erase(hash_of(gone.key), index);
             gone = entry{};
-            tables_->list_hole(place);
+            tables_->list_hole(index);
         }
         --size_;
     }
@@ -238,9 +238,9 @@ public:
     [[nodiscard]] bool has_dot_index() const noexcept { return tables_ != nullptr && tables_->has_dots; }
 
     /// Call index_dot() for each dot that was added to an entry, and unindex_dot() for each dot that was removed.
-    void index_dot(compact_dot d, std::uint32_t place) noexcept {
+    void index_dot(compact_dot d, std::uint32_t index) noexcept {
         if (has_dot_index()) {
-            tables_->insert_dot(d, place);
+            tables_->insert_dot(d, index);
         }
     }
 
@@ -266,17 +266,17 @@ public:
     /// Returns the places of the entries that hold one of `dots`. Each dot is first translated with `to_mine`, and is
     /// skipped unless `wanted(dot)` is true. Precondition: prefers_index() returned true.
     template <class Wanted>
-    [[nodiscard]] place_list places_of(const causal_context& dots, const slot_map& to_mine,
+    [[nodiscard]] index_list indices_of(const causal_context& dots, const slot_map& to_mine,
                                        Wanted&& wanted) const {
-        place_list found;
+        index_list found;
         for_each_translated(dots, to_mine, [&](compact_dot each) {
-            const std::uint32_t place = wanted(each) ? tables_->by_dot.find(each) : no_position;
-            if (place != no_position) {
-                found.push_back(place);
+            const std::uint32_t index = wanted(each) ? tables_->by_dot.find(each) : no_position;
+            if (index != no_position) {
+                found.push_back(index);
             }
         });
         if (found.size() > 1) {
-            sort_places(found);
+            sort_indices(found);
         }
         return found;
     }
@@ -313,28 +313,28 @@ private:
         ~tables();
 
         [[nodiscard, gnu::always_inline]] std::uint32_t find(sought<Key> key, std::uint64_t hash) const {
-            return by_key.find(hash, [&](std::uint32_t place) { return entries[place].key == key; });
+            return by_key.find(hash, [&](std::uint32_t index) { return entries[index].key == key; });
         }
 
-        void insert_dot(compact_dot d, std::uint32_t place) noexcept {
+        void insert_dot(compact_dot d, std::uint32_t index) noexcept {
             try {
-                by_dot.insert(d, place);
+                by_dot.insert(d, index);
             } catch (const std::bad_alloc&) {
                 by_dot = dot_index();
                 has_dots = false;
             }
         }
 
-        void list_hole(std::uint32_t place) noexcept {
+        void list_hole(std::uint32_t index) noexcept {
             try {
-                holes.push_back(place);
+                holes.push_back(index);
             } catch (const std::bad_alloc&) {
                 // The hole stays unused until the next rebuild.
             }
         }
 
         blocks<entry> entries;
-        place_index by_key;
+        position_index by_key;
         dot_index by_dot;
         std::vector<std::uint32_t> holes;
         bool has_dots = false;
@@ -366,9 +366,9 @@ private:
 
     [[nodiscard]] std::uint32_t scan(sought<Key> key) const {
         const std::span<const entry> all = few_;
-        for (std::uint32_t place = 0; place < all.size(); ++place) {
-            if (all[place].key == key) {
-                return place;
+        for (std::uint32_t index = 0; index < all.size(); ++index) {
+            if (all[index].key == key) {
+                return index;
             }
         }
         return no_position;
@@ -389,24 +389,24 @@ private:
     [[nodiscard, gnu::always_inline]] added add_to_tables(Key&& key, std::uint64_t hash) {
         tables& in = *tables_;
         const bool appends = in.holes.empty();
-        const std::uint32_t place = appends ? next_place() : in.holes.back();
-        in.by_key.make_room(std::size_t{place} + 1);
-        entry& here = appends ? in.entries.grow() : in.entries[place];
+        const std::uint32_t index = appends ? next_index() : in.holes.back();
+        in.by_key.make_room(std::size_t{index} + 1);
+        entry& here = appends ? in.entries.grow() : in.entries[index];
         here.key = std::move(key);
         if (!appends) {
             in.holes.pop_back();
         }
-        in.by_key.insert(hash, place);
+        in.by_key.insert(hash, index);
         ++size_;
-        return {here, place, true};
+        return {here, index, true};
     }
 
-    [[nodiscard]] std::uint32_t next_place() const {
-        const std::size_t place = tables_->entries.size();
-        if (place >= no_position) [[unlikely]] {
+    [[nodiscard]] std::uint32_t next_index() const {
+        const std::size_t index = tables_->entries.size();
+        if (index >= no_position) [[unlikely]] {
             refuse_more_keys();
         }
-        return static_cast<std::uint32_t>(place);
+        return static_cast<std::uint32_t>(index);
     }
 
     [[noreturn]] static void refuse_more_keys() {
@@ -415,8 +415,8 @@ private:
 
     [[gnu::noinline]] void index_dots() noexcept {
         tables_->has_dots = true;
-        for (std::uint32_t place = 0; place < tables_->entries.size() && tables_->has_dots; ++place) {
-            tables_->entries[place].store.for_each_dot([&](compact_dot each) { index_dot(each, place); });
+        for (std::uint32_t index = 0; index < tables_->entries.size() && tables_->has_dots; ++index) {
+            tables_->entries[index].store.for_each_dot([&](compact_dot each) { index_dot(each, index); });
         }
     }
 
@@ -425,9 +425,9 @@ private:
     [[gnu::noinline]] void rebuild() {
         const auto for_each_entry = [this](auto&& visit) {
             std::uint32_t to = 0;
-            const std::size_t count = places();
-            for (std::size_t place = 0; place < count; ++place) {
-                if (entry& each = at(place); !each.store.empty()) {
+            const std::size_t count = indices();
+            for (std::size_t index = 0; index < count; ++index) {
+                if (entry& each = at(index); !each.store.empty()) {
                     visit(each, to++);
                 }
             }

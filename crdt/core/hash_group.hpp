@@ -1,4 +1,4 @@
-// The metadata of 12 slots of a place_index: one byte of each slot's hash. All 12 bytes are compared at once.
+// The metadata of 12 slots of a position_index: one byte of each slot's hash. All 12 bytes are compared at once.
 #pragma once
 
 #include <array>

@@ -34,8 +34,8 @@ public:
         }
         const std::uint32_t tag = tag_of(hash);
         for (std::size_t at = home_of(tag); slots_[at].tag != 0; at = next(at)) {
-            if (slots_[at].tag == tag && is_sought(slots_[at].place)) {
-                return &slots_[at].place;
+            if (slots_[at].tag == tag && is_sought(slots_[at].index)) {
+                return &slots_[at].index;
             }
         }
         return nullptr;
@@ -49,16 +49,16 @@ public:
     }
 
     /// Reserves memory, so that inserting `places` more places cannot throw.
-    void make_room(std::size_t places = 1) {
-        if (size_ + places > room_) [[unlikely]] {
-            resize(size_ + places);
+    void make_room(std::size_t indices = 1) {
+        if (size_ + indices > room_) [[unlikely]] {
+            resize(size_ + indices);
         }
     }
 
     /// Preconditions: make_room() was called, and the place is absent.
-    void insert(std::uint64_t hash, Place place) noexcept {
+    void insert(std::uint64_t hash, Place index) noexcept {
         const std::uint32_t tag = tag_of(hash);
-        slots_[free_slot(tag)] = {tag, place};
+        slots_[free_slot(tag)] = {tag, index};
         ++size_;
     }
 
@@ -73,24 +73,24 @@ public:
         const std::uint32_t tag = tag_of(hash);
         std::size_t at = home_of(tag);
         for (; slots_[at].tag != 0; at = next(at)) {
-            if (slots_[at].tag == tag && is_sought(slots_[at].place)) {
-                return slots_[at].place;
+            if (slots_[at].tag == tag && is_sought(slots_[at].index)) {
+                return slots_[at].index;
             }
         }
         if (size_ == room_) [[unlikely]] {
             resize(size_ + 1);
             at = free_slot(tag);
         }
-        const Place place = add();
-        slots_[at] = {tag, place};
+        const Place index = add();
+        slots_[at] = {tag, index};
         ++size_;
-        return place;
+        return index;
     }
 
     /// Precondition: the place is present.
-    void erase(std::uint64_t hash, const Place& place) noexcept {
+    void erase(std::uint64_t hash, const Place& index) noexcept {
         std::size_t hole = home_of(tag_of(hash));
-        while (slots_[hole].place != place) {
+        while (slots_[hole].index != index) {
             hole = next(hole);
         }
         // Close the hole: move each later entry back if its probe sequence crosses the hole.
@@ -115,7 +115,7 @@ private:
     struct slot {
         /// Upper half of the hash, with the lowest bit set; 0 marks an empty slot.
         std::uint32_t tag = 0;
-        Place place{};
+        Place index{};
     };
 
     static constexpr std::size_t least_slots = 16;
@@ -139,9 +139,9 @@ private:
         return at;
     }
 
-    [[gnu::noinline]] void resize(std::size_t places) {
+    [[gnu::noinline]] void resize(std::size_t indices) {
         // The load factor is at most 4/5.
-        const std::size_t count = std::max(least_slots, std::bit_ceil(places + places / 4 + 1));
+        const std::size_t count = std::max(least_slots, std::bit_ceil(indices + indices / 4 + 1));
         const std::vector<slot> before = std::exchange(slots_, std::vector<slot>(count));
         mask_ = count - 1;
         shift_ = 32 - std::countr_zero(count);

@@ -155,9 +155,9 @@ public:
             }
             reserve(2);
         }
-        const auto [place, is_new] = many_->insert(added);
+        const auto [index, is_new] = many_->insert(added);
         // Safe: the set's entries are not const objects. The set returns them as const only to protect their keys.
-        return {const_cast<Entry&>(*place), is_new};
+        return {const_cast<Entry&>(*index), is_new};
     }
 
     bool erase(sought<Key> key) {

@@ -62,9 +62,9 @@ public:
 
     [[nodiscard]] const Value* only() const noexcept { return has_one_ ? &one_ : nullptr; }
 
-    [[nodiscard]] Value& operator[](std::size_t place) noexcept { return begin()[place]; }
+    [[nodiscard]] Value& operator[](std::size_t index) noexcept { return begin()[index]; }
 
-    [[nodiscard]] const Value& operator[](std::size_t place) const noexcept { return begin()[place]; }
+    [[nodiscard]] const Value& operator[](std::size_t index) const noexcept { return begin()[index]; }
 
     [[nodiscard]] Value& front() noexcept { return *begin(); }
 
@@ -102,12 +102,12 @@ public:
     }
 
     void insert(const_iterator before, Value added) {
-        const auto place = before - begin();
+        const auto index = before - begin();
         if (empty()) {
             push_back(std::move(added));
         } else {
             list& all = spread();
-            all.insert(all.begin() + place, std::move(added));
+            all.insert(all.begin() + index, std::move(added));
         }
     }
 

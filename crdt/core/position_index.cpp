@@ -13,9 +13,9 @@ std::size_t room_in(std::size_t groups) noexcept {
 }
 
 /// The capacities are 10, 20, 50, 100, 200, 400 and so on: close to those of boost::unordered_flat_set.
-std::size_t groups_for(std::size_t places) noexcept {
+std::size_t groups_for(std::size_t indices) noexcept {
     std::size_t groups = 1;
-    while (room_in(groups) < places) {
+    while (room_in(groups) < indices) {
         groups = groups == 2 ? 5 : 2 * groups;
     }
     return groups;
@@ -23,18 +23,18 @@ std::size_t groups_for(std::size_t places) noexcept {
 
 } // namespace
 
-place_index::place_index(std::size_t places)
-    : count_(groups_for(places)), room_(room_in(count_)),
+position_index::position_index(std::size_t indices)
+    : count_(groups_for(indices)), room_(room_in(count_)),
       groups_(std::make_unique_for_overwrite<group_line[]>(count_)),
       tags_(std::make_unique_for_overwrite<std::uint32_t[]>(room_)) {}
 
-void place_index::erase(std::uint64_t hash, std::uint32_t place) noexcept {
+void position_index::erase(std::uint64_t hash, std::uint32_t position) noexcept {
     const std::uint32_t tag = tag_of(hash);
     for (probe at{home_of(tag)};; advance(at)) {
         hash_group& group = groups_[at.group];
         for (auto left = group.matching(hash_group::fingerprint_of(tag)); left != 0; left &= left - 1) {
             const std::size_t slot = hash_group::first_of(left);
-            if (place_at(at.group, slot) == place) {
+            if (position_at(at.group, slot) == position) {
                 group.set(slot, hash_group::fingerprint::none);
                 return;
             }
@@ -43,17 +43,17 @@ void place_index::erase(std::uint64_t hash, std::uint32_t place) noexcept {
     }
 }
 
-void place_index::prefetch_tags(std::size_t group) const noexcept {
+void position_index::prefetch_tags(std::size_t group) const noexcept {
     for (auto left = groups_[group].used(); left != 0; left &= left - 1) {
-        detail::prefetch(&tags_[place_at(group, hash_group::first_of(left))]);
+        detail::prefetch(&tags_[position_at(group, hash_group::first_of(left))]);
     }
 }
 
-void place_index::grow(std::size_t places) {
+void position_index::grow(std::size_t indices) {
     // The tags of a group are scattered. Prefetch them, unless the table is small enough to be cached anyway.
     constexpr std::size_t least_prefetched = 128 << 10;
     constexpr std::size_t groups_ahead = 2;
-    place_index made(places);
+    position_index made(indices);
     std::memcpy(made.tags_.get(), tags_.get(), room_ * sizeof tags_[0]);
     // Count the used slots separately: reading a group right after a write to one of its bytes stalls the CPU.
     std::vector<std::uint8_t> filled(made.count_);
@@ -62,14 +62,14 @@ void place_index::grow(std::size_t places) {
             prefetch_tags(group + groups_ahead);
         }
         for (auto left = groups_[group].used(); left != 0; left &= left - 1) {
-            const std::uint32_t place = place_at(group, hash_group::first_of(left));
-            const std::uint32_t tag = tags_[place];
+            const std::uint32_t position = position_at(group, hash_group::first_of(left));
+            const std::uint32_t tag = tags_[position];
             probe at{made.home_of(tag)};
             while (filled[at.group] == hash_group::slots) [[unlikely]] {
                 made.groups_[at.group].add_overflow();
                 made.advance(at);
             }
-            made.fill(at.group, filled[at.group]++, tag, place);
+            made.fill(at.group, filled[at.group]++, tag, position);
         }
     }
     *this = std::move(made);

@@ -1,6 +1,6 @@
 // A hash table that maps a key's hash to the key's place: its index in the caller's array. The caller compares the keys.
 //
-//   place_index by_key(entries.size());
+//   position_index by_key(entries.size());
 //   by_key.insert(hash, place);
 //   by_key.find(hash, [&](std::uint32_t each) { return entries[each].key == key; });   // the place, or no_position
 //
@@ -25,10 +25,10 @@ namespace phoenix::crdt::detail {
 
 inline constexpr std::uint32_t no_position = 0xffff'ffff;
 
-class place_index {
+class position_index {
 public:
     /// Creates an index with room for at least the places below `places`.
-    explicit place_index(std::size_t places);
+    explicit position_index(std::size_t indices);
 
     /// Searches the places that may have this hash. Returns the first for which `is_sought(place)` is true, or
     /// `no_position`.
@@ -39,9 +39,9 @@ public:
         // Only the two common outcomes are inline. Shorter code lets the CPU overlap the cache misses of more lookups.
         const hash_group::slot_mask candidates = groups_[home].matching(hash_group::fingerprint_of(tag));
         if (candidates != 0) {
-            const std::uint32_t place = place_at(home, hash_group::first_of(candidates));
-            if (is_sought(place)) [[likely]] {
-                return place;
+            const std::uint32_t position = position_at(home, hash_group::first_of(candidates));
+            if (is_sought(position)) [[likely]] {
+                return position;
             }
         } else if (!groups_[home].has_overflow()) [[likely]] {
             return no_position;
@@ -53,14 +53,14 @@ public:
     void prefetch(std::uint64_t hash) const noexcept { detail::prefetch(&groups_[home_of(tag_of(hash))]); }
 
     /// Reserves memory for all places below `places`.
-    void make_room(std::size_t places) {
-        if (places > room_) [[unlikely]] {
-            grow(places);
+    void make_room(std::size_t indices) {
+        if (indices > room_) [[unlikely]] {
+            grow(indices);
         }
     }
 
     /// Preconditions: there is room for the place, and the place is absent.
-    [[gnu::always_inline]] void insert(std::uint64_t hash, std::uint32_t place) noexcept {
+    [[gnu::always_inline]] void insert(std::uint64_t hash, std::uint32_t position) noexcept {
         const std::uint32_t tag = tag_of(hash);
         probe at{home_of(tag)};
         hash_group::slot_mask unused = groups_[at.group].unused();
@@ -69,17 +69,17 @@ public:
             advance(at);
             unused = groups_[at.group].unused();
         }
-        fill(at.group, hash_group::first_of(unused), tag, place);
-        tags_[place] = tag;
+        fill(at.group, hash_group::first_of(unused), tag, position);
+        tags_[position] = tag;
     }
 
     /// Precondition: the place is present.
-    void erase(std::uint64_t hash, std::uint32_t place) noexcept;
+    void erase(std::uint64_t hash, std::uint32_t position) noexcept;
 
 private:
     struct alignas(64) group_line : hash_group {
         /// The place in each slot; uninitialized for a free slot.
-        std::array<std::uint32_t, slots> places;
+        std::array<std::uint32_t, slots> indices;
     };
 
     static_assert(sizeof(group_line) == 64);
@@ -104,8 +104,8 @@ private:
         ++at.step;
     }
 
-    [[nodiscard]] std::uint32_t place_at(std::size_t group, std::size_t slot) const noexcept {
-        return groups_[group].places[slot];
+    [[nodiscard]] std::uint32_t position_at(std::size_t group, std::size_t slot) const noexcept {
+        return groups_[group].indices[slot];
     }
 
     /// The general case of find(). All groups may have overflowed, so the search also stops after visiting them all.
@@ -114,9 +114,9 @@ private:
         for (probe at{home_of(tag)};; advance(at)) {
             const hash_group& group = groups_[at.group];
             for (auto left = group.matching(hash_group::fingerprint_of(tag)); left != 0; left &= left - 1) {
-                const std::uint32_t place = place_at(at.group, hash_group::first_of(left));
-                if (is_sought(place)) {
-                    return place;
+                const std::uint32_t position = position_at(at.group, hash_group::first_of(left));
+                if (is_sought(position)) {
+                    return position;
                 }
             }
             if (!group.has_overflow() || at.step + 1 == count_) {
@@ -125,13 +125,13 @@ private:
         }
     }
 
-    void fill(std::size_t group, std::size_t slot, std::uint32_t tag, std::uint32_t place) noexcept {
+    void fill(std::size_t group, std::size_t slot, std::uint32_t tag, std::uint32_t position) noexcept {
         groups_[group].set(slot, hash_group::fingerprint_of(tag));
-        groups_[group].places[slot] = place;
+        groups_[group].indices[slot] = position;
     }
 
     void prefetch_tags(std::size_t group) const noexcept;
-    void grow(std::size_t places);
+    void grow(std::size_t indices);
 
     /// The number of groups.
     std::size_t count_;

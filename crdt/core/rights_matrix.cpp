@@ -88,13 +88,13 @@ void rights_matrix::write(byte_writer& out) const {
         out.write_varint(total[spent]);
         previous = &each;
     }
-    const auto place = [&](const replica_id& replica) {
+    const auto index = [&](const replica_id& replica) {
         return static_cast<std::uint64_t>(std::ranges::lower_bound(all, replica) - all.begin());
     };
     out.write_varint(given_.size());
     for (const auto& each : given_) {
-        out.write_varint(place(each.key.first));
-        out.write_varint(place(each.key.second));
+        out.write_varint(index(each.key.first));
+        out.write_varint(index(each.key.second));
         out.write_varint(each.total[0]);
     }
 }

@@ -14,7 +14,7 @@ bool dot_less(compact_dot a, compact_dot b, const causal_context& context) noexc
 } // namespace
 
 void sequence_tree::add(const sequence_span& added, const causal_context& context) {
-    const place parent = find(added.parent);
+    const position parent = find(added.parent);
     if (parent.node != none && extend(parent, added)) {
         if (nodes_[parent.node].placed) {
             release(added.slot(), added.counters(), context);
@@ -31,7 +31,7 @@ void sequence_tree::add(const sequence_span& added, const causal_context& contex
 }
 
 /// Extends the parent's span if the new elements continue it, as in continued typing. Otherwise returns false.
-bool sequence_tree::extend(place parent, const sequence_span& added) {
+bool sequence_tree::extend(position parent, const sequence_span& added) {
     node& mine = nodes_[parent.node];
     if (!added.continues() || parent.offset + 1 != mine.span.length || mine.span.live != added.live) {
         return false;
@@ -55,7 +55,7 @@ sequence_span sequence_tree::insert(std::uint64_t index, compact_dot first, std:
     // If the left origin has no right child, the new element becomes its right child. Otherwise, the new element
     // becomes a left child of the right origin. Either way, it ends up between the two origins.
     sequence_span span{first, length, compact_dot(0, 0), tree_side::right, true};
-    place before;
+    position before;
     node_index after = none;
     if (index == 0) {
         after = this->first();
@@ -119,7 +119,7 @@ void sequence_tree::join_next(node_index at) {
         return;
     }
     node& mine = nodes_[at];
-    const place follower = find(mine.span.at(mine.span.length));
+    const position follower = find(mine.span.at(mine.span.length));
     if (follower.node == none) {
         return;
     }
@@ -138,7 +138,7 @@ void sequence_tree::join_next(node_index at) {
     free_node(follower.node);
 }
 
-void sequence_tree::erase_part(place from, std::uint64_t length) {
+void sequence_tree::erase_part(position from, std::uint64_t length) {
     node_index here = from.node;
     if (from.offset > 0) {
         here = split(here, from.offset);
@@ -158,7 +158,7 @@ void sequence_tree::erase_part(place from, std::uint64_t length) {
 }
 
 /// Places a node in the list. Precondition: the parent is in the list, or is the root (`parent.node` is none).
-void sequence_tree::put(node_index added, place parent, const causal_context& context) {
+void sequence_tree::put(node_index added, position parent, const causal_context& context) {
     node& mine = nodes_[added];
     if (parent.node == none) {
         mine.right_depth = 1;
@@ -176,7 +176,7 @@ void sequence_tree::put(node_index added, place parent, const causal_context& co
     }
 }
 
-void sequence_tree::put_right(node_index added, place parent, const causal_context& context) {
+void sequence_tree::put_right(node_index added, position parent, const causal_context& context) {
     const compact_dot mine = nodes_[added].span.first;
     const std::uint64_t depth = nodes_[added].right_depth + nodes_[added].left_depth;
     // Visit the parent's right children from last to first. previous_of() skips the other nodes of the
@@ -205,7 +205,7 @@ void sequence_tree::put_right(node_index added, place parent, const causal_conte
     insert_after(parent.node, added);
 }
 
-void sequence_tree::put_left(node_index added, place parent, const causal_context& context) {
+void sequence_tree::put_left(node_index added, position parent, const causal_context& context) {
     if (parent.offset > 0) {
         // An element inside a span has no left children, because a left child splits the span.
         insert_before(split(parent.node, parent.offset), added);

@@ -284,16 +284,16 @@ sequence_tree::previous_of<sequence_tree::measure::depth>(node_index, std::uint6
 template sequence_tree::node_index
 sequence_tree::previous_of<sequence_tree::measure::left_depth>(node_index, std::uint64_t) const noexcept;
 
-sequence_tree::place sequence_tree::find(compact_dot d) const noexcept {
+sequence_tree::position sequence_tree::find(compact_dot d) const noexcept {
     const span_index::entry* const found = by_dot_.at_or_before(d.word());
     if (found == nullptr || is_root(d)) {
         return {};
     }
     const std::uint64_t offset = d.word() - found->key;
-    return offset < nodes_[found->node].span.length ? place{found->node, offset} : place{};
+    return offset < nodes_[found->node].span.length ? position{found->node, offset} : position{};
 }
 
-sequence_tree::place sequence_tree::at(std::uint64_t index) const noexcept {
+sequence_tree::position sequence_tree::at(std::uint64_t index) const noexcept {
     node_index at = root_;
     while (true) {
         const node& mine = nodes_[at];
@@ -313,7 +313,7 @@ sequence_tree::place sequence_tree::at(std::uint64_t index) const noexcept {
 }
 
 std::optional<std::uint64_t> sequence_tree::index_of(compact_dot d) const noexcept {
-    const place found = find(d);
+    const position found = find(d);
     if (found.node == none || waits(found.node)) {
         return std::nullopt;
     }

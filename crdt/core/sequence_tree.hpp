@@ -100,7 +100,7 @@ public:
 
     static constexpr node_index none = 0xffff'ffff;
 
-    struct place {
+    struct position {
         node_index node = none;
         std::uint64_t offset = 0;
     };
@@ -145,7 +145,7 @@ public:
     template <class Visitor>
     void erase(replica_slot slot, interval counters, Visitor&& visit) {
         while (counters.first <= counters.last) {
-            const place at = find(compact_dot(slot, counters.first));
+            const position at = find(compact_dot(slot, counters.first));
             const bool was_live = nodes_[at.node].span.live;
             const interval here{counters.first, std::min(counters.last, nodes_[at.node].span.last())};
             if (was_live) {
@@ -157,10 +157,10 @@ public:
     }
 
     /// Finds an element, placed or waiting. If it is not in the tree, the `node` of the result is `none`.
-    [[nodiscard]] place find(compact_dot d) const noexcept;
+    [[nodiscard]] position find(compact_dot d) const noexcept;
 
     /// The live element at `index`, which must be less than size().
-    [[nodiscard]] place at(std::uint64_t index) const noexcept;
+    [[nodiscard]] position at(std::uint64_t index) const noexcept;
 
     /// Number of live elements before the element `d`; empty if `d` is missing or waiting.
     [[nodiscard]] std::optional<std::uint64_t> index_of(compact_dot d) const noexcept;
@@ -247,13 +247,13 @@ private:
     [[nodiscard]] node_index previous_of(node_index at, std::uint64_t most) const noexcept;
 
     // Defined in sequence_position.cpp: placing elements in the list.
-    [[nodiscard]] bool extend(place parent, const sequence_span& added);
+    [[nodiscard]] bool extend(position parent, const sequence_span& added);
     node_index split(node_index at, std::uint64_t offset);
     void join_next(node_index at);
-    void erase_part(place from, std::uint64_t length);
-    void put(node_index added, place parent, const causal_context& context);
-    void put_right(node_index added, place parent, const causal_context& context);
-    void put_left(node_index added, place parent, const causal_context& context);
+    void erase_part(position from, std::uint64_t length);
+    void put(node_index added, position parent, const causal_context& context);
+    void put_right(node_index added, position parent, const causal_context& context);
+    void put_left(node_index added, position parent, const causal_context& context);
     void release(replica_slot slot, interval counters, const causal_context& context);
 
     std::vector<node> nodes_;

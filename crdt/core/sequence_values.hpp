@@ -25,9 +25,9 @@ public:
         if (slot >= replicas_.size()) {
             replicas_.resize(std::size_t(slot) + 1);
         }
-        chunk& place = chunk_for(replicas_[slot], counter);
-        place.values[static_cast<std::size_t>(counter - place.first)] = value;
-        ++place.live;
+        chunk& position = chunk_for(replicas_[slot], counter);
+        position.values[static_cast<std::size_t>(counter - position.first)] = value;
+        ++position.live;
     }
 
     void insert(compact_dot first, std::span<const Value> values) {
@@ -38,8 +38,8 @@ public:
 
     /// Returns the value of this dot and all later values in the same chunk. Precondition: the dot has a value.
     [[nodiscard]] std::span<const Value> from(replica_slot slot, std::uint64_t counter) const noexcept {
-        const chunk& place = *(after(replicas_[slot], counter) - 1);
-        return std::span<const Value>(place.values).subspan(static_cast<std::size_t>(counter - place.first));
+        const chunk& position = *(after(replicas_[slot], counter) - 1);
+        return std::span<const Value>(position.values).subspan(static_cast<std::size_t>(counter - position.first));
     }
 
     /// Calls visit(values) with the values of these counters, one chunk at a time. Each counter must have a value.
@@ -58,14 +58,14 @@ public:
     void erase(replica_slot slot, interval counters) {
         chunks& all = replicas_[slot];
         while (counters.first <= counters.last) {
-            const auto place = all.begin() + (after(all, counters.first) - all.begin() - 1);
-            const std::uint64_t last = std::min(counters.last, place->end() - 1);
-            place->live -= static_cast<std::uint32_t>(last - counters.first + 1);
-            if (place->live == 0) {
-                all.erase(place);
+            const auto position = all.begin() + (after(all, counters.first) - all.begin() - 1);
+            const std::uint64_t last = std::min(counters.last, position->end() - 1);
+            position->live -= static_cast<std::uint32_t>(last - counters.first + 1);
+            if (position->live == 0) {
+                all.erase(position);
             } else {
                 for (std::uint64_t each = counters.first; each <= last; ++each) {
-                    place->values[static_cast<std::size_t>(each - place->first)] = Value();
+                    position->values[static_cast<std::size_t>(each - position->first)] = Value();
                 }
             }
             counters.first = last + 1;

@@ -406,17 +406,17 @@ void share_table<Lanes>::write(byte_writer& out) const {
         const numbers& all = each.total;
         write_value(out, each.key);
         std::uint64_t flags = 0;
-        for (std::size_t place = 0; place < 2 * Lanes; ++place) {
-            flags |= std::uint64_t(all[place] > 0) << place;
+        for (std::size_t index = 0; index < 2 * Lanes; ++index) {
+            flags |= std::uint64_t(all[index] > 0) << index;
         }
         for (const std::size_t lane : {up, down}) {
             flags |= all[total_of(lane)] > 0 && start(all, lane) != 0 ? starts_flag : 0;
             flags |= all[total_of(lane)] == 0 && start(all, lane) == 0 ? bare_start_flag << lane : 0;
         }
         out.write_varint(flags);
-        for (std::size_t place = 0; place < 2 * Lanes; ++place) {
-            if (all[place] > 0) {
-                out.write_varint(all[place]);
+        for (std::size_t index = 0; index < 2 * Lanes; ++index) {
+            if (all[index] > 0) {
+                out.write_varint(all[index]);
             }
         }
         for (const std::size_t lane : {up, down}) {
@@ -435,13 +435,13 @@ typename share_table<Lanes>::numbers share_table<Lanes>::read_numbers(byte_reade
         byte_reader::fail_at(at, "a total above zero");
     }
     numbers found{};
-    for (std::size_t place = 0; place < 2 * Lanes; ++place) {
-        if ((flags >> place & 1) == 0) {
+    for (std::size_t index = 0; index < 2 * Lanes; ++index) {
+        if ((flags >> index & 1) == 0) {
             continue;
         }
         const std::size_t number_at = in.position();
-        found[place] = place % 2 == 0 ? in.read_varint() : in.read_varint(found[place - 1], "a floor");
-        if (found[place] == 0) {
+        found[index] = index % 2 == 0 ? in.read_varint() : in.read_varint(found[index - 1], "a floor");
+        if (found[index] == 0) {
             byte_reader::fail_at(number_at, "a number above 0, since its flag is set");
         }
     }

@@ -65,9 +65,9 @@ public:
 
     [[nodiscard]] const_iterator end() const noexcept { return data_ + size_; }
 
-    [[nodiscard]] Value& operator[](std::size_t place) noexcept { return data_[place]; }
+    [[nodiscard]] Value& operator[](std::size_t index) noexcept { return data_[index]; }
 
-    [[nodiscard]] const Value& operator[](std::size_t place) const noexcept { return data_[place]; }
+    [[nodiscard]] const Value& operator[](std::size_t index) const noexcept { return data_[index]; }
 
     [[nodiscard]] Value& back() noexcept { return data_[size_ - 1]; }
 

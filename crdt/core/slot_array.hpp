@@ -20,9 +20,9 @@ public:
 
     [[nodiscard]] std::size_t size() const noexcept { return size_; }
 
-    [[nodiscard]] replica_slot& operator[](std::size_t place) noexcept { return begin()[place]; }
+    [[nodiscard]] replica_slot& operator[](std::size_t index) noexcept { return begin()[index]; }
 
-    [[nodiscard]] const replica_slot& operator[](std::size_t place) const noexcept { return begin()[place]; }
+    [[nodiscard]] const replica_slot& operator[](std::size_t index) const noexcept { return begin()[index]; }
 
     [[nodiscard]] replica_slot* begin() noexcept { return size_ <= few_.size() ? few_.data() : many_.get(); }
 

@@ -41,9 +41,9 @@ public:
         const entry first{key, 0};
         for (std::size_t at = chunk_of(first); at < chunks_.size(); ++at) {
             const chunk& each = chunks_[at];
-            for (auto place = std::lower_bound(each.begin(), each.end(), first); place != each.end();
-                 ++place) {
-                if (!visit(*place)) {
+            for (auto index = std::lower_bound(each.begin(), each.end(), first); index != each.end();
+                 ++index) {
+                if (!visit(*index)) {
                     return;
                 }
             }

@@ -29,8 +29,8 @@ struct write_stamp {
     }
 };
 
-[[nodiscard]] inline std::string to_text(const write_stamp& stamp) {
-    return "at " + to_text(stamp.time) + " by " + detail::replica_text(stamp.by);
+[[nodiscard]] inline std::string to_string(const write_stamp& stamp) {
+    return "at " + to_string(stamp.time) + " by " + detail::replica_text(stamp.by);
 }
 
 namespace detail {

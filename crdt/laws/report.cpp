@@ -29,23 +29,23 @@ history shortest(const law& broken, history steps, std::size_t replicas, std::ui
     return steps;
 }
 
-law_result check_one(const law& each, const options& how) {
+law_result check_one(const law& each, const options& settings) {
     law_result result;
     result.law = each.name;
-    random_source random(how.seed);
-    for (; result.cases < how.cases; ++result.cases) {
+    random_source random(settings.seed);
+    for (; result.cases < settings.cases; ++result.cases) {
         // Start with short histories, because their counterexamples are easier to read.
-        const std::size_t steps = 1 + result.cases * how.steps_max / how.cases;
-        const history tried = random_history(random, how.replicas, steps);
+        const std::size_t steps = 1 + result.cases * settings.steps_max / settings.cases;
+        const history tried = random_history(random, settings.replicas, steps);
         const std::uint64_t seed = random.next();
-        finding found = each.judge(tried, how.replicas, seed);
+        finding found = each.judge(tried, settings.replicas, seed);
         if (!found) {
             continue;
         }
         result.holds = false;
-        const history least = shortest(each, tried, how.replicas, seed, *found);
+        const history least = shortest(each, tried, settings.replicas, seed, *found);
         result.counterexample = "  after these steps (case " + std::to_string(result.cases) + " of seed " +
-                                std::to_string(how.seed) + ")\n" + to_string(least) + *found;
+                                std::to_string(settings.seed) + ")\n" + to_string(least) + *found;
         break;
     }
     return result;
@@ -86,11 +86,11 @@ void options::validate() const {
     expect_positive("steps_max", steps_max);
 }
 
-report check(std::span<const law> laws, const options& how) {
-    how.validate();
+report check(std::span<const law> laws, const options& settings) {
+    settings.validate();
     report results;
     for (const law& each : laws) {
-        results.laws.push_back(check_one(each, how));
+        results.laws.push_back(check_one(each, settings));
     }
     return results;
 }

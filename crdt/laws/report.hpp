@@ -51,6 +51,6 @@ struct law {
 };
 
 /// Checks each law on random histories and shortens the first history that breaks the law.
-[[nodiscard]] report check(std::span<const law> laws, const options& how);
+[[nodiscard]] report check(std::span<const law> laws, const options& settings);
 
 } // namespace phoenix::crdt::laws

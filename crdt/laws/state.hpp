@@ -42,7 +42,7 @@ public:
     [[nodiscard]] virtual bool equals(const state_model& theirs) const = 0;
     [[nodiscard]] virtual std::string show() const = 0;
 
-    // Only for types that satisfy news_crdt.
+    // Only for types that satisfy delta_reporting_crdt.
     [[nodiscard]] virtual std::unique_ptr<state_model> delta_and_merge(const state_model& theirs) = 0;
 
     // Only for types that satisfy delta_crdt.
@@ -163,7 +163,7 @@ public:
     }
 
     [[nodiscard]] std::unique_ptr<state_model> delta_and_merge(const state_model& theirs) override {
-        if constexpr (news_crdt<T>) {
+        if constexpr (delta_reporting_crdt<T>) {
             return made(held_.delta_and_merge(of(theirs)));
         } else {
             return unclaimed<std::unique_ptr<state_model>>();
@@ -257,7 +257,7 @@ template <lattice T>
                 return any_state(
                     std::make_unique<state_of<T>>(shared.get(), shared->mutate(held, here, random)));
             },
-            news_crdt<T>};
+            delta_reporting_crdt<T>};
 }
 
 } // namespace detail

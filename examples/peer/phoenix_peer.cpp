@@ -47,7 +47,7 @@ using namespace resp;
 
 class node_cluster final : public cluster {
 public:
-    node_cluster(net::loop& here, replication::node& self, const agreement& agreed)
+    node_cluster(net::loop& here, replication::node& self, const raft_frontend& agreed)
         : loop_(here), self_(self), agreed_(agreed), heap_(here, self.buffers()), started_(here.now()) {
         self_.set_memory_gauge([this] { return heap_.used(); });
     }
@@ -77,7 +77,7 @@ public:
 
     void heal(std::uint64_t node) override { self_.heal(node); }
 
-    bool forget(std::uint64_t node, replication::departure how) override { return self_.forget(node, how); }
+    bool forget(std::uint64_t node, replication::departure kind) override { return self_.forget(node, kind); }
 
     void repair_now() override { self_.repair_now(); }
 
@@ -126,7 +126,7 @@ public:
 private:
     net::loop& loop_;
     replication::node& self_;
-    const agreement& agreed_;
+    const raft_frontend& agreed_;
     heap_gauge heap_;
     net::monotonic_time started_;
     bool has_rejoined_ = false;
@@ -138,7 +138,7 @@ public:
 
     [[nodiscard]] unix_milliseconds now() const override { return self_.cluster_time() / 1000; }
 
-    [[nodiscard]] unix_milliseconds settled_until() const override { return self_.settled_until() / 1000; }
+    [[nodiscard]] unix_milliseconds stable_time() const override { return self_.stable_time() / 1000; }
 
     [[nodiscard]] unix_milliseconds wall_time() const override {
         const auto since_1970 = loop_.wall_now().time_since_epoch();
@@ -166,7 +166,7 @@ net::task<> sweep_expired(keyspace* keys) {
 
 /// Serves clients until the task is stopped. Then closes the listeners, so that new clients go to another peer.
 net::task<> serve_until_stopped(client_ports* doors, executor* run, replication::node* self,
-                                agreement* agreed, server_options clients) {
+                                raft_frontend* agreed, server_options clients) {
     struct closed_at_end {
         client_ports& doors;
 
@@ -197,7 +197,7 @@ net::task<> agree(net::loop* here, raft::raft_service* service) {
 }
 
 net::task<> run_all(net::scope& children, replication::node* self, client_ports* doors, executor* run,
-                    net::loop* here, raft::raft_service* service, agreement* agreed,
+                    net::loop* here, raft::raft_service* service, raft_frontend* agreed,
                     replication::member_service* members, node_cluster* around, server_options clients) {
     children.spawn(self->run());
     children.spawn(agree(here, service));
@@ -226,12 +226,12 @@ net::task<> serve_metrics(net::loop* here, replication::node* self, const peer_o
 }
 
 /// Creates the directory `data`, and in it the directory of the Raft groups. An empty `data` means no disk.
-raft::service_options prepare_raft(raft::service_options how, const std::string& data) {
+raft::service_options prepare_raft(raft::service_options options, const std::string& data) {
     if (!data.empty()) {
-        how.directory = data + "/raft";
-        std::filesystem::create_directories(how.directory);
+        options.directory = data + "/raft";
+        std::filesystem::create_directories(options.directory);
     }
-    return how;
+    return options;
 }
 
 /// Lowers the limits on clients and TLS handshakes until the process has enough descriptors for both.
@@ -250,11 +250,11 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     replication::type_registry types;
     add_redis_value(types, options.durability);
     // The node refers to its protocols, so they are made first.
-    agreed_keys agreed_values;
+    raft_keys raft_values;
     raft::raft_service service(here, options.id, prepare_raft(options.groups, options.data));
     std::optional<replication::member_service> members;
-    if (options.agreed_members) {
-        members.emplace(here, *options.agreed_members, &service);
+    if (options.raft_members) {
+        members.emplace(here, *options.raft_members, &service);
     }
     std::optional<replication::node> opened;
     client_ports doors(options.ports);
@@ -267,7 +267,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     co_await net::until_free(open);
     replication::node& self = *opened;
     replication::member_service* const listed = members ? &*members : nullptr;
-    agreement agreed(self, service.open("keys", agreed_values), agreed_values, options.data, listed);
+    raft_frontend agreed(self, service.open("keys", raft_values), raft_values, options.data, listed);
     self.add(service);
     if (listed != nullptr) {
         self.add(listed->exchange());
@@ -283,7 +283,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
         net::log_level::info, "started",
         "node " + std::to_string(options.id) + ", incarnation " + std::to_string(self.self().incarnation) +
             ", driver " + std::string(here.driver_name()) +
-            "; listens for peers: " + to_text(self.status().listens) + ", for clients: " + doors.describe());
+            "; listens for peers: " + to_string(self.status().listens) + ", for clients: " + doors.describe());
     const std::size_t clients_wanted = options.clients.clients_max;
     fit_into_descriptors(options.clients, !options.ports.tls.empty());
     if (options.clients.clients_max < clients_wanted) {
@@ -318,15 +318,15 @@ int run_program(peer_options options) {
     // A peer must survive the SIGHUP that is sent when its terminal closes or its logs are rotated.
     (void)std::signal(SIGHUP, SIG_IGN);
 
-    net::loop_options how;
-    how.driver = options.driver;
-    how.busy_poll = options.busy_poll;
-    how.cpu = options.cpu;
-    how.log.level = options.log;
+    net::loop_options settings;
+    settings.driver = options.driver;
+    settings.busy_poll = options.busy_poll;
+    settings.cpu = options.cpu;
+    settings.log.level = options.log;
     if (options.logs_json) {
-        how.log.sink = replication::json_log_sink({{"node", options.id}});
+        settings.log.sink = replication::json_log_sink({{"node", options.id}});
     }
-    net::loop here(how);
+    net::loop here(settings);
     // Clients choose the keys, so the hash function needs a secret seed.
     std::uint64_t seed = 0;
     here.random_bytes(std::as_writable_bytes(std::span(&seed, 1)));

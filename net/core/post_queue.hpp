@@ -33,10 +33,10 @@ public:
     template <class F>
     [[nodiscard]] bool try_push(F& function) noexcept {
         std::uint64_t position = tail_.load(std::memory_order_relaxed);
-        slot* place = nullptr;
+        slot* index = nullptr;
         for (;;) {
-            place = &slots_[position & mask_];
-            const std::uint64_t sequence = place->sequence.load(std::memory_order_acquire);
+            index = &slots_[position & mask_];
+            const std::uint64_t sequence = index->sequence.load(std::memory_order_acquire);
             const auto lag = static_cast<std::int64_t>(sequence - position);
             if (lag == 0) {
                 if (tail_.compare_exchange_weak(position, position + 1, std::memory_order_relaxed)) {
@@ -48,10 +48,10 @@ public:
                 position = tail_.load(std::memory_order_relaxed);
             }
         }
-        place->call.emplace(std::move(function));
+        index->call.emplace(std::move(function));
         // Sequentially consistent: either the consumer sees this call before it sleeps, or this thread sees that the
         // consumer is asleep.
-        place->sequence.store(position + 1, std::memory_order_seq_cst);
+        index->sequence.store(position + 1, std::memory_order_seq_cst);
         return true;
     }
 
@@ -62,13 +62,13 @@ public:
 
     /// Runs the oldest call. Only for the consumer. Precondition: not empty.
     void run_one() {
-        slot& place = slots_[head_ & mask_];
-        PHOENIX_ASSERT(place.sequence.load(std::memory_order_relaxed) == head_ + 1,
-                       "an empty queue of posts was read", place.sequence.load(std::memory_order_relaxed),
+        slot& index = slots_[head_ & mask_];
+        PHOENIX_ASSERT(index.sequence.load(std::memory_order_relaxed) == head_ + 1,
+                       "an empty queue of posts was read", index.sequence.load(std::memory_order_relaxed),
                        head_);
-        const slot_release release(place, head_ + mask_ + 1);
+        const slot_release release(index, head_ + mask_ + 1);
         ++head_;
-        place.call();
+        index.call();
     }
 
 private:
@@ -80,15 +80,15 @@ private:
     // Frees the slot, even if the call throws.
     class slot_release {
     public:
-        slot_release(slot& place, std::uint64_t next) noexcept : place_(place), next_(next) {}
+        slot_release(slot& index, std::uint64_t next) noexcept : index_(index), next_(next) {}
 
         slot_release(const slot_release&) = delete;
         slot_release& operator=(const slot_release&) = delete;
 
-        ~slot_release() { place_.sequence.store(next_, std::memory_order_release); }
+        ~slot_release() { index_.sequence.store(next_, std::memory_order_release); }
 
     private:
-        slot& place_;
+        slot& index_;
         std::uint64_t next_;
     };
 

@@ -40,7 +40,7 @@ void timer_queue::expire(monotonic_time now) noexcept {
     earliest_ = monotonic_time::min();
 }
 
-void timer_queue::place(std::size_t position, const entry& moved) noexcept {
+void timer_queue::put(std::size_t position, const entry& moved) noexcept {
     heap_[position] = moved;
     moved.item->position_ = position;
 }
@@ -51,10 +51,10 @@ void timer_queue::sift_up(std::size_t position, entry moved) noexcept {
         if (!before(moved, heap_[parent]) || PHOENIX_PLANTED(violates_timer_order)) {
             break;
         }
-        place(position, heap_[parent]);
+        put(position, heap_[parent]);
         position = parent;
     }
-    place(position, moved);
+    put(position, moved);
 }
 
 void timer_queue::sift_down(std::size_t position, entry moved) noexcept {
@@ -74,10 +74,10 @@ void timer_queue::sift_down(std::size_t position, entry moved) noexcept {
         if (!before(heap_[least], moved)) {
             break;
         }
-        place(position, heap_[least]);
+        put(position, heap_[least]);
         position = least;
     }
-    place(position, moved);
+    put(position, moved);
 }
 
 void timer_queue::remove_at(std::size_t position) noexcept {

@@ -66,7 +66,7 @@ private:
                                                : left.sequence < right.sequence;
     }
 
-    void place(std::size_t position, const entry& moved) noexcept;
+    void put(std::size_t position, const entry& moved) noexcept;
     void sift_up(std::size_t position, entry moved) noexcept;
     void sift_down(std::size_t position, entry moved) noexcept;
     void remove_at(std::size_t position) noexcept;

@@ -213,10 +213,10 @@ std::error_code socket_error(int fd) noexcept {
 }
 
 std::error_code shutdown(int fd, shutdown_side side) noexcept {
-    const int how = side == shutdown_side::receive ? SHUT_RD
+    const int options = side == shutdown_side::receive ? SHUT_RD
                     : side == shutdown_side::send  ? SHUT_WR
                                                    : SHUT_RDWR;
-    return make_error(::shutdown(fd, how) == 0 ? 0 : errno);
+    return make_error(::shutdown(fd, options) == 0 ? 0 : errno);
 }
 
 } // namespace phoenix::net::detail

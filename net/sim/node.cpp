@@ -52,15 +52,15 @@ void node::start() {
     }
 }
 
-void node::end(ending how, bool by_itself) {
-    around_.tell({.what = how == ending::killed       ? happening::killed
-                          : how == ending::lost_power ? happening::lost_power
+void node::end(ending kind, bool by_itself) {
+    around_.tell({.what = kind == ending::killed       ? happening::killed
+                          : kind == ending::lost_power ? happening::lost_power
                                                       : happening::stopped,
                   .node = number_});
-    if (how == ending::lost_power) {
+    if (kind == ending::lost_power) {
         around_.lose_power(number_);
     }
-    if (how != ending::stopped) {
+    if (kind != ending::stopped) {
         driver_->end_process();
     }
     starts_anew_ = by_itself && starts_anew_;
@@ -101,7 +101,7 @@ void node::fail(const std::exception_ptr& error) {
     }
     std::string why = message_of(error);
     around_.tell({.what = happening::failed, .node = number_, .text = why});
-    if (around_.how().restart_after > nanoseconds(0)) {
+    if (around_.options().restart_after > nanoseconds(0)) {
         crash();
     } else if (failure_.empty()) {
         failure_ = std::move(why);
@@ -129,7 +129,7 @@ void node::crash() {
         ++around_.counted().crashes;
         end(ending::crashed);
         comes_back_ = true;
-        at(around_.now() + around_.how().restart_after, [this, process = starts()] {
+        at(around_.now() + around_.options().restart_after, [this, process = starts()] {
             if (starts() == process && comes_back_) {
                 start();
             }
@@ -137,11 +137,11 @@ void node::crash() {
     });
 }
 
-void node::end_soon(std::function<void()> how) {
+void node::end_soon(std::function<void()> options) {
     // The process ends in a separate event, since the program may return while start() still uses the loop.
-    at(around_.now(), [this, process = starts(), how = std::move(how)] {
+    at(around_.now(), [this, process = starts(), options = std::move(options)] {
         if (is_up() && !is_ending_ && starts() == process) {
-            how();
+            options();
         }
     });
 }

@@ -80,7 +80,7 @@ private:
     void start();
     /// Ends the process. `by_itself` means that the program has returned. If start() was called since that return, the
     /// node restarts. Precondition: is_up().
-    void end(ending how, bool by_itself = false);
+    void end(ending kind, bool by_itself = false);
     /// Delivers a signal. Returns false if the process does not handle it. Precondition: is_up().
     [[nodiscard]] bool take_signal(int signal);
     void fail(const std::exception_ptr& error);
@@ -88,8 +88,8 @@ private:
     [[nodiscard]] task<> run_to_end(task<> program);
     /// Ends the process after the current event, and starts it again after plan::restart_after.
     void crash();
-    /// Calls `how` after the current event, unless the process has ended by then.
-    void end_soon(std::function<void()> how);
+    /// Calls `options` after the current event, unless the process has ended by then.
+    void end_soon(std::function<void()> options);
     /// Calls `what` at the time `when`, between two events.
     void at(monotonic_time when, std::function<void()> what);
     /// Copies the loop's log to the world's journal.

@@ -7,8 +7,8 @@
 
 namespace phoenix::net::sim {
 
-world::world(std::uint64_t seed, const plan& how, journal_sink journal)
-    : core_(std::make_unique<world_core>(seed, how, std::move(journal))) {
+world::world(std::uint64_t seed, const plan& options, journal_sink journal)
+    : core_(std::make_unique<world_core>(seed, options, std::move(journal))) {
     faults_ = std::make_unique<fault_injector>(*this, *core_);
 }
 
@@ -134,14 +134,14 @@ bool world::silence_connection(const node& one, const node& other) {
     return core_->silence_connection(one.number(), other.number());
 }
 
-void world::end(node& who, ending how, bool comes_back) {
-    core_->when_over([this, &who, how, comes_back] {
+void world::end(node& who, ending kind, bool comes_back) {
+    core_->when_over([this, &who, kind, comes_back] {
         // A node that was already ending is restarted only if start() was called meanwhile.
         who.comes_back_ = comes_back && (who.starts_anew_ || !(who.is_ending_ || who.is_over_));
         if (who.is_up()) {
-            core_->counted().kills += how == ending::killed ? 1 : 0;
-            who.end(how);
-        } else if (how == ending::lost_power && core_->at_machine(who.number()).has_power) {
+            core_->counted().kills += kind == ending::killed ? 1 : 0;
+            who.end(kind);
+        } else if (kind == ending::lost_power && core_->at_machine(who.number()).has_power) {
             core_->tell({.what = happening::lost_power, .node = who.number()});
             core_->lose_power(who.number());
         }
@@ -199,8 +199,8 @@ void world::jump_clock(const node& who, nanoseconds by) {
     core_->tell({.what = happening::clock_jumped, .node = who.number(), .duration = by});
 }
 
-void world::change_disk(const node& who, const disk_plan& how) {
-    core_->disk_of(who.number()).behave(how);
+void world::change_disk(const node& who, const disk_plan& options) {
+    core_->disk_of(who.number()).behave(options);
 }
 
 void world::stall_disk(const node& who, nanoseconds time) {

@@ -40,7 +40,7 @@ class world_core;
 class world {
 public:
     /// If `journal` is not empty, it is called for every event. Throws std::system_error(errc::invalid_options).
-    explicit world(std::uint64_t seed, const plan& how = {}, journal_sink journal = {});
+    explicit world(std::uint64_t seed, const plan& options = {}, journal_sink journal = {});
     world(const world&) = delete;
     world& operator=(const world&) = delete;
     ~world();
@@ -115,7 +115,7 @@ public:
 
     /// Changes the speed, capacity and faults of a disk, but not its content. After calm(), faults stay disabled.
     /// Throws std::system_error(errc::invalid_options).
-    void change_disk(const node& who, const disk_plan& how);
+    void change_disk(const node& who, const disk_plan& options);
     void stall_disk(const node& who, nanoseconds time);
 
     /// Stops random faults: ends the active faults, restarts the nodes that faults took down, and undoes random clock
@@ -147,7 +147,7 @@ private:
     friend class fault_injector;
 
     /// Ends a node. If `comes_back` is true, bring_back() restarts it, unless the test stops or kills it before that.
-    void end(node& who, ending how, bool comes_back = false);
+    void end(node& who, ending kind, bool comes_back = false);
     void bring_back(node& who);
 
     std::unique_ptr<world_core> core_;

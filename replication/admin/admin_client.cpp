@@ -27,27 +27,27 @@ public:
     [[nodiscard]] std::uint64_t kept_time() const override { return 0; }
 };
 
-[[nodiscard]] handshake_options identity_of(net::loop& owner, const visitor_options& how) {
+[[nodiscard]] handshake_options identity_of(net::loop& owner, const admin_options& options) {
     std::array<std::byte, sizeof(std::uint64_t)> random{};
     owner.random_bytes(random);
     handshake_options who;
-    who.self.node = codec::visitor_node;
+    who.self.node = codec::admin_node;
     std::memcpy(&who.self.incarnation, random.data(), random.size());
-    who.cluster = how.cluster;
-    who.secret = how.secret;
-    who.frames = how.frames;
+    who.cluster = options.cluster;
+    who.secret = options.secret;
+    who.frames = options.frames;
     who.compressions = 0;
     who.software = "phoenix visitor";
-    who.security = how.security;
+    who.security = options.security;
     who.validate();
     return who;
 }
 
 } // namespace
 
-struct visitor::connection {
-    connection(net::loop& owner, const visitor_options& how)
-        : who(identity_of(owner, how)), deadline(how.deadline), credentials(credentials_of(who)),
+struct admin_client::connection {
+    connection(net::loop& owner, const admin_options& settings)
+        : who(identity_of(owner, settings)), deadline(settings.deadline), credentials(credentials_of(who)),
           doorman(owner, who, options, view, counters, credentials.get()) {}
 
     const handshake_options who;
@@ -56,18 +56,18 @@ struct visitor::connection {
     const no_view view;
     const std::unique_ptr<link_credentials> credentials;
     mesh_counters counters;
-    greeter doorman;
+    handshaker doorman;
     std::optional<frame_stream> frames;
     session_peer node;
 };
 
-visitor::visitor(net::loop& owner, visitor_options how)
-    : connection_(std::make_unique<connection>(owner, how)) {}
+admin_client::admin_client(net::loop& owner, admin_options options)
+    : connection_(std::make_unique<connection>(owner, options)) {}
 
-visitor::visitor(visitor&&) noexcept = default;
-visitor& visitor::operator=(visitor&&) noexcept = default;
+admin_client::admin_client(admin_client&&) noexcept = default;
+admin_client& admin_client::operator=(admin_client&&) noexcept = default;
 
-visitor::~visitor() {
+admin_client::~admin_client() {
     if (connection_ != nullptr && connection_->frames) {
         // No need to wait: `bye` fits into the transport's buffer, which is sent even after the transport is destroyed.
         const session_closed end(close_reason::leaving, "the visitor has its answers");
@@ -75,24 +75,24 @@ visitor::~visitor() {
     }
 }
 
-const crdt::replica_id& visitor::node() const noexcept {
+const crdt::replica_id& admin_client::node() const noexcept {
     return connection_->node.replica;
 }
 
-std::uint64_t visitor::features() const noexcept {
+std::uint64_t admin_client::features() const noexcept {
     return connection_->node.features;
 }
 
-const codec::limits& visitor::limits() const noexcept {
+const codec::limits& admin_client::limits() const noexcept {
     return connection_->who.frames;
 }
 
-net::task<> visitor::connect(net::endpoint where) {
+net::task<> admin_client::connect(net::endpoint where) {
     connection& own = *connection_;
     std::unique_ptr<transport> connected =
         co_await net::with_deadline(connect_socket(where, own.options.stream), own.deadline);
     own.frames.emplace(std::move(connected), own.who.frames);
-    const greeter::admission anyone;
+    const handshaker::admission anyone;
     const greeting met = co_await own.doorman.greet(*own.frames, handshake::side::dialer, 0, anyone);
     if (met.failure) {
         std::rethrow_exception(met.failure);
@@ -100,13 +100,13 @@ net::task<> visitor::connect(net::endpoint where) {
     own.node = *met.welcomed;
 }
 
-net::task<codec::frame> visitor::ask(codec::frame question, codec::frame_kind expected) {
+net::task<codec::frame> admin_client::ask(codec::frame question, codec::frame_kind expected) {
     PHOENIX_ASSERT(connection_->frames, "a visitor is connected before it asks");
     co_await connection_->frames->write(question);
     co_return co_await net::with_deadline(next_answer(expected), connection_->deadline);
 }
 
-net::task<codec::frame> visitor::next_answer(codec::frame_kind expected) {
+net::task<codec::frame> admin_client::next_answer(codec::frame_kind expected) {
     frame_stream& frames = *connection_->frames;
     for (;;) {
         const std::optional<codec::received_frame> received = co_await frames.read();

@@ -24,7 +24,7 @@
 
 namespace phoenix::replication {
 
-struct visitor_options {
+struct admin_options {
     /// Name and secret of the node's cluster.
     std::string cluster;
     std::string secret;
@@ -35,13 +35,13 @@ struct visitor_options {
     security_options security = {};
 };
 
-class visitor {
+class admin_client {
 public:
     /// Throws errc::invalid_options, or net::tls_errc::invalid_credentials.
-    visitor(net::loop& owner, visitor_options how);
-    visitor(visitor&&) noexcept;
-    visitor& operator=(visitor&&) noexcept;
-    ~visitor();
+    admin_client(net::loop& owner, admin_options options);
+    admin_client(admin_client&&) noexcept;
+    admin_client& operator=(admin_client&&) noexcept;
+    ~admin_client();
 
     /// Connects to a node. May be called again only after a failure. Throws std::system_error, e.g. `session_closed`
     /// if the node refuses the visitor.

@@ -43,7 +43,7 @@ public:
     static constexpr std::uint8_t hash_bytes = 8;
     static constexpr std::size_t names_a_request = 128;
 
-    explicit source(visitor& node) noexcept : node_(node) {}
+    explicit source(admin_client& node) noexcept : node_(node) {}
 
     [[nodiscard]] net::task<codec::state_digest> digest() {
         const codec::frame question = codec::encode(codec::state_digest(), node_.limits());
@@ -75,7 +75,7 @@ public:
         std::vector<std::byte> parts;
         while (!left.empty()) {
             codec::object_request question{
-                .request = ++questions_, .names = {}, .digests = {}, .offset = parts.size()};
+                .request = ++probes_, .names = {}, .digests = {}, .offset = parts.size()};
             const std::size_t count = parts.empty() ? std::min(left.size(), names_a_request) : 1;
             question.names.assign(left.rbegin(), left.rbegin() + static_cast<std::ptrdiff_t>(count));
             question.digests.resize(count);
@@ -100,13 +100,13 @@ public:
     }
 
 private:
-    visitor& node_;
-    std::uint64_t questions_ = 0;
+    admin_client& node_;
+    std::uint64_t probes_ = 0;
 };
 
 class comparer {
 public:
-    comparer(visitor& first, visitor& second, const type_registry& types) noexcept
+    comparer(admin_client& first, admin_client& second, const type_registry& types) noexcept
         : first_(first), second_(second), types_(types) {}
 
     /// Fills in everything except compared_node::node.
@@ -230,7 +230,7 @@ private:
 
 } // namespace
 
-net::task<comparison> compare_nodes(visitor* first, visitor* second, const type_registry* types) {
+net::task<comparison> compare_nodes(admin_client* first, admin_client* second, const type_registry* types) {
     if (first->node() == second->node()) {
         throw_error(errc::invalid_options, "comparing two nodes: expected two different nodes, found node " +
                                                std::to_string(first->node().node) + " at both addresses");

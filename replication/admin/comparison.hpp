@@ -60,7 +60,7 @@ struct comparison {
 /// The arguments must outlive the returned task. For objects whose type is not in `types`, the result does not tell
 /// which node is behind. Throws errc::unsupported_type if the nodes have different types or secrets, and
 /// errc::invalid_options if both visitors are connected to the same node. Passes on the errors of visitor::ask().
-[[nodiscard]] net::task<comparison> compare_nodes(visitor* first, visitor* second,
+[[nodiscard]] net::task<comparison> compare_nodes(admin_client* first, admin_client* second,
                                                   const type_registry* types);
 
 } // namespace phoenix::replication

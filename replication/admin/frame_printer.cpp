@@ -27,7 +27,7 @@ public:
         if (!is_selected_ && frame_.kind() != codec::frame_kind::placement_frames) {
             return {};
         }
-        const std::string_view name = codec::to_text(frame_.kind());
+        const std::string_view name = codec::to_string(frame_.kind());
         const std::string kind =
             name.empty() ? std::to_string(static_cast<int>(frame_.kind())) : std::string(name);
         head.push_back(syntax_.word("kind", kind));
@@ -203,7 +203,7 @@ private:
         std::vector<std::string> lines;
         for (const crdt::explanation::entry& entry : facts.entries) {
             if (!syntax_.is_json) {
-                std::string line = crdt::to_text(crdt::explanation{{entry}, {}});
+                std::string line = crdt::to_string(crdt::explanation{{entry}, {}});
                 line.pop_back();
                 lines.push_back(detail::without_controls(line));
                 continue;
@@ -211,10 +211,10 @@ private:
             // crdt::to_json() writes dots as numbers, which a parser may round.
             std::vector<std::string> dots;
             for (const crdt::dot& dot : entry.dots) {
-                dots.push_back(quoted(crdt::to_text(dot)));
+                dots.push_back(quoted(crdt::to_string(dot)));
             }
             lines.push_back(syntax_.object(
-                {syntax_.word("where", entry.where), syntax_.word("outcome", crdt::to_text(entry.outcome)),
+                {syntax_.word("where", entry.where), syntax_.word("outcome", crdt::to_string(entry.outcome)),
                  syntax_.word("value", entry.value), syntax_.word("why", entry.why),
                  syntax_.member("dots", syntax_.list(dots))}));
         }

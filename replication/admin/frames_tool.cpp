@@ -36,7 +36,7 @@ void write_text(std::FILE* stream, std::string_view text) {
 [[nodiscard]] codec::frame_kind parse_frame_kind(std::string_view text) {
     for (int number = 1; number < 256 && !text.empty(); ++number) {
         const auto kind = static_cast<codec::frame_kind>(number);
-        if (text == codec::to_text(kind) || text == std::to_string(number)) {
+        if (text == codec::to_string(kind) || text == std::to_string(number)) {
             return kind;
         }
     }

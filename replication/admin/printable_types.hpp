@@ -48,7 +48,7 @@ template <class Value>
         return "[" + arguments + "]";
     } else if constexpr (std::is_aggregate_v<Value>) {
         boost::pfr::for_each_field(value, add);
-        return state::detail::name_of<Value>() + "(" + arguments + ")";
+        return agents::detail::name_of<Value>() + "(" + arguments + ")";
     } else if constexpr (crdt::byte_value<Value>) {
         return crdt::value_text(value);
     } else {

@@ -21,7 +21,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 /// The values of all fields of an agent, as one node held them at one moment. It does not depend on the node.
 template <class State>
@@ -68,14 +68,14 @@ public:
     /// Copies the values of all fields in one turn of the loop. Asks no other node, so the values of the tiers
     /// `consensus` and `crdt` may be outdated, and a cached field is empty unless this node has a valid copy. Waits
     /// only while the node is loading. Throws like field::read().
-    [[nodiscard]] net::task<state::snapshot<State>> snapshot(net::nanoseconds timeout = default_timeout) {
+    [[nodiscard]] net::task<agents::snapshot<State>> snapshot(net::nanoseconds timeout = default_timeout) {
         net::loop& here = co_await net::this_loop();
         const net::monotonic_time deadline = net::later(here.now(), timeout);
         for (;;) {
             std::vector<std::shared_ptr<const void>> values;
             detail::field_slot* const missing = copy_values(values);
             if (missing == nullptr) {
-                co_return state::snapshot<State>(layout_, std::move(values));
+                co_return agents::snapshot<State>(layout_, std::move(values));
             }
             co_await missing->until_held(deadline);
         }
@@ -113,4 +113,4 @@ private:
     std::shared_ptr<const State> layout_;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -21,7 +21,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 /// Estimates the memory of a result, in bytes: its own size, plus that of the elements of strings, containers, pairs
 /// and optionals. It does not see memory that the members of other classes own.
@@ -77,7 +77,7 @@ public:
           cached_(std::make_shared<cached_result>(cache)) {}
 
     /// Throws like field::read(), and propagates the function's exceptions.
-    [[nodiscard]] net::task<Result> read(level wanted = level::local,
+    [[nodiscard]] net::task<Result> read(consistency_level wanted = consistency_level::local,
                                          net::nanoseconds timeout = default_timeout) {
         std::optional<detail::field_source> source = slot_->try_locate(wanted);
         if (!source) {
@@ -110,4 +110,4 @@ private:
     std::shared_ptr<cached_result> cached_;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -8,7 +8,7 @@
 #include <chrono>
 #include <utility>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 void computed_cache_options::validate() const {
     constexpr options_check expect("computed_cache_options");
@@ -92,4 +92,4 @@ void computed_cache::free_expired(net::timer& fired) noexcept {
     }
 }
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

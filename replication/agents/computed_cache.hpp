@@ -23,7 +23,7 @@ namespace phoenix::net {
 class loop;
 }
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 /// The limits can be combined. By default, there are none.
 struct computed_cache_options {
@@ -114,4 +114,4 @@ private:
     std::size_t bytes_ = 0;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

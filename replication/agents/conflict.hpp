@@ -12,13 +12,13 @@
 #include <string>
 #include <vector>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 struct field_conflict {
     struct write {
         std::uint64_t node = 0;
         crdt::timestamp time;
-        /// The value as readable text. A function `to_text(value)` in the value's namespace supplies it, if there is one.
+        /// The value as readable text. A function `to_string(value)` in the value's namespace supplies it, if there is one.
         std::string value;
     };
 
@@ -33,4 +33,4 @@ struct field_conflict {
     std::vector<write> writes;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -11,31 +11,31 @@ namespace phoenix::replication {
 
 namespace {
 
-[[nodiscard]] net::task<codec::conflict_reply> ask_about_conflicts(visitor* via, codec::frame request) {
+[[nodiscard]] net::task<codec::conflict_reply> ask_about_conflicts(admin_client* via, codec::frame request) {
     const codec::frame reply = co_await via->ask(request, codec::frame_kind::conflict_reply);
     co_return codec::decode<codec::conflict_reply>(reply.payload(), via->limits());
 }
 
-[[nodiscard]] state::field_conflict to_field_conflict(const codec::listed_conflict& listed) {
-    state::field_conflict made{listed.field, listed.agent, listed.ticket, listed.reason, {}};
+[[nodiscard]] agents::field_conflict to_field_conflict(const codec::listed_conflict& listed) {
+    agents::field_conflict made{listed.field, listed.agent, listed.ticket, listed.reason, {}};
     for (const codec::conflicting_write& each : listed.writes) {
         made.writes.push_back({each.node, {each.time.wall_us, each.time.logical}, each.value});
     }
     return made;
 }
 
-[[nodiscard]] state::update_result to_update_result(const codec::conflict_reply& reply) {
+[[nodiscard]] agents::update_result to_update_result(const codec::conflict_reply& reply) {
     switch (reply.outcome) {
     case codec::conflict_outcome::done:
         return {};
     case codec::conflict_outcome::unconfirmed:
-        return state::update_result::unconfirmed(reply.reason);
+        return agents::update_result::unconfirmed(reply.reason);
     case codec::conflict_outcome::rejected:
-        return state::update_result::rejected(reply.reason);
+        return agents::update_result::rejected(reply.reason);
     case codec::conflict_outcome::unknown:
         break;
     }
-    return state::update_result::unknown(reply.reason);
+    return agents::update_result::unknown(reply.reason);
 }
 
 } // namespace
@@ -63,7 +63,7 @@ net::task<conflict_list> conflict_client::list() {
     co_return found;
 }
 
-net::task<state::update_result> conflict_client::resolve(std::string field, std::string agent,
+net::task<agents::update_result> conflict_client::resolve(std::string field, std::string agent,
                                                          std::uint64_t ticket, std::uint32_t write) {
     const codec::conflict_request decision{codec::conflict_action::resolve, std::move(field),
                                            std::move(agent), ticket, write};
@@ -75,7 +75,7 @@ net::task<state::update_result> conflict_client::resolve(std::string field, std:
         if (net::is_canceled(e.code())) {
             throw;
         }
-        co_return state::update_result::unknown(std::string("the node did not answer: ") + e.what());
+        co_return agents::update_result::unknown(std::string("the node did not answer: ") + e.what());
     }
 }
 

@@ -3,10 +3,10 @@
 //   conflict_client client(loop, {.cluster = "tea", .secret = secret});
 //   co_await client.connect(address);                        // where the node listens for its peers
 //   const conflict_list found = co_await client.list();
-//   const state::field_conflict& first = found.conflicts.at(0);
-//   const state::update_result done = co_await client.resolve(first.field, first.agent, first.ticket, 1);
+//   const agents::field_conflict& first = found.conflicts.at(0);
+//   const agents::update_result done = co_await client.resolve(first.field, first.agent, first.ticket, 1);
 //
-// The node needs a state::conflict_server. Make one call at a time, and only on the loop's thread.
+// The node needs a agents::conflict_server. Make one call at a time, and only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
@@ -24,8 +24,8 @@
 namespace phoenix::replication {
 
 struct conflict_list {
-    /// Long values and reasons are shortened (state::conflict_server::text_bytes_max).
-    std::vector<state::field_conflict> conflicts;
+    /// Long values and reasons are shortened (agents::conflict_server::text_bytes_max).
+    std::vector<agents::field_conflict> conflicts;
     /// The number of conflicts that did not fit into the reply. They move up as the listed ones are resolved.
     std::uint64_t omitted = 0;
 };
@@ -33,7 +33,7 @@ struct conflict_list {
 class conflict_client {
 public:
     /// Throws errc::invalid_options.
-    conflict_client(net::loop& owner, visitor_options how) : visitor_(owner, std::move(how)) {}
+    conflict_client(net::loop& owner, admin_options options) : visitor_(owner, std::move(options)) {}
 
     /// Throws like visitor::connect(), and errc::refused if the node has no fields.
     [[nodiscard]] net::task<> connect(net::endpoint where);
@@ -44,11 +44,11 @@ public:
     /// Keeps the write with the index `write`, and discards the conflict's other writes. The outcome is `unknown` if
     /// the connection fails; the client must not be used again then. Throws codec::errc::limit_exceeded if the names
     /// do not fit into a frame.
-    [[nodiscard]] net::task<state::update_result> resolve(std::string field, std::string agent,
+    [[nodiscard]] net::task<agents::update_result> resolve(std::string field, std::string agent,
                                                           std::uint64_t ticket, std::uint32_t write);
 
 private:
-    visitor visitor_;
+    admin_client visitor_;
 };
 
 } // namespace phoenix::replication

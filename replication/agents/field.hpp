@@ -34,7 +34,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 /// A conflict, with the values of its writes.
 template <class T>
@@ -78,7 +78,7 @@ public:
     /// faster. So it should have no other effects. Its exceptions propagate. A local field or a CRDT keeps the changes
     /// that were made before the exception.
     template <class Change>
-    net::task<update_result> update(Change&& change, const level& wanted = level::local,
+    net::task<update_result> update(Change&& change, const consistency_level& wanted = consistency_level::local,
                                     net::nanoseconds timeout = default_timeout) {
         detail::check_argument<Change>();
         using operation = typename slot_type::template operation<std::decay_t<Change>>;
@@ -87,12 +87,12 @@ public:
 
     template <class Change>
     net::task<update_result> update(Change&& change, net::nanoseconds timeout) {
-        return update(std::forward<Change>(change), level::local, timeout);
+        return update(std::forward<Change>(change), consistency_level::local, timeout);
     }
 
     /// Replaces a plain value.
     template <class Value>
-    net::task<update_result> set(Value&& value, const level& wanted = level::local,
+    net::task<update_result> set(Value&& value, const consistency_level& wanted = consistency_level::local,
                                  net::nanoseconds timeout = default_timeout) {
         detail::check_argument<Value>();
         return apply<typename slot_type::assignment>(std::forward<Value>(value), wanted, timeout);
@@ -100,23 +100,23 @@ public:
 
     template <class Value>
     net::task<update_result> set(Value&& value, net::nanoseconds timeout) {
-        return set(std::forward<Value>(value), level::local, timeout);
+        return set(std::forward<Value>(value), consistency_level::local, timeout);
     }
 
     // --- Reads. They throw errc::unavailable with the reason if the tier or the level cannot answer in time, and
     // errc::unknown_type if the stored value has another type. A cache that cannot answer reads as empty.
 
     /// Returns a copy of the value.
-    [[nodiscard]] net::task<T> read(const level& wanted = level::local,
+    [[nodiscard]] net::task<T> read(const consistency_level& wanted = consistency_level::local,
                                     net::nanoseconds timeout = default_timeout) const {
         return detail::visit(&slot(), detail::copy_or_default<T>(), wanted, timeout);
     }
 
-    [[nodiscard]] net::task<T> read(net::nanoseconds timeout) const { return read(level::local, timeout); }
+    [[nodiscard]] net::task<T> read(net::nanoseconds timeout) const { return read(consistency_level::local, timeout); }
 
     /// Returns the result of `inspect(value)`, and so saves the copy of a large value.
     template <std::invocable<const T&> Inspect>
-    [[nodiscard]] auto read(Inspect&& inspect, const level& wanted = level::local,
+    [[nodiscard]] auto read(Inspect&& inspect, const consistency_level& wanted = consistency_level::local,
                             net::nanoseconds timeout = default_timeout) const {
         detail::check_argument<Inspect>();
         auto call = [inspect = std::forward<Inspect>(inspect)](const T* value) mutable {
@@ -126,7 +126,7 @@ public:
     }
 
     /// Like read(), but returns nothing for an empty plain value, such as a miss of the cache.
-    [[nodiscard]] net::task<std::optional<T>> find(const level& wanted = level::local,
+    [[nodiscard]] net::task<std::optional<T>> find(const consistency_level& wanted = consistency_level::local,
                                                    net::nanoseconds timeout = default_timeout) const
         requires(!detail::mergeable<T>)
     {
@@ -140,14 +140,14 @@ public:
     template <std::invocable<const T&> Compute>
     [[nodiscard]] auto computed(Compute compute) const {
         using result = std::decay_t<std::invoke_result_t<Compute&, const T&>>;
-        return state::computed<T, result>(slot(), std::move(compute));
+        return agents::computed<T, result>(slot(), std::move(compute));
     }
 
     /// Like computed(), but the result counts towards the limits of `cache`, with `size_of(result)` bytes.
     template <std::invocable<const T&> Compute, class Size = estimated_size>
     [[nodiscard]] auto computed(Compute compute, computed_cache& cache, Size size_of = {}) const {
         using result = std::decay_t<std::invoke_result_t<Compute&, const T&>>;
-        return state::computed<T, result>(slot(), std::move(compute), &cache, std::move(size_of));
+        return agents::computed<T, result>(slot(), std::move(compute), &cache, std::move(size_of));
     }
 
     // --- Conflicts. While one is unresolved, reads return the latest write, and updates are rejected.
@@ -198,14 +198,14 @@ public:
 
     template <class Change>
         requires(!detail::change_of<std::decay_t<Change>, T>)
-    net::task<update_result> update(Change&&, const level& = level::local, net::nanoseconds = {}) {
+    net::task<update_result> update(Change&&, const consistency_level& = consistency_level::local, net::nanoseconds = {}) {
         detail::refuse_change<T, std::decay_t<Change>>();
         co_return update_result();
     }
 
     template <class Value>
         requires(detail::mergeable<T> || !std::convertible_to<Value, T>)
-    net::task<update_result> set(Value&&, const level& = level::local, net::nanoseconds = {}) {
+    net::task<update_result> set(Value&&, const consistency_level& = consistency_level::local, net::nanoseconds = {}) {
         static_assert(!detail::mergeable<T>, "a CRDT cannot be assigned: change it with update(), as in "
                                              "update([](auto counter) { counter.increment(); })");
         static_assert(
@@ -220,7 +220,7 @@ private:
     [[nodiscard]] slot_type& slot() const { return static_cast<slot_type&>(any_slot()); }
 
     template <class Operation, class Argument>
-    [[nodiscard]] net::task<update_result> apply(Argument&& argument, const level& wanted,
+    [[nodiscard]] net::task<update_result> apply(Argument&& argument, const consistency_level& wanted,
                                                  net::nanoseconds timeout) {
         slot_type& target = slot();
         std::unique_ptr<detail::field_operation> change(
@@ -230,7 +230,7 @@ private:
 
     [[nodiscard]] static net::task<std::optional<conflict_of<T>>> find_conflict(slot_type* slot,
                                                                                 net::nanoseconds timeout) {
-        const detail::field_source source = co_await slot->locate(level::local, timeout);
+        const detail::field_source source = co_await slot->locate(consistency_level::local, timeout);
         std::optional<field_conflict> found = slot->conflict(source);
         if (!found) {
             co_return std::nullopt;
@@ -244,4 +244,4 @@ template <class Member>
 concept valid_field = std::derived_from<Member, field_base> && field_value<typename Member::value_type>;
 }
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

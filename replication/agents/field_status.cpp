@@ -1,9 +1,9 @@
 #include <phoenix/replication/agents/field_status.hpp>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
-std::string to_text(const field_status& status) {
-    std::string text(to_text(status.current));
+std::string to_string(const field_status& status) {
+    std::string text(to_string(status.current));
     if (!status.is_settled()) {
         text.insert(0, status.phase == move_phase::promoting ? "promoting to " : "demoting to ");
     }
@@ -15,4 +15,4 @@ std::string to_text(const field_status& status) {
     return text;
 }
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

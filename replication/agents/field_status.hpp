@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 enum class move_phase : std::uint8_t {
     settled,   ///< all members use the field's tier
@@ -27,6 +27,6 @@ struct field_status {
 };
 
 /// Returns a text such as "consensus", or "promoting to consensus, waiting for 2, 3".
-[[nodiscard]] std::string to_text(const field_status& status);
+[[nodiscard]] std::string to_string(const field_status& status);
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -2,29 +2,29 @@
 
 #include <array>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
-std::string_view to_text(tier value) noexcept {
+std::string_view to_string(tier value) noexcept {
     constexpr std::array names{"local", "crdt", "persistent", "consensus", "cache"};
     return names[static_cast<std::size_t>(value)];
 }
 
-std::string_view to_text(durability_level value) noexcept {
+std::string_view to_string(durability_level value) noexcept {
     constexpr std::array names{"memory", "disk", "replicated"};
     return names[static_cast<std::size_t>(value)];
 }
 
-std::string_view to_text(conflict_strategy value) noexcept {
+std::string_view to_string(conflict_strategy value) noexcept {
     constexpr std::array names{"last_writer", "first_writer", "vector_clock", "semantic", "manual", "custom"};
     return names[static_cast<std::size_t>(value)];
 }
 
-std::string to_text(const policy& value) {
-    std::string text(to_text(value.consistency()));
+std::string to_string(const policy& value) {
+    std::string text(to_string(value.consistency()));
     text.append(", factor ").append(std::to_string(value.factor()));
-    text.append(", ").append(to_text(value.conflicts()));
-    text.append(", ").append(to_text(value.durability()));
+    text.append(", ").append(to_string(value.conflicts()));
+    text.append(", ").append(to_string(value.durability()));
     return text + (value.ttl() ? ", TTL " + std::to_string(value.ttl()->count()) + " ms" : ", no TTL");
 }
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -15,7 +15,7 @@
 #include <string>
 #include <string_view>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 /// The consistency of a field. Fields can move between the first four tiers, which are ordered by strength.
 enum class tier : std::uint8_t {
@@ -137,11 +137,11 @@ struct runtime_policy {
 };
 
 /// These functions return the enumerator's name.
-[[nodiscard]] std::string_view to_text(tier value) noexcept;
-[[nodiscard]] std::string_view to_text(durability_level value) noexcept;
-[[nodiscard]] std::string_view to_text(conflict_strategy value) noexcept;
+[[nodiscard]] std::string_view to_string(tier value) noexcept;
+[[nodiscard]] std::string_view to_string(durability_level value) noexcept;
+[[nodiscard]] std::string_view to_string(conflict_strategy value) noexcept;
 
 /// Returns a text such as "local, factor 3, last_writer, memory, TTL 300000 ms".
-[[nodiscard]] std::string to_text(const policy& value);
+[[nodiscard]] std::string to_string(const policy& value);
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <string_view>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 namespace {
 
@@ -68,7 +68,7 @@ void schema::insert(std::string name, const field_base& member, detail::field_tr
     traits.has_strategy = static_cast<bool>(made->values.strategy.decide);
     if (const char* const advice = detail::find_violation(made->declared, traits)) {
         throw_error(errc::invalid_options, "the field " + made->name + " has the policy \"" +
-                                               to_text(made->declared) + "\": " + advice);
+                                               to_string(made->declared) + "\": " + advice);
     }
     if (traits.has_strategy) {
         made->declared = made->declared.with_conflicts(conflict_strategy::custom);
@@ -84,4 +84,4 @@ void schema::insert(std::string name, const field_base& member, detail::field_tr
     fields_.push_back(std::move(made));
 }
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

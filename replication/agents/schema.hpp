@@ -2,7 +2,7 @@
 //
 //   schema kinds;
 //   kinds.add<worker_state>("worker");
-//   state_node self(loop, std::move(kinds), how);
+//   state_node self(loop, std::move(kinds), options);
 //
 // Nodes identify a field by the kind and the member's name, such as "worker.settings", and a type by its unqualified
 // name. So members can be added and reordered. A renamed member is a new, empty field. A renamed type keeps its data if
@@ -25,7 +25,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 class schema {
 public:
@@ -89,4 +89,4 @@ private:
     std::vector<std::shared_ptr<const detail::field_definition>> fields_;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

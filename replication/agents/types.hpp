@@ -9,7 +9,7 @@
 //       field<log<std::string>> history;
 //   };
 //
-// <cmath> declares a global function `log`. So write `state::log`, or put `using state::log;` into your own namespace.
+// <cmath> declares a global function `log`. So write `agents::log`, or put `using agents::log;` into your own namespace.
 #pragma once
 
 #include <phoenix/crdt/append_log.hpp>
@@ -19,7 +19,7 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 namespace detail {
 
@@ -50,4 +50,4 @@ using flag = crdt::enable_wins_flag;
 template <class Entry, class = typename detail::check_element<Entry>::type>
 using log = crdt::append_log<Entry>;
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

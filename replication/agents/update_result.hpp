@@ -1,14 +1,14 @@
 // The result of an update of a field, in any tier.
 //
 //   const update_result done = co_await state.settings.set(next);
-//   if (!done) { std::cerr << to_text(done) << '\n'; }
+//   if (!done) { std::cerr << to_string(done) << '\n'; }
 #pragma once
 
 #include <cstdint>
 #include <string>
 #include <utility>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 enum class update_outcome : std::uint8_t {
     done,        ///< applied once, with every guarantee that the policy and the call ask for
@@ -34,7 +34,7 @@ struct [[nodiscard("an update can fail: check its result")]] update_result {
 };
 
 /// Returns a line for a log, such as "done" or "rejected: worker.settings: no leader is known".
-[[nodiscard]] inline std::string to_text(const update_result& result) {
+[[nodiscard]] inline std::string to_string(const update_result& result) {
     switch (result.outcome) {
     case update_outcome::done:
         return "done";
@@ -48,4 +48,4 @@ struct [[nodiscard("an update can fail: check its result")]] update_result {
     return "unknown: " + result.reason;
 }
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

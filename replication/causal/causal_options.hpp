@@ -1,8 +1,8 @@
 // The bounds and timeouts of causal delivery.
 //
-//   causal::causal_options how;
-//   how.log_bytes_max = 256 * 1024 * 1024;
-//   causal::causal_service ordered(posts, how);
+//   causal::causal_options options;
+//   options.log_bytes_max = 256 * 1024 * 1024;
+//   causal::causal_service ordered(posts, options);
 //
 // The sizes of queues and of the log include an estimate of the bookkeeping for each operation.
 #pragma once

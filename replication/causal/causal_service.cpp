@@ -21,7 +21,7 @@
 namespace phoenix::replication::causal {
 
 struct causal_service::parts {
-    parts(handler& receiver, const causal_options& how) : shared(receiver, how) {}
+    parts(handler& receiver, const causal_options& options) : shared(receiver, options) {}
 
     detail::shared_state shared;
     detail::delivery_order order{shared};
@@ -40,9 +40,9 @@ struct causal_service::parts {
     std::optional<std::tuple<std::uint64_t, std::uint64_t, codec::node_phase>> handled;
 };
 
-causal_service::causal_service(handler& receiver, const causal_options& how)
-    : parts_(std::make_unique<parts>(receiver, how)), frame_bytes_max_(codec::limits{}.frame_bytes_max) {
-    how.validate();
+causal_service::causal_service(handler& receiver, const causal_options& options)
+    : parts_(std::make_unique<parts>(receiver, options)), frame_bytes_max_(codec::limits{}.frame_bytes_max) {
+    options.validate();
 }
 
 causal_service::~causal_service() = default;
@@ -74,8 +74,8 @@ void causal_service::expect_writable() const {
         throw_error(errc::stopping, std::string("publishing an operation: the node is ") +
                                         (is_stopping_ ? "stopping" : "leaving"));
     }
-    if (has_loaded_ && is_overtaken_) {
-        throw_error(errc::overtaken, "publishing an operation: a later process runs with this node's id");
+    if (has_loaded_ && is_fenced_) {
+        throw_error(errc::fenced, "publishing an operation: a later process runs with this node's id");
     }
     if (!has_loaded_ && !parts_->fetcher.failure().empty()) {
         throw_error(errc::compacted, "publishing an operation: " + parts_->fetcher.failure());
@@ -158,14 +158,14 @@ void causal_service::observe_node() {
     parts_->stability.observe(listed);
     frame_bytes_max_ = listed.lowest_limits({}).frame_bytes_max;
     const auto own = listed.rows().find(node_self_->node);
-    is_overtaken_ = own != listed.rows().end() && own->second.incarnation > node_self_->incarnation;
+    is_fenced_ = own != listed.rows().end() && own->second.incarnation > node_self_->incarnation;
     is_stopping_ = others_->phase() == codec::node_phase::stopping;
 }
 
 void causal_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     ++parts_->events;
     parts_->shared.links.emplace(
-        link, detail::causal_link{peer.replica, lowered({}, peer.abilities).frame_bytes_max, peer.backlog});
+        link, detail::causal_link{peer.replica, lowered({}, peer.capabilities).frame_bytes_max, peer.backlog});
 }
 
 void causal_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
@@ -185,7 +185,7 @@ void causal_service::receive(net::monotonic_time now, link_id link, const codec:
         parts_->reports.receive(link, codec::decode<codec::causal_report>(frame.payload(), {}));
     } else if (!parts_->shared.links.at(link).report) {
         throw_error(errc::protocol_violation,
-                    "expected a causal_report first, found " + std::string(codec::to_text(frame.kind())));
+                    "expected a causal_report first, found " + std::string(codec::to_string(frame.kind())));
     } else if (frame.kind() == codec::frame_kind::causal_operations) {
         parts_->fetcher.receive(now, link, codec::decode<codec::causal_operations>(frame.payload(), {}));
     } else if (frame.kind() == codec::frame_kind::causal_state) {
@@ -216,7 +216,7 @@ void causal_service::tick(net::monotonic_time now, protocol_output& out) {
         }
     }
     // Reports go first, because a peer accepts no other message before the first one.
-    parts_->reports.tick(now, delivered(), has_loaded_ && !is_overtaken_, out);
+    parts_->reports.tick(now, delivered(), has_loaded_ && !is_fenced_, out);
     parts_->sender.tick(now, out);
     parts_->fetcher.tick(now, out);
     for (auto& [key, record] : std::exchange(parts_->shared.records, {})) {
@@ -227,7 +227,7 @@ void causal_service::tick(net::monotonic_time now, protocol_output& out) {
 }
 
 void causal_service::advance_loading(net::monotonic_time now, protocol_output& out) {
-    if (has_loaded_ || is_overtaken_ || others_->phase() != codec::node_phase::open) {
+    if (has_loaded_ || is_fenced_ || others_->phase() != codec::node_phase::open) {
         return;
     }
     bool has_source = false;
@@ -241,7 +241,7 @@ void causal_service::advance_loading(net::monotonic_time now, protocol_output& o
         parts_->load_deadline = net::no_deadline;
         return;
     }
-    parts_->load_deadline = std::min(parts_->load_deadline, net::later(now, parts_->shared.how.load_timeout));
+    parts_->load_deadline = std::min(parts_->load_deadline, net::later(now, parts_->shared.options.load_timeout));
     has_loaded_ = now >= parts_->load_deadline;
     if (has_loaded_) {
         out.log(net::log_level::warning, "causal_opened_alone",
@@ -258,7 +258,7 @@ net::monotonic_time causal_service::next_tick() const noexcept {
 
 std::uint64_t causal_service::bulk_window() const noexcept {
     // The last push may exceed the window by a frame, and the answer to a fetch is another frame.
-    return capped(parts_->shared.how.window_bytes) + 2 * std::uint64_t{codec::limits().frame_bytes_max};
+    return capped(parts_->shared.options.window_bytes) + 2 * std::uint64_t{codec::limits().frame_bytes_max};
 }
 
 bool causal_service::delays_stop() const noexcept {

@@ -2,7 +2,7 @@
 //
 //   timeline posts;                                 // a causal::handler
 //   causal::causal_service ordered(posts);
-//   replication::node self(loop, types, how);
+//   replication::node self(loop, types, options);
 //   self.add(ordered);                              // on every member, before run()
 //   ordered.publish(question);
 //   const crdt::version_vector seen = ordered.delivered();
@@ -39,7 +39,7 @@ enum class publish_result : std::uint8_t {
 class causal_service final : public protocol, public membership_client, public telemetry::metric_source {
 public:
     /// `receiver` must outlive the service, and the service must outlive its node. Throws errc::invalid_options.
-    explicit causal_service(handler& receiver, const causal_options& how = {});
+    explicit causal_service(handler& receiver, const causal_options& options = {});
     ~causal_service() override;
 
     /// Broadcasts an operation. It depends on all operations in `after`, and on all that this node delivers before it.
@@ -100,7 +100,7 @@ private:
     /// The largest frame that all members accept.
     std::size_t frame_bytes_max_;
     bool has_loaded_ = false;
-    bool is_overtaken_ = false;
+    bool is_fenced_ = false;
     bool is_stopping_ = false;
     bool is_leaving_ = false;
     /// True during each call that can reach the handler.

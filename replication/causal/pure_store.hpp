@@ -2,7 +2,7 @@
 //
 //   using names = crdt::pure_set<std::string>;
 //   causal::pure_store<names, crdt::pure_counter> store;      // the same types, in the same order, on all nodes
-//   replication::node self(loop, types, how);
+//   replication::node self(loop, types, options);
 //   self.add(store.service());
 //   auto shelf = store.open<names>("shelf");
 //   shelf.publish(crdt::set_operations<std::string>::add{"tea"});
@@ -52,8 +52,8 @@ public:
     };
 
     /// Throws errc::invalid_options.
-    explicit pure_store(const causal_options& how = {}, pure_callbacks callbacks = {})
-        : objects_(std::move(callbacks)), service_(objects_, how) {}
+    explicit pure_store(const causal_options& options = {}, pure_callbacks callbacks = {})
+        : objects_(std::move(callbacks)), service_(objects_, options) {}
 
     /// The protocol for node::add(). Publish only through the store.
     [[nodiscard]] causal_service& service() noexcept { return service_; }

@@ -58,7 +58,7 @@ bool client_copy::store(const codec::copy_entry& entry) {
     const object_type* const type = types_.find(entry.type);
     if (type == nullptr) {
         throw_error(errc::protocol_violation,
-                    "expected a type of this client, found " + type_to_text(entry.type));
+                    "expected a type of this client, found " + type_to_string(entry.type));
     }
     object_store& target = is_complete() ? *current_ : *next_;
     const bool exists = target.find_object(*type, entry.key) != nullptr;
@@ -129,11 +129,11 @@ void client_copy::replace_store() {
         }
         return;
     }
-    for (std::size_t place = 0; place < std::max(previous->places(), current_->places()); ++place) {
-        if (const stored_object* const object = current_->table().find_at(place)) {
+    for (std::size_t index = 0; index < std::max(previous->indices(), current_->indices()); ++index) {
+        if (const stored_object* const object = current_->table().find_at(index)) {
             compare(object->type(), std::string(object->key()));
         }
-        const stored_object* const old = previous->table().find_at(place);
+        const stored_object* const old = previous->table().find_at(index);
         if (old != nullptr && current_->find_object(old->type(), old->key()) == nullptr) {
             compare(old->type(), std::string(old->key()));
         }

@@ -23,17 +23,17 @@ constexpr std::uint32_t client_timeout_ms = 5000;
     return std::chrono::microseconds(1000 + 50 * clients);
 }
 
-[[nodiscard]] level requested_level(const codec::client_write& write) noexcept {
+[[nodiscard]] consistency_level requested_level(const codec::client_write& write) noexcept {
     // In the order of codec::client_level.
-    const level levels[] = {level::local, level::nodes(write.level_nodes), level::others(write.level_nodes),
-                            level::majority, level::all};
-    const level wanted = levels[static_cast<std::size_t>(write.level)];
+    const consistency_level levels[] = {consistency_level::local, consistency_level::nodes(write.level_nodes), consistency_level::others(write.level_nodes),
+                            consistency_level::majority, consistency_level::all};
+    const consistency_level wanted = levels[static_cast<std::size_t>(write.level)];
     return write.is_durable ? wanted.durable() : wanted;
 }
 
 /// True if the same write may succeed later, or at another member.
 [[nodiscard]] bool is_temporary_refusal(const std::error_code& code) noexcept {
-    return code == errc::unavailable || code == errc::stopping || code == errc::overtaken ||
+    return code == errc::unavailable || code == errc::stopping || code == errc::fenced ||
            code == errc::reloading || code == errc::storage_full || code == errc::unsupported_type ||
            code == errc::provisional_time || code == errc::members_absent;
 }
@@ -52,7 +52,7 @@ std::span<const codec::frame_kind> client_server::kinds() const noexcept {
 
 void client_server::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     if (peer.is_client()) {
-        links_.emplace(link, client_link{peer.abilities});
+        links_.emplace(link, client_link{peer.capabilities});
     }
 }
 
@@ -68,7 +68,7 @@ void client_server::link_down(net::monotonic_time /*now*/, link_id link) noexcep
 void client_server::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
     const auto found = links_.find(link);
     if (found == links_.end()) {
-        throw_error(errc::protocol_violation, "expected " + std::string(codec::to_text(frame.kind())) +
+        throw_error(errc::protocol_violation, "expected " + std::string(codec::to_string(frame.kind())) +
                                                   " only from a client, found another sender");
     }
     client_link& sender = found->second;
@@ -83,7 +83,7 @@ void client_server::receive(net::monotonic_time now, link_id link, const codec::
     } else {
         throw_error(errc::protocol_violation,
                     "expected one subscription and then acknowledgements of objects, found " +
-                        std::string(codec::to_text(frame.kind())));
+                        std::string(codec::to_string(frame.kind())));
     }
     schedule(link, sender);
 }
@@ -126,7 +126,7 @@ codec::client_result client_server::apply(const codec::client_write& write) {
     const object_type* const type = objects_.types().find(write.type);
     if (type == nullptr) {
         return {write.number, invalid,
-                "expected a type and version that this member knows, found " + type_to_text(write.type) +
+                "expected a type and version that this member knows, found " + type_to_string(write.type) +
                     ": use the members' name for the type, and upgrade members before their clients"};
     }
     const auto handler = handlers_.find(type->id());
@@ -152,7 +152,7 @@ void client_server::send_results(net::monotonic_time now, link_id id, client_lin
                 each->check = nullptr;
             } else if (each->deadline <= now) {
                 each->check = nullptr;
-                each->result = {each->result.number, codec::client_outcome::unconfirmed, to_text(found)};
+                each->result = {each->result.number, codec::client_outcome::unconfirmed, to_string(found)};
             } else {
                 timeout_due_ = std::min(timeout_due_, each->deadline);
             }
@@ -188,7 +188,7 @@ bool client_server::send_objects(net::monotonic_time now, link_id id, client_lin
         if (source == nullptr) {
             source_ = source = std::make_shared<copy_source>(objects_, bytes_max_ / 2);
         }
-        link.stream.emplace(std::move(source), link.abilities, link.subscribed->whole_states);
+        link.stream.emplace(std::move(source), link.capabilities, link.subscribed->whole_states);
         link.acknowledged = now;
     }
     if (link.stream->is_within_object() || states_.is_queued(id)) {

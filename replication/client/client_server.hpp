@@ -38,7 +38,7 @@ public:
     [[nodiscard]] virtual bool can_serve_clients() const noexcept = 0;
 
     /// Asks for acknowledgements of the latest write, which has this type. The result is empty if none are needed.
-    [[nodiscard]] virtual level_check watch_level(const object_type& type, level wanted) = 0;
+    [[nodiscard]] virtual level_check watch_level(const object_type& type, consistency_level wanted) = 0;
 
     /// Returns a number that changes whenever the result of a level_check may have changed.
     [[nodiscard]] virtual std::uint64_t level_progress() const noexcept = 0;
@@ -72,7 +72,7 @@ public:
     void tick(net::monotonic_time now, protocol_output& out) override;
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
 
-    [[nodiscard]] bool serves_visitors() const noexcept override { return true; }
+    [[nodiscard]] bool serves_admin_clients() const noexcept override { return true; }
 
     [[nodiscard]] bool delays_stop() const noexcept override { return !writers_.empty(); }
 
@@ -87,7 +87,7 @@ private:
     };
 
     struct client_link {
-        codec::member abilities;
+        codec::member capabilities;
         std::optional<codec::client_subscribe> subscribed = {};
         /// Begins once the client has subscribed and the node can serve it.
         std::optional<copy_stream> stream = {};

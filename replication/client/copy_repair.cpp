@@ -50,7 +50,7 @@ std::optional<codec::frame> copy_repair::work() {
 void copy_repair::receive(const codec::received_frame& frame) {
     if (std::exchange(expected_, std::nullopt) != frame.kind()) {
         throw_error(errc::protocol_violation, "expected the answer to the client's last question, found " +
-                                                  std::string(codec::to_text(frame.kind())));
+                                                  std::string(codec::to_string(frame.kind())));
     }
     if (!search_) {
         const auto digest = codec::decode<codec::state_digest>(frame, frames_);
@@ -92,8 +92,8 @@ void copy_repair::replace(field_element name, const codec::object_copy& theirs,
     if (theirs.hash != 0) {
         copy_.repair(
             {codec::copy_action::replace, theirs.type, std::string(key_text(theirs.key)), std::move(state)});
-    } else if (const std::optional<std::size_t> place = index_.find(name)) {
-        const stored_object& ours = copy_.objects().at(*place);
+    } else if (const std::optional<std::size_t> index = index_.find(name)) {
+        const stored_object& ours = copy_.objects().at(*index);
         copy_.repair({codec::copy_action::erase, ours.type().id(), std::string(ours.key())});
     }
     ++replaced_;

@@ -36,12 +36,12 @@ copy_source::~copy_source() {
 
 void copy_source::record_change(const stored_object& object, bool is_local) noexcept {
     if (object.changed() == recent_last_ + 1) {
-        recent_[++recent_last_ % recent_.size()] = static_cast<std::uint32_t>(object.place());
+        recent_[++recent_last_ % recent_.size()] = static_cast<std::uint32_t>(object.index());
     } else {
         // The store does not report changes that readers cannot see, such as folds.
         recent_after_ = recent_last_ = objects_.changes();
     }
-    if (const auto found = large_.find(object.place()); found != large_.end()) {
+    if (const auto found = large_.find(object.index()); found != large_.end()) {
         const large_object& large = found->second;
         const bool has_delta = is_local || large.last_joined == object.changed();
         if (!has_delta || object.is_removed() || large.delta_bytes > large.state_bytes) {
@@ -55,20 +55,20 @@ std::optional<std::vector<std::uint32_t>> copy_source::changed_since(std::uint64
         recent_last_ - number > recent_.size()) {
         return std::nullopt;
     }
-    std::vector<std::uint32_t> places;
+    std::vector<std::uint32_t> indices;
     while (number < recent_last_) {
-        places.push_back(recent_[++number % recent_.size()]);
+        indices.push_back(recent_[++number % recent_.size()]);
     }
-    std::ranges::sort(places);
-    places.erase(std::unique(places.begin(), places.end()), places.end());
-    return places;
+    std::ranges::sort(indices);
+    indices.erase(std::unique(indices.begin(), indices.end()), indices.end());
+    return indices;
 }
 
 // --- States and deltas.
 
 copy_source::encoding copy_source::state_of(const stored_object& object, std::uint64_t version) {
     const std::pair id(object.changed(), version);
-    if (const auto found = large_.find(object.place());
+    if (const auto found = large_.find(object.index());
         found != large_.end() && found->second.state_id == id) {
         if (encoding shared = found->second.state.lock()) {
             return shared;
@@ -79,7 +79,7 @@ copy_source::encoding copy_source::state_of(const stored_object& object, std::ui
     encoding state = std::make_shared<const crdt::byte_rope>(out.split_off());
     if (state->size() >= large_copy_bytes) {
         const large_object added{.complete_after = object.changed(), .state_bytes = state->size()};
-        large_object& large = large_.try_emplace(object.place(), added).first->second;
+        large_object& large = large_.try_emplace(object.index(), added).first->second;
         large.state = state;
         large.state_id = id;
     }
@@ -88,7 +88,7 @@ copy_source::encoding copy_source::state_of(const stored_object& object, std::ui
 
 copy_source::encoding copy_source::delta_since(const stored_object& object, std::uint64_t number,
                                                std::uint64_t version) {
-    const auto found = large_.find(object.place());
+    const auto found = large_.find(object.index());
     if (found == large_.end() || number < found->second.complete_after) {
         return nullptr;
     }
@@ -96,10 +96,10 @@ copy_source::encoding copy_source::delta_since(const stored_object& object, std:
     object.write_pending(out);
     const std::unique_ptr<stored_object> sum = object.type().create({});
     // Without `news`, each join would replace the state of an object that is in no store.
-    const std::unique_ptr<object_news> news = object.type().create_news();
+    const std::unique_ptr<object_delta> news = object.type().create_delta();
     sum->join_if_new(out.split_off(), news.get());
-    for (auto each = deltas_.upper_bound({object.place(), number});
-         each != deltas_.end() && each->first.first == object.place(); ++each) {
+    for (auto each = deltas_.upper_bound({object.index(), number});
+         each != deltas_.end() && each->first.first == object.index(); ++each) {
         sum->join(each->second, news.get());
     }
     object_store::write_state(*sum, version, out);
@@ -107,49 +107,49 @@ copy_source::encoding copy_source::delta_since(const stored_object& object, std:
 }
 
 void copy_source::joined(const stored_object& object, std::span<const std::byte> delta) noexcept {
-    if (const auto found = large_.find(object.place()); found != large_.end()) {
+    if (const auto found = large_.find(object.index()); found != large_.end()) {
         found->second.last_joined = object.changed();
         record_delta(object, delta);
     }
 }
 
 void copy_source::settling(const stored_object& object) noexcept {
-    if (!large_.contains(object.place())) {
+    if (!large_.contains(object.index())) {
         return;
     }
     try {
         crdt::byte_writer out(crdt::large_strings::shared);
         object.write_pending(out);
         if (out.size() > part_bytes_max_ / 8) {
-            large_.erase(object.place());
+            large_.erase(object.index());
             return;
         }
         out.flatten();
         record_delta(object, out.bytes());
     } catch (const std::exception&) {
-        large_.erase(object.place());
+        large_.erase(object.index());
     }
 }
 
 void copy_source::record_delta(const stored_object& object, std::span<const std::byte> delta) noexcept {
     auto added = deltas_.end();
     try {
-        added = deltas_.emplace(std::pair(object.place(), object.changed()),
+        added = deltas_.emplace(std::pair(object.index(), object.changed()),
                                 std::vector(delta.begin(), delta.end()));
         delta_order_.push_back(added);
     } catch (const std::bad_alloc&) {
         if (added != deltas_.end()) {
             deltas_.erase(added);
         }
-        large_.erase(object.place());
+        large_.erase(object.index());
         return;
     }
-    large_.find(object.place())->second.delta_bytes += delta.size();
+    large_.find(object.index())->second.delta_bytes += delta.size();
     delta_bytes_ += kept_delta_overhead + delta.size();
     for (; delta_bytes_ > part_bytes_max_; delta_order_.pop_front()) {
         const auto oldest = delta_order_.front();
-        const auto [place, number] = oldest->first;
-        if (const auto found = large_.find(place); found != large_.end()) {
+        const auto [index, number] = oldest->first;
+        if (const auto found = large_.find(index); found != large_.end()) {
             found->second.complete_after = std::max(found->second.complete_after, number);
         }
         delta_bytes_ -= kept_delta_overhead + oldest->second.size();
@@ -160,7 +160,7 @@ void copy_source::record_delta(const stored_object& object, std::span<const std:
 // --- Erasures.
 
 void copy_source::erasing(const stored_object& object) noexcept {
-    large_.erase(object.place());
+    large_.erase(object.index());
     try {
         erasures_.push_back({&object.type(), std::string(object.key()), object.changed()});
         erasure_bytes_ += sizeof(erasure) + object.key().size();

@@ -81,9 +81,9 @@ private:
     /// Deltas by the place of their object, and the number of their last change.
     using delta_map = std::multimap<std::pair<std::size_t, std::uint64_t>, std::vector<std::byte>>;
 
-    void changed_here(const stored_object& object) noexcept override { record_change(object, true); }
+    void changed_locally(const stored_object& object) noexcept override { record_change(object, true); }
 
-    void changed_elsewhere(const stored_object& object) noexcept override { record_change(object, false); }
+    void changed_remotely(const stored_object& object) noexcept override { record_change(object, false); }
 
     void erasing(const stored_object& object) noexcept override;
     void joined(const stored_object& object, std::span<const std::byte> delta) noexcept override;

@@ -12,23 +12,23 @@ namespace {
 constexpr std::size_t copy_steps_max = 512;
 constexpr std::size_t copy_frame_bytes = 64UL * 1024;
 
-[[nodiscard]] codec::limits limits_of_client(const codec::member& abilities) noexcept {
+[[nodiscard]] codec::limits limits_of_client(const codec::member& capabilities) noexcept {
     codec::limits bounds;
     const auto adopt = [](auto& limit, auto announced) {
         limit = announced != 0 ? announced : limit;
     };
-    adopt(bounds.frame_bytes_max, abilities.frame_bytes_max);
-    adopt(bounds.entries_max, abilities.entries_max);
-    adopt(bounds.key_bytes_max, abilities.key_bytes_max);
-    adopt(bounds.object_bytes_max, abilities.object_bytes_max);
+    adopt(bounds.frame_bytes_max, capabilities.frame_bytes_max);
+    adopt(bounds.entries_max, capabilities.entries_max);
+    adopt(bounds.key_bytes_max, capabilities.key_bytes_max);
+    adopt(bounds.object_bytes_max, capabilities.object_bytes_max);
     return bounds;
 }
 
 } // namespace
 
-copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::member& abilities,
+copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::member& capabilities,
                          bool whole_states)
-    : source_(std::move(source)), types_(abilities.types), bounds_(limits_of_client(abilities)),
+    : source_(std::move(source)), types_(capabilities.types), bounds_(limits_of_client(capabilities)),
       whole_states_(whole_states), next_erasure_(source_->erasures_end()) {}
 
 std::uint64_t copy_stream::version_of(const object_type& type) const noexcept {
@@ -51,15 +51,15 @@ void copy_stream::step(const admission& admit) {
     }
     if (!pass_) {
         pass_ =
-            pass{source_->objects().changes(), source_->objects().places(), source_->changed_since(covered_)};
+            pass{source_->objects().changes(), source_->objects().indices(), source_->changed_since(covered_)};
     }
-    const std::size_t place = next_place(*pass_);
-    if (place == no_place) {
+    const std::size_t index = next_index(*pass_);
+    if (index == no_index) {
         covered_ = pass_->changes;
         pass_.reset();
         is_frame_due_ = is_frame_due_ || !is_complete_;
         is_complete_ = true;
-    } else if (const stored_object* const object = source_->objects().table().find_at(place)) {
+    } else if (const stored_object* const object = source_->objects().table().find_at(index)) {
         visit(*object);
         if (entry_ && entry_->state != nullptr && admit && !admit(entry_->state)) {
             entry_.reset();
@@ -69,14 +69,14 @@ void copy_stream::step(const admission& admit) {
     }
 }
 
-std::size_t copy_stream::next_place(pass& current) const noexcept {
-    if (current.places) {
-        return current.position < current.places->size() ? (*current.places)[current.position++] : no_place;
+std::size_t copy_stream::next_index(pass& current) const noexcept {
+    if (current.indices) {
+        return current.position < current.indices->size() ? (*current.indices)[current.position++] : no_index;
     }
-    const std::size_t place = source_->objects().table().find_changed(current.position, covered_);
-    current.position = place + 1;
+    const std::size_t index = source_->objects().table().find_changed(current.position, covered_);
+    current.position = index + 1;
     // Later objects are left to the next pass, so that this one ends even if the store keeps growing.
-    return place < current.end ? place : no_place;
+    return index < current.end ? index : no_index;
 }
 
 void copy_stream::visit(const stored_object& object) {

@@ -1,6 +1,6 @@
 // Sends the objects of a store to one client: first all of them, then those that have changed.
 //
-//   copy_stream stream(source, abilities, false);
+//   copy_stream stream(source, capabilities, false);
 //   stream.request(objects.changes());
 //   while (stream.can_send(window)) {
 //       if (auto frame = stream.next(window)) { send(*frame); }
@@ -31,8 +31,8 @@ public:
     /// Returns true if the stream may keep a state until it is sent.
     using admission = std::function<bool(const copy_source::encoding&)>;
 
-    /// `abilities` has the client's types and limits.
-    copy_stream(std::shared_ptr<copy_source> source, const codec::member& abilities, bool whole_states);
+    /// `capabilities` has the client's types and limits.
+    copy_stream(std::shared_ptr<copy_source> source, const codec::member& capabilities, bool whole_states);
 
     /// Asks for the changes up to this number (object_store::changes) to be sent.
     void request(std::uint64_t changes) noexcept { wanted_ = std::max(wanted_, changes); }
@@ -71,7 +71,7 @@ private:
         /// The number of places at that time.
         std::size_t end;
         /// The places to visit; nothing if the store is searched.
-        std::optional<std::vector<std::uint32_t>> places;
+        std::optional<std::vector<std::uint32_t>> indices;
         /// The next index in `places`, or the next place of the search.
         std::size_t position = 0;
     };
@@ -93,8 +93,8 @@ private:
     [[nodiscard]] std::uint64_t version_of(const object_type& type) const noexcept;
     /// Visits one erasure or object, which may set `entry_`.
     void step(const admission& admit);
-    /// Returns no_place at the end of the pass.
-    [[nodiscard]] std::size_t next_place(pass& current) const noexcept;
+    /// Returns no_index at the end of the pass.
+    [[nodiscard]] std::size_t next_index(pass& current) const noexcept;
     void visit(const stored_object& object);
     /// Moves `entry`, or a part with at most `state_bytes_max` bytes, into the message.
     static void append(unsent_entry& entry, std::size_t state_bytes_max, codec::client_objects& message);

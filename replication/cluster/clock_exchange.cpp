@@ -15,7 +15,7 @@ namespace {
 
 using codec::clock_standing;
 
-constexpr net::nanoseconds clock_question_interval = std::chrono::seconds(5);
+constexpr net::nanoseconds clock_probe_interval = std::chrono::seconds(5);
 constexpr net::nanoseconds clock_verdict_interval = std::chrono::seconds(1);
 /// News is collected for this long before it is judged or relayed.
 constexpr net::nanoseconds clock_news_delay = std::chrono::milliseconds(20);
@@ -54,9 +54,9 @@ constexpr std::chrono::microseconds start_error_min = std::chrono::seconds(30);
 
 } // namespace
 
-clock_exchange::clock_exchange(object_store& objects, report_exchange& reports, const codec::limits& frames,
+clock_exchange::clock_exchange(object_store& objects, ack_exchange& acks, const codec::limits& frames,
                                net::monotonic_time now, surroundings around)
-    : objects_(objects), reports_(reports), frames_(frames), around_(std::move(around)),
+    : objects_(objects), acks_(acks), frames_(frames), around_(std::move(around)),
       clock_(now, around_.wall_us()), started_(now), started_wall_us_(at(now)), watched_at_(now),
       watched_wall_us_(at(now)), warning_due_(net::later(now, first_clock_warning)) {
     objects_.deadlines().set_trust(time_trust::provisional);
@@ -138,7 +138,7 @@ clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) 
     for (const auto& [id, link] : links_) {
         first_hand.insert(link.peer.node);
     }
-    const member_list& members = reports_.members();
+    const member_list& members = acks_.members();
     vote_map votes;
     for (const auto& [id, link] : links_) {
         if (now - link.read_at > clock_reading_lifetime) {
@@ -171,7 +171,7 @@ clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) 
 
 clock_poll clock_exchange::make_poll(net::monotonic_time now, const vote_map& votes) const {
     clock_poll poll{.own = own_vote(now),
-                    .may_decide = !is_provisional() || (reports_.has_opened() && reports_.knows_members()),
+                    .may_decide = !is_provisional() || (acks_.has_opened() && acks_.knows_members()),
                     .gain = gain_,
                     .is_urgent = around_.is_urgent && around_.is_urgent()};
     for (const auto& [node, vote] : votes) {
@@ -182,18 +182,18 @@ clock_poll clock_exchange::make_poll(net::monotonic_time now, const vote_map& vo
     poll.expected = poll.members;
     if (floor_) {
         poll.floor = lead_of(floor_->at(now), at(now));
-    } else if (standing_ != clock_standing::agreed && reports_.members().configured().empty()) {
+    } else if (standing_ != clock_standing::agreed && acks_.members().configured().empty()) {
         poll.expected = std::max(poll.members, 1 + around_.named_nodes());
     }
     return poll;
 }
 
 void clock_exchange::update_quorum() {
-    const member_list& members = reports_.members();
+    const member_list& members = acks_.members();
     const std::array<std::uint64_t, 3> revision{members.changes().count(), members.number(),
-                                                reports_.peers().all().size()};
+                                                acks_.peers().all().size()};
     if (revision != quorum_revision_) {
-        quorum_ = quorum_members(reports_.peers(), members);
+        quorum_ = quorum_members(acks_.peers(), members);
         quorum_revision_ = revision;
     }
 }
@@ -211,7 +211,7 @@ void clock_exchange::judge(net::monotonic_time now) {
     }
     const clock_poll poll = make_poll(now, PHOENIX_PLANTED(other_clocks_ignored) ? vote_map() : votes);
     apply(now, poll, judge_clocks(poll));
-    was_open_ = reports_.has_opened();
+    was_open_ = acks_.has_opened();
     if (!record_ ||
         std::chrono::abs(lead_of(at(now), record_->time_us)) >= whole_microseconds(clock_record_interval) ||
         std::chrono::abs(lead_of(at(now), watched_wall_us_) - record_->offset()) >
@@ -251,7 +251,7 @@ void clock_exchange::step(net::monotonic_time now, microseconds amount) {
     clock_.step(now, amount);
     objects_.deadlines().time_stepped(amount);
     if (amount < microseconds(0)) {
-        reports_.time_stepped_back();
+        acks_.time_stepped_back();
     }
     dissent_.ahead -= amount;
     if (dissent_.restored) {
@@ -283,7 +283,7 @@ void clock_exchange::update_store(net::monotonic_time now, const clock_poll& pol
                               ? std::optional(floor_->at(now) + static_cast<std::uint64_t>(margin.count()))
                               : std::nullopt);
     // A node that loads again may not have the objects yet.
-    if (reports_.has_opened() && objects_.deadlines().correct()) {
+    if (acks_.has_opened() && objects_.deadlines().correct()) {
         judge_due_ = now;
     }
 }
@@ -304,7 +304,7 @@ void clock_exchange::warn_of_adoption(microseconds amount) {
 }
 
 void clock_exchange::warn_if_provisional(net::monotonic_time now, const clock_poll& poll) {
-    if (!is_provisional() || !reports_.has_opened() || now < warning_due_) {
+    if (!is_provisional() || !acks_.has_opened() || now < warning_due_) {
         return;
     }
     warning_due_ = net::later(now, clock_warning_interval);
@@ -349,7 +349,7 @@ void clock_exchange::receive(net::monotonic_time now, link_id link, const codec:
     watch_wall_clock(now);
     send_due_ = now;
     if (message.asks != 0) {
-        from.peer_question = message.asks;
+        from.peer_probe = message.asks;
         if (message.answers == 0 && from.question == 0) {
             from.due = now;
         }
@@ -374,7 +374,7 @@ void clock_exchange::receive(net::monotonic_time now, link_id link, const codec:
 }
 
 bool clock_exchange::needs_reading(const link_state& link, std::uint64_t node) const noexcept {
-    const known_peer* const known = reports_.peers().find(link.peer);
+    const known_peer* const known = acks_.peers().find(link.peer);
     return node == objects_.self().node ||
            (node != link.peer.node && (known == nullptr || !known->is_neighbour(node)));
 }
@@ -394,7 +394,7 @@ clock_exchange::readings_for(net::monotonic_time now, const link_state& link, co
     own.ahead = is_provisional() ? own.ahead : microseconds(0);
     std::vector readings{to_reading(objects_.self().node, own, at(now))};
     const std::size_t rows_max = codec::clock_readings::rows_max(
-        reports_.members().limits_for(link.peer.node, frames_).frame_bytes_max);
+        acks_.members().limits_for(link.peer.node, frames_).frame_bytes_max);
     for (const auto& [node, vote] : votes) {
         const auto theirs = std::ranges::lower_bound(link.readings, node, {}, &codec::clock_reading::node);
         const bool is_peer_closer =
@@ -409,28 +409,28 @@ clock_exchange::readings_for(net::monotonic_time now, const link_state& link, co
 
 void clock_exchange::send_due_frames(net::monotonic_time now, protocol_output& out) {
     // An unanswered question is replaced only when its answer would come too late.
-    const auto next_question = [](const link_state& link) {
-        return link.question != 0 ? net::later(link.asked_at, clock_question_interval) : link.due;
+    const auto next_probe = [](const link_state& link) {
+        return link.question != 0 ? net::later(link.asked_at, clock_probe_interval) : link.due;
     };
     std::optional<vote_map> votes;
     net::monotonic_time next = net::no_deadline;
     for (auto& [id, link] : links_) {
-        codec::clock_readings message{.answers = std::exchange(link.peer_question, 0)};
+        codec::clock_readings message{.answers = std::exchange(link.peer_probe, 0)};
         if (message.answers != 0) {
             if (!votes) {
                 votes = collect_votes(now);
             }
             message.rows = readings_for(now, link, *votes);
         }
-        if (next_question(link) <= now) {
-            message.asks = link.question = ++questions_;
+        if (next_probe(link) <= now) {
+            message.asks = link.question = ++probes_;
             link.asked_at = now;
-            link.due = net::later(now, clock_question_interval);
+            link.due = net::later(now, clock_probe_interval);
         }
         if (message.asks != 0 || message.answers != 0) {
             out.send(id, codec::encode(message, frames_));
         }
-        next = std::min(next, next_question(link));
+        next = std::min(next, next_probe(link));
     }
     send_due_ = next;
 }

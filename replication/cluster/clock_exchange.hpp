@@ -53,7 +53,7 @@ public:
     };
 
     /// `objects` and `reports` must outlive the exchange. The time of `objects` becomes provisional.
-    clock_exchange(object_store& objects, report_exchange& reports, const codec::limits& frames,
+    clock_exchange(object_store& objects, ack_exchange& acks, const codec::limits& frames,
                    net::monotonic_time now, surroundings around);
 
     /// Returns the cluster time, in microseconds since 1970.
@@ -100,7 +100,7 @@ private:
         bool has_answered = false;
         /// The unanswered question of this node, and that of the peer; 0 for none.
         std::uint64_t question = 0;
-        std::uint64_t peer_question = 0;
+        std::uint64_t peer_probe = 0;
         net::monotonic_time asked_at = {};
         /// The time of the next question. Asking makes the peer ask in turn, so it also announces news.
         net::monotonic_time due = {};
@@ -134,7 +134,7 @@ private:
     void send_due_frames(net::monotonic_time now, protocol_output& out);
 
     object_store& objects_;
-    report_exchange& reports_;
+    ack_exchange& acks_;
     const codec::limits frames_;
     const surroundings around_;
     cluster_clock clock_;
@@ -171,7 +171,7 @@ private:
     std::map<link_id, link_state> links_;
     /// The standing of each member when its reading was last announced to the peers.
     std::map<std::uint64_t, codec::clock_standing> announced_;
-    std::uint64_t questions_ = 0;
+    std::uint64_t probes_ = 0;
     net::monotonic_time judge_due_ = {};
     /// No link needs a frame before this time.
     net::monotonic_time send_due_ = net::no_deadline;

@@ -120,8 +120,8 @@ private:
     }
     clock_tally restored;
     restored.add_restored(poll);
-    if (const clock_tally founders(poll, {founded}); !founders.empty() && restored.empty()) {
-        return starting_verdict(poll, founders.median_near(poll.own.ahead), founded);
+    if (const clock_tally initial_members(poll, {founded}); !initial_members.empty() && restored.empty()) {
+        return starting_verdict(poll, initial_members.median_near(poll.own.ahead), founded);
     }
     clock_tally votes(poll, {provisional, founded});
     votes.add(poll.own.ahead);

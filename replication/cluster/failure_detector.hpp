@@ -35,8 +35,8 @@ public:
 
     /// `interval` is the longest time between two heartbeats that this node sends. The detector assumes the same
     /// interval for a peer until it has measured that peer's intervals.
-    failure_detector(const failure_detector_options& how, net::nanoseconds interval) noexcept
-        : options_(how), interval_(interval) {}
+    failure_detector(const failure_detector_options& options, net::nanoseconds interval) noexcept
+        : options_(options), interval_(interval) {}
 
     /// Counts a new link as a sign of life. A later incarnation starts with an empty history. All functions ignore
     /// earlier incarnations.

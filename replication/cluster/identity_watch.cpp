@@ -21,7 +21,7 @@ void identity_watch::hear_of(net::monotonic_time now, std::uint64_t incarnation)
 }
 
 void identity_watch::see_rival(net::monotonic_time now) noexcept {
-    is_overtaken_ = true;
+    is_fenced_ = true;
     silent_since_ = now;
 }
 
@@ -33,7 +33,7 @@ void identity_watch::dispute(net::monotonic_time now, std::uint64_t peer) noexce
 }
 
 void identity_watch::set_linked(net::monotonic_time now, bool is_linked) noexcept {
-    if (!std::exchange(is_linked_, is_linked) && is_overtaken_) {
+    if (!std::exchange(is_linked_, is_linked) && is_fenced_) {
         silent_since_ = now;
     }
 }
@@ -42,7 +42,7 @@ void identity_watch::renewed(net::monotonic_time now) noexcept {
     patience_ = rival_ != 0 ? std::min(2 * patience_, patience_max) : patience_;
     wary_until_ = net::later(now, wary_time);
     rival_ = disputes_ = 0;
-    is_overtaken_ = false;
+    is_fenced_ = false;
 }
 
 net::monotonic_time identity_watch::renewal_due() const noexcept {
@@ -50,13 +50,13 @@ net::monotonic_time identity_watch::renewal_due() const noexcept {
         // Without links, a renewal disturbs nobody.
         return disputes_ > (is_linked_ ? 1U : 0U) ? net::monotonic_time{} : net::no_deadline;
     }
-    if (is_overtaken_ && !is_linked_) {
+    if (is_fenced_ && !is_linked_) {
         return net::no_deadline;
     }
     // Relays can delay a sign of life by another interval.
     const net::monotonic_time missed =
         net::later(net::later(silent_since_, repeat_interval_), repeat_interval_);
-    return is_overtaken_ ? net::later(missed, patience_ / 2) : net::later(silent_since_, patience_);
+    return is_fenced_ ? net::later(missed, patience_ / 2) : net::later(silent_since_, patience_);
 }
 
 } // namespace phoenix::replication

@@ -1,7 +1,7 @@
 // Decides how a process reacts when peers contradict its identity.
 //
 //   watch.hear_of(now, later);                      // a peer has named a later incarnation of this node
-//   if (watch.is_overtaken()) { ... }               // refuse writes
+//   if (watch.is_fenced()) { ... }               // refuse writes
 //   if (watch.renewal_due() <= now) {
 //       ... take an incarnation above watch.rival() ...
 //       watch.renewed(now);
@@ -24,7 +24,7 @@ namespace phoenix::replication {
 
 class identity_watch {
 public:
-    /// `repeat_interval` is the time between two signs of life of a running process (report_options).
+    /// `repeat_interval` is the time between two signs of life of a running process (ack_options).
     explicit identity_watch(net::nanoseconds repeat_interval) noexcept : repeat_interval_(repeat_interval) {}
 
     /// Records a claim that this node has a later incarnation.
@@ -46,7 +46,7 @@ public:
     [[nodiscard]] std::uint64_t rival() const noexcept { return rival_; }
 
     /// True from the first sign of life of a rival until the next renewal.
-    [[nodiscard]] bool is_overtaken() const noexcept { return is_overtaken_; }
+    [[nodiscard]] bool is_fenced() const noexcept { return is_fenced_; }
 
     /// Returns the time at which to take a new incarnation; net::no_deadline if there is no reason.
     [[nodiscard]] net::monotonic_time renewal_due() const noexcept;
@@ -56,7 +56,7 @@ private:
 
     net::nanoseconds repeat_interval_;
     std::uint64_t rival_ = 0;
-    bool is_overtaken_ = false;
+    bool is_fenced_ = false;
     bool is_linked_ = false;
     net::monotonic_time silent_since_{};
     /// The wait for a first sign of life. It doubles while renewals follow each other, since a distant rival shows

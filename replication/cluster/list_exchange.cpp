@@ -18,13 +18,13 @@ namespace phoenix::replication {
 
 namespace {
 
-[[nodiscard]] std::string describe_exclusion(const codec::agreed_list& list, std::uint64_t self,
+[[nodiscard]] std::string describe_exclusion(const codec::raft_member_list& list, std::uint64_t self,
                                              std::uint64_t peer) {
     return "member list " + std::to_string(list.number) + " of node " + std::to_string(self) +
            " does not contain node " + std::to_string(has_member(list, self) ? peer : self);
 }
 
-[[nodiscard]] std::string describe_refusal(const codec::agreed_list& list, std::uint64_t self,
+[[nodiscard]] std::string describe_refusal(const codec::raft_member_list& list, std::uint64_t self,
                                            std::uint64_t peer) {
     return describe_exclusion(list, self, peer) + ". Node " + std::to_string(peer) +
            " does not take part in agreed lists: restart it with a member_service (phoenix-peer "
@@ -33,12 +33,12 @@ namespace {
 
 } // namespace
 
-list_exchange::list_exchange(std::string address, bool can_vote, std::uint64_t founders,
+list_exchange::list_exchange(std::string address, bool can_vote, std::uint64_t initial_members,
                              std::function<void()> changed)
-    : address_(std::move(address)), can_vote_(can_vote), founders_(founders), changed_(std::move(changed)) {}
+    : address_(std::move(address)), can_vote_(can_vote), initial_members_(initial_members), changed_(std::move(changed)) {}
 
 std::span<const codec::frame_kind> list_exchange::kinds() const noexcept {
-    static constexpr std::array all{codec::frame_kind::agreed_list, codec::frame_kind::list_status,
+    static constexpr std::array all{codec::frame_kind::raft_member_list, codec::frame_kind::list_status,
                                     codec::frame_kind::list_request};
     return all;
 }
@@ -54,20 +54,20 @@ void list_exchange::set_node(member_host& node) {
 
 // --- Lists.
 
-void list_exchange::offer(const codec::agreed_list& list) {
-    if (list.number > latest_.number && (latest_.number == 0 || list.founding == latest_.founding)) {
+void list_exchange::offer(const codec::raft_member_list& list) {
+    if (list.number > latest_.number && (latest_.number == 0 || list.cluster_id == latest_.cluster_id)) {
         latest_ = list;
         changed_();
     }
     check();
 }
 
-void list_exchange::use(codec::agreed_list list) {
+void list_exchange::use(codec::raft_member_list list) {
     next_ = std::move(list);
     request_tick();
 }
 
-void list_exchange::adopt(codec::agreed_list list, protocol_output& out) {
+void list_exchange::adopt(codec::raft_member_list list, protocol_output& out) {
     const bool was_member = has_member(current_, self_);
     if (is_in_second_round_ && node_->keeps_data() && other_members_with_data(list, self_) != other_disks()) {
         to_hand_over_.reset(); // a node that has left may have handed its data to this one
@@ -125,7 +125,7 @@ void list_exchange::update_dialling() {
     }
 }
 
-std::string list_exchange::founding_obstacle() const {
+std::string list_exchange::bootstrap_obstacle() const {
     if (latest_.number != 0) {
         return "the cluster already has member list " + std::to_string(latest_.number);
     }
@@ -155,8 +155,8 @@ std::string list_exchange::founding_obstacle() const {
     return {};
 }
 
-codec::agreed_list list_exchange::draft_first() const {
-    codec::agreed_list first = first_list(*others_);
+codec::raft_member_list list_exchange::draft_first() const {
+    codec::raft_member_list first = first_list(*others_);
     put_row(first, own_row(first));
     return first;
 }
@@ -170,7 +170,7 @@ bool list_exchange::may_link(std::uint64_t node) const noexcept {
 
 bool list_exchange::is_foreign(const link_state& link) const noexcept {
     return link.theirs && link.theirs->number != 0 && current_.number != 0 &&
-           link.theirs->founding != current_.founding;
+           link.theirs->cluster_id != current_.cluster_id;
 }
 
 std::optional<std::uint64_t> list_exchange::list_at(std::uint64_t node) const noexcept {
@@ -183,7 +183,7 @@ std::optional<std::uint64_t> list_exchange::list_at(std::uint64_t node) const no
 }
 
 void list_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    const bool takes_part = (peer.features & codec::feature::agreed_list) != 0;
+    const bool takes_part = (peer.features & codec::feature::raft_member_list) != 0;
     if (!takes_part && !may_link(peer.replica.node)) {
         throw handshake_refused(close_reason::not_member,
                                 has_adopted_ ? describe_refusal(current_, self_, peer.replica.node)
@@ -208,27 +208,27 @@ void list_exchange::receive(net::monotonic_time /*now*/, link_id link, const cod
     } else if (frame.kind() == codec::frame_kind::list_request) {
         receive_request(link, codec::decode<codec::list_request>(frame, bounds));
     } else {
-        const auto list = codec::decode<codec::agreed_list>(frame, bounds);
+        const auto list = codec::decode<codec::raft_member_list>(frame, bounds);
         check_list(list);
-        check_number(link, list.founding, list.number);
+        check_number(link, list.cluster_id, list.number);
         offer(list);
     }
     check();
 }
 
-void list_exchange::check_number(link_id link, std::uint64_t founding, std::uint64_t number) const {
-    if ((founding == 0) != (number == 0) || number > latest_.number + list_lead_max) {
+void list_exchange::check_number(link_id link, std::uint64_t cluster_id, std::uint64_t number) const {
+    if ((cluster_id == 0) != (number == 0) || number > latest_.number + list_lead_max) {
         throw_error(errc::protocol_violation,
                     "expected node " + std::to_string(links_.at(link).node) +
                         " to name no member list, or one with a founding id and a number from 1 to " +
                         std::to_string(latest_.number + list_lead_max) + ", found " +
-                        std::to_string(founding) + " and " + std::to_string(number));
+                        std::to_string(cluster_id) + " and " + std::to_string(number));
     }
 }
 
 void list_exchange::receive_status(link_id link, const codec::list_status& message) {
     link_state& from = links_.at(link);
-    check_number(link, message.founding, message.number);
+    check_number(link, message.cluster_id, message.number);
     from.theirs = message;
     is_unsettled_ = true;
     // Frames of other protocols may follow directly, so the link cannot wait for the next tick.
@@ -284,7 +284,7 @@ void list_exchange::serve(link_id id, link_state& link, protocol_output& out) {
         const std::string why = "node " + std::to_string(link.node) +
                                 " has a member list that was founded separately. Keep one list, and restart "
                                 "the nodes of the other with empty directories";
-        if (!std::exchange(link.has_logged_founding, true)) {
+        if (!std::exchange(link.has_logged_bootstrap, true)) {
             out.log(net::log_level::error, "member_list_founded_twice", why, {{"peer", link.node}});
         }
         if (link.is_admitted) {
@@ -297,7 +297,7 @@ void list_exchange::serve(link_id id, link_state& link, protocol_output& out) {
         }
         link.is_admitted = link.is_admitted || may_link(link.node);
     }
-    const codec::list_status status{current_.founding, current_.number, link.is_admitted, can_vote_};
+    const codec::list_status status{current_.cluster_id, current_.number, link.is_admitted, can_vote_};
     if (std::exchange(link.ours, status) != status) {
         out.send(id, codec::encode(status));
     }

@@ -53,22 +53,22 @@ public:
 
     /// `address` and `can_vote` are the values for this node's row. `changed` is called after a list or a request has
     /// arrived, and after a list was adopted. `founders` is raft::service_options::bootstrap_expect.
-    list_exchange(std::string address, bool can_vote, std::uint64_t founders, std::function<void()> changed);
+    list_exchange(std::string address, bool can_vote, std::uint64_t initial_members, std::function<void()> changed);
 
     // --- Lists.
 
     /// Records a committed list if its number is higher than that of latest(), and it has the same founding.
-    void offer(const codec::agreed_list& list);
+    void offer(const codec::raft_member_list& list);
 
     /// The newest committed list that this node knows.
-    [[nodiscard]] const codec::agreed_list& latest() const noexcept { return latest_; }
+    [[nodiscard]] const codec::raft_member_list& latest() const noexcept { return latest_; }
 
     /// Makes the node adopt a list in its next tick. The list is a value of latest(), and may have the number 0. No
     /// link opens before the first call.
-    void use(codec::agreed_list list);
+    void use(codec::raft_member_list list);
 
     /// The list that the node has adopted.
-    [[nodiscard]] const codec::agreed_list& current() const noexcept { return current_; }
+    [[nodiscard]] const codec::raft_member_list& current() const noexcept { return current_; }
 
     // --- Changes.
 
@@ -90,7 +90,7 @@ public:
 
     [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
 
-    [[nodiscard]] bool is_founder() const noexcept override { return self_ <= founders_; }
+    [[nodiscard]] bool is_initial_member() const noexcept override { return self_ <= initial_members_; }
 
     /// True if this node is leaving, and waits for other members to take its data.
     [[nodiscard]] bool is_handing_over() const;
@@ -109,10 +109,10 @@ public:
     [[nodiscard]] bool has_left_with_last_disk() const;
 
     /// Returns the reason why this node cannot propose the first list; empty if it can.
-    [[nodiscard]] std::string founding_obstacle() const;
+    [[nodiscard]] std::string bootstrap_obstacle() const;
 
     /// Returns the first list, without its numbers.
-    [[nodiscard]] codec::agreed_list draft_first() const;
+    [[nodiscard]] codec::raft_member_list draft_first() const;
 
 private:
     struct link_state {
@@ -126,7 +126,7 @@ private:
         /// Never reset: a link is closed instead. `is_open` implies `is_admitted`.
         bool is_admitted = false;
         bool is_open = false;
-        bool has_logged_founding = false;
+        bool has_logged_bootstrap = false;
     };
 
     struct outgoing_request {
@@ -137,7 +137,7 @@ private:
 
     [[nodiscard]] std::string_view name() const noexcept override { return "membership"; }
 
-    [[nodiscard]] bool serves_outsiders() const noexcept override { return true; }
+    [[nodiscard]] bool serves_non_members() const noexcept override { return true; }
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return retry_due_; }
 
@@ -151,19 +151,19 @@ private:
     void write_metrics(telemetry::metric_writer& out) const override;
 
     /// Throws errc::protocol_violation if a peer names a list that cannot exist.
-    void check_number(link_id link, std::uint64_t founding, std::uint64_t number) const;
+    void check_number(link_id link, std::uint64_t cluster_id, std::uint64_t number) const;
     void receive_status(link_id link, const codec::list_status& message);
     void receive_request(link_id link, const codec::list_request& message);
     /// Keeps a request for take_requests().
     void collect(const codec::list_row& wanted);
-    void adopt(codec::agreed_list list, protocol_output& out);
+    void adopt(codec::raft_member_list list, protocol_output& out);
     void update_dialling();
     void serve(link_id id, link_state& link, protocol_output& out);
     void open_if_admitted(link_id id, link_state& link);
     [[nodiscard]] bool may_link(std::uint64_t node) const noexcept;
     [[nodiscard]] bool is_foreign(const link_state& link) const noexcept;
     /// Returns the request that gives this node an up-to-date row in a list.
-    [[nodiscard]] codec::list_row own_row(const codec::agreed_list& in) const;
+    [[nodiscard]] codec::list_row own_row(const codec::raft_member_list& in) const;
     [[nodiscard]] std::optional<codec::list_row> own_request() const;
     void advance_leaving();
     /// Returns true, and decides on the departure, if enough disks have `to_hand_over_`.
@@ -185,7 +185,7 @@ private:
 
     const std::string address_;
     const bool can_vote_;
-    const std::uint64_t founders_;
+    const std::uint64_t initial_members_;
     const std::function<void()> changed_;
     std::uint64_t self_ = 0;
     /// Both are null until the exchange is added to a node.
@@ -193,9 +193,9 @@ private:
     const membership* others_ = nullptr;
 
     /// `current_.number <= latest_.number`. `next_` is the argument of use() until it is adopted.
-    codec::agreed_list latest_;
-    codec::agreed_list current_;
-    std::optional<codec::agreed_list> next_;
+    codec::raft_member_list latest_;
+    codec::raft_member_list current_;
+    std::optional<codec::raft_member_list> next_;
     bool has_adopted_ = false;
     std::map<link_id, link_state> links_;
 

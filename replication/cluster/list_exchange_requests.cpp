@@ -10,14 +10,14 @@
 
 namespace phoenix::replication {
 
-codec::list_row list_exchange::own_row(const codec::agreed_list& in) const {
+codec::list_row list_exchange::own_row(const codec::raft_member_list& in) const {
     return joining_row(
         in, {.node = self_, .address = address_, .can_vote = can_vote_, .keeps_data = node_->keeps_data()});
 }
 
 std::optional<codec::list_row> list_exchange::own_request() const {
     // The row of an overtaken process belongs to its successor.
-    if (current_.number == 0 || node_->is_overtaken()) {
+    if (current_.number == 0 || node_->is_fenced()) {
         return std::nullopt;
     }
     const codec::list_row* const own = find_row(current_, self_);
@@ -53,7 +53,7 @@ void list_exchange::receive_request(link_id link, const codec::list_request& mes
                         (wanted.is_dismissed ? "a dismissed member, node " : "the membership of node ") +
                         std::to_string(wanted.node));
     }
-    if (current_.number == 0 || message.founding != current_.founding) {
+    if (current_.number == 0 || message.cluster_id != current_.cluster_id) {
         return;
     }
     if (!message.is_relayed && outgoing_.size() < list_members_max) {
@@ -92,7 +92,7 @@ void list_exchange::send_requests(protocol_output& out) {
     const auto asked = later != usable.end() ? later : usable.begin();
     for (const auto& [node, each] : std::exchange(outgoing_, {})) {
         const codec::frame frame =
-            codec::encode(codec::list_request{current_.founding, each.row, each.from.has_value()});
+            codec::encode(codec::list_request{current_.cluster_id, each.row, each.from.has_value()});
         if (each.from) {
             for (const link_id id : usable) {
                 if (id != *each.from) {

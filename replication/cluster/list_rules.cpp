@@ -13,32 +13,32 @@
 
 namespace phoenix::replication {
 
-const codec::list_row* find_row(const codec::agreed_list& in, std::uint64_t node) noexcept {
+const codec::list_row* find_row(const codec::raft_member_list& in, std::uint64_t node) noexcept {
     const auto found = std::ranges::lower_bound(in.rows, node, {}, &codec::list_row::node);
     return found != in.rows.end() && found->node == node ? &*found : nullptr;
 }
 
-bool has_member(const codec::agreed_list& in, std::uint64_t node) noexcept {
+bool has_member(const codec::raft_member_list& in, std::uint64_t node) noexcept {
     const codec::list_row* const row = find_row(in, node);
     return row != nullptr && row->is_member();
 }
 
-std::size_t count_members(const codec::agreed_list& in) noexcept {
+std::size_t count_members(const codec::raft_member_list& in) noexcept {
     return static_cast<std::size_t>(std::ranges::count_if(in.rows, &codec::list_row::is_member));
 }
 
-bool has_other_voter(const codec::agreed_list& in, std::uint64_t node) noexcept {
+bool has_other_voter(const codec::raft_member_list& in, std::uint64_t node) noexcept {
     return std::ranges::any_of(in.rows, [node](const codec::list_row& each) {
         return each.is_member() && each.can_vote && each.node != node;
     });
 }
 
-bool has_room_for(const codec::agreed_list& in, std::uint64_t node) noexcept {
+bool has_room_for(const codec::raft_member_list& in, std::uint64_t node) noexcept {
     return has_member(in, node) || (count_members(in) < list_members_max &&
                                     (find_row(in, node) != nullptr || in.rows.size() < list_rows_max));
 }
 
-std::vector<std::uint64_t> other_members_with_data(const codec::agreed_list& in, std::uint64_t node) {
+std::vector<std::uint64_t> other_members_with_data(const codec::raft_member_list& in, std::uint64_t node) {
     std::vector<std::uint64_t> found;
     for (const codec::list_row& each : in.rows) {
         if (each.is_member() && each.keeps_data && each.node != node) {
@@ -48,25 +48,25 @@ std::vector<std::uint64_t> other_members_with_data(const codec::agreed_list& in,
     return found;
 }
 
-std::uint64_t hash_other_disks(const codec::agreed_list& in, std::uint64_t node) {
+std::uint64_t hash_other_disks(const codec::raft_member_list& in, std::uint64_t node) {
     return crdt::bytes_hash(other_members_with_data(in, node));
 }
 
-codec::list_row joining_row(const codec::agreed_list& in, codec::list_row wanted) {
+codec::list_row joining_row(const codec::raft_member_list& in, codec::list_row wanted) {
     const codec::list_row* const present = find_row(in, wanted.node);
     wanted.revision = present != nullptr ? present->revision + 1 : 1;
     wanted.listing = present != nullptr ? present->listing + present->listing % 2 : 0;
     return wanted;
 }
 
-codec::list_row removing_row(const codec::list_row& present, departure how) {
+codec::list_row removing_row(const codec::list_row& present, departure kind) {
     return {.node = present.node,
             .revision = present.revision + 1,
             .listing = present.listing | 1,
-            .is_dismissed = how == departure::for_good};
+            .is_dismissed = kind == departure::for_good};
 }
 
-bool is_applicable(const codec::agreed_list& to, const codec::list_row& request) {
+bool is_applicable(const codec::raft_member_list& to, const codec::list_row& request) {
     if (!request.is_member() && request.keeps_data && request.disks != hash_other_disks(to, request.node)) {
         return false;
     }
@@ -76,20 +76,20 @@ bool is_applicable(const codec::agreed_list& to, const codec::list_row& request)
            (request.is_member() ? has_room_for(to, request.node) : present != nullptr);
 }
 
-void put_row(codec::agreed_list& into, codec::list_row row) {
+void put_row(codec::raft_member_list& into, codec::list_row row) {
     row.keeps_data = row.keeps_data && row.is_member();
     row.disks = 0;
-    const auto place = std::ranges::lower_bound(into.rows, row.node, {}, &codec::list_row::node);
-    if (place != into.rows.end() && place->node == row.node) {
-        *place = std::move(row);
+    const auto index = std::ranges::lower_bound(into.rows, row.node, {}, &codec::list_row::node);
+    if (index != into.rows.end() && index->node == row.node) {
+        *index = std::move(row);
     } else {
-        into.rows.insert(place, std::move(row));
+        into.rows.insert(index, std::move(row));
     }
 }
 
-codec::agreed_list first_list(const membership& known) {
+codec::raft_member_list first_list(const membership& known) {
     const member_list& members = known.members();
-    codec::agreed_list first;
+    codec::raft_member_list first;
     for (const auto& [node, row] : members.rows()) {
         if (row.listing % 2 != 0 || members.is_listed(node)) {
             first.rows.push_back(
@@ -134,14 +134,14 @@ void check_row(const codec::list_row& row) {
     }
 }
 
-void check_list(const codec::agreed_list& list) {
+void check_list(const codec::raft_member_list& list) {
     std::ranges::for_each(list.rows, check_row);
-    if (list.founding == 0 || list.number > number_max || count_members(list) == 0 ||
+    if (list.cluster_id == 0 || list.number > number_max || count_members(list) == 0 ||
         count_members(list) > list_members_max) {
         throw_error(errc::protocol_violation,
                     "reading a member list: expected a founding id, a number of at most " +
                         std::to_string(number_max) + " and 1 to " + std::to_string(list_members_max) +
-                        " members, found " + std::to_string(list.founding) + ", " +
+                        " members, found " + std::to_string(list.cluster_id) + ", " +
                         std::to_string(list.number) + " and " + std::to_string(count_members(list)));
     }
     if (const std::uint32_t expected = codec::checksum_of(list); list.checksum != expected) {

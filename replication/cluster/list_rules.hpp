@@ -28,40 +28,40 @@ inline constexpr std::size_t list_rows_max = codec::limits().peers_max;
 inline constexpr std::uint64_t list_lead_max = std::uint64_t{1} << 50;
 
 /// Returns null if the node has never been a member.
-[[nodiscard]] const codec::list_row* find_row(const codec::agreed_list& in, std::uint64_t node) noexcept;
+[[nodiscard]] const codec::list_row* find_row(const codec::raft_member_list& in, std::uint64_t node) noexcept;
 
-[[nodiscard]] bool has_member(const codec::agreed_list& in, std::uint64_t node) noexcept;
+[[nodiscard]] bool has_member(const codec::raft_member_list& in, std::uint64_t node) noexcept;
 
-[[nodiscard]] std::size_t count_members(const codec::agreed_list& in) noexcept;
+[[nodiscard]] std::size_t count_members(const codec::raft_member_list& in) noexcept;
 
 /// True if a member other than `node` can vote. Without such a member, `node` cannot leave.
-[[nodiscard]] bool has_other_voter(const codec::agreed_list& in, std::uint64_t node) noexcept;
+[[nodiscard]] bool has_other_voter(const codec::raft_member_list& in, std::uint64_t node) noexcept;
 
 /// True if the list contains the node, or can take it without exceeding a limit.
-[[nodiscard]] bool has_room_for(const codec::agreed_list& in, std::uint64_t node) noexcept;
+[[nodiscard]] bool has_room_for(const codec::raft_member_list& in, std::uint64_t node) noexcept;
 
 /// Returns the members other than `node` that keep their objects on disk, ascending.
-[[nodiscard]] std::vector<std::uint64_t> other_members_with_data(const codec::agreed_list& in,
+[[nodiscard]] std::vector<std::uint64_t> other_members_with_data(const codec::raft_member_list& in,
                                                                  std::uint64_t node);
 
 /// Returns the value of codec::list_row::disks for a node that leaves this list.
-[[nodiscard]] std::uint64_t hash_other_disks(const codec::agreed_list& in, std::uint64_t node);
+[[nodiscard]] std::uint64_t hash_other_disks(const codec::raft_member_list& in, std::uint64_t node);
 
 /// Returns the request that adds a node, or updates its row: `wanted` with the next revision and a member's listing.
-[[nodiscard]] codec::list_row joining_row(const codec::agreed_list& in, codec::list_row wanted);
+[[nodiscard]] codec::list_row joining_row(const codec::raft_member_list& in, codec::list_row wanted);
 
 /// Returns the request that removes the node of the row `present`.
-[[nodiscard]] codec::list_row removing_row(const codec::list_row& present, departure how);
+[[nodiscard]] codec::list_row removing_row(const codec::list_row& present, departure kind);
 
 /// A removal with `keeps_data` is the request of a leaving node. It applies only if the other members with data on disk are
 /// the same as during its handover: the nodes that have taken the data may have left since.
-[[nodiscard]] bool is_applicable(const codec::agreed_list& to, const codec::list_row& request);
+[[nodiscard]] bool is_applicable(const codec::raft_member_list& to, const codec::list_row& request);
 
 /// Adds a row, or replaces the row of the same node.
-void put_row(codec::agreed_list& into, codec::list_row row);
+void put_row(codec::raft_member_list& into, codec::list_row row);
 
 /// Returns a list of the members and former members that a node knows. The list has no number and no addresses.
-[[nodiscard]] codec::agreed_list first_list(const membership& known);
+[[nodiscard]] codec::raft_member_list first_list(const membership& known);
 
 /// True if `address` is empty, or if other nodes can dial it: it has a port, and is not a wildcard like 0.0.0.0.
 [[nodiscard]] bool is_member_address(const std::string& address);
@@ -70,6 +70,6 @@ void put_row(codec::agreed_list& into, codec::list_row row);
 void check_row(const codec::list_row& row);
 
 /// Checks a list from a peer, the Raft log or the disk. Throws errc::protocol_violation.
-void check_list(const codec::agreed_list& list);
+void check_list(const codec::raft_member_list& list);
 
 } // namespace phoenix::replication

@@ -124,9 +124,9 @@ void member_exchange::link_up(net::monotonic_time /*now*/, link_id link, const l
     if (guard_ != nullptr) {
         guard_->check_incarnation(peer.replica, peer.replica);
     }
-    check_rows({&peer.abilities, 1});
+    check_rows({&peer.capabilities, 1});
     links_[link] = {peer.replica.node, 0, peer.replica.incarnation};
-    merge(peer.abilities);
+    merge(peer.capabilities);
 }
 
 void member_exchange::link_down(net::monotonic_time /*now*/, link_id link) noexcept {

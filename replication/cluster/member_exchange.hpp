@@ -19,7 +19,7 @@
 
 namespace phoenix::replication {
 
-class report_guard;
+class ack_guard;
 
 class member_exchange final : public protocol {
 public:
@@ -36,7 +36,7 @@ public:
     void tick(net::monotonic_time now, protocol_output& out) override;
 
     /// Makes `guard` check the incarnations in the rows of peers. It must outlive the exchange.
-    void set_guard(const report_guard& guard) noexcept { guard_ = &guard; }
+    void set_guard(const ack_guard& guard) noexcept { guard_ = &guard; }
 
     void merge(const codec::member& row) { apply({&row, 1}); }
 
@@ -68,7 +68,7 @@ private:
     void check() const noexcept;
 
     member_list& members_;
-    const report_guard* guard_ = nullptr;
+    const ack_guard* guard_ = nullptr;
     codec::limits frames_;
     std::size_t nodes_max_;
     std::function<void()> changed_;

@@ -78,8 +78,8 @@ member_list::member_list(std::uint64_t self, std::vector<std::uint64_t> configur
 }
 
 bool member_list::merge(const codec::member& row) {
-    const auto [place, is_new] = rows_.try_emplace(row.node, row);
-    codec::member& known = place->second;
+    const auto [index, is_new] = rows_.try_emplace(row.node, row);
+    codec::member& known = index->second;
     const codec::member before = known;
     join(known, row);
     if (number_ != 0) {
@@ -146,7 +146,7 @@ void member_list::restore(std::uint64_t node) {
     }
 }
 
-void member_list::adopt(const codec::agreed_list& list) {
+void member_list::adopt(const codec::raft_member_list& list) {
     PHOENIX_ASSERT(list.number >= number_ && list.number != 0, "the number of the list never decreases",
                    list.number, number_);
     number_ = list.number;

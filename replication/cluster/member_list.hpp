@@ -52,7 +52,7 @@ public:
     void restore(std::uint64_t node);
 
     /// Replaces the members by those of an agreed list, which need not contain the local node.
-    void adopt(const codec::agreed_list& list);
+    void adopt(const codec::raft_member_list& list);
 
     /// The number of the agreed list; 0 if none was adopted.
     [[nodiscard]] std::uint64_t number() const noexcept { return number_; }

@@ -4,8 +4,8 @@
 //   here.add(exchange);                             // calls set_node()
 //
 // That protocol is called the source. A node with a source holds back each new link: only protocols that serve
-// outsiders (protocol::serves_outsiders) get the link until the source opens it. Links to peers without
-// codec::feature::agreed_list are open from the start; the source can refuse them in link_up(). All functions are
+// outsiders (protocol::serves_non_members) get the link until the source opens it. Links to peers without
+// codec::feature::raft_member_list are open from the start; the source can refuse them in link_up(). All functions are
 // called on the loop's thread.
 #pragma once
 
@@ -26,7 +26,7 @@ public:
 
     /// Replaces the members. A list with the number 0 leaves them as they are. The node is in the phase `loading` until
     /// the first call, and whenever its list does not contain it.
-    virtual void adopt(const codec::agreed_list& list) = 0;
+    virtual void adopt(const codec::raft_member_list& list) = 0;
 
     /// Passes a link that was held back to all protocols. If one of them throws, the link must be closed.
     virtual void open_link(link_id link) = 0;
@@ -49,7 +49,7 @@ public:
     /// Undoes refuse_writes(), unless the node is stopping or was overtaken.
     virtual void accept_writes() noexcept = 0;
 
-    [[nodiscard]] virtual bool is_overtaken() const noexcept = 0;
+    [[nodiscard]] virtual bool is_fenced() const noexcept = 0;
 
     /// Like the functions of the same names in `protocol`, for all protocols of the node.
     virtual void set_leaving(leaving_step step) = 0;
@@ -74,7 +74,7 @@ public:
     [[nodiscard]] virtual bool has_handed_over() const noexcept = 0;
 
     /// True if this node is one of those that found the list automatically.
-    [[nodiscard]] virtual bool is_founder() const noexcept = 0;
+    [[nodiscard]] virtual bool is_initial_member() const noexcept = 0;
 };
 
 } // namespace phoenix::replication

@@ -1,4 +1,4 @@
-// A node's knowledge of the other nodes, for all of its protocols. Implemented by report_exchange. Not thread-safe.
+// A node's knowledge of the other nodes, for all of its protocols. Implemented by ack_exchange. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -39,7 +39,7 @@ public:
 
     /// Returns a cluster time, in microseconds since 1970, such that all earlier changes have reached every member.
     /// Returns 0 if unknown, for example while a member restarts.
-    [[nodiscard]] virtual std::uint64_t settled_until() const noexcept = 0;
+    [[nodiscard]] virtual std::uint64_t stable_time() const noexcept = 0;
 
     /// Returns the number of the last change (object_store::changes) that `peer` is known to have. The peer may also
     /// have later changes, since this node records change numbers only about once a second.

@@ -5,8 +5,8 @@
 
 namespace phoenix::replication {
 
-subscription peer_feed::subscribe(callback told) {
-    return subscribers_.add(std::move(told));
+subscription peer_feed::subscribe(callback handler) {
+    return subscribers_.add(std::move(handler));
 }
 
 void peer_feed::add(peer_event seen) {

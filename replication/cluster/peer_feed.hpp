@@ -15,7 +15,7 @@ public:
     using callback = callback_list<peer_event>::callback;
 
     /// Subscribes to events from now on. The callback itself may add and end subscriptions.
-    [[nodiscard]] subscription subscribe(callback told);
+    [[nodiscard]] subscription subscribe(callback handler);
 
     void add(peer_event seen);
 

@@ -22,13 +22,13 @@ public:
     using callback = std::function<void(const Event&)>;
     using error_handler = std::function<void(const std::exception_ptr&)>;
 
-    [[nodiscard]] subscription add(callback told) {
+    [[nodiscard]] subscription add(callback handler) {
         if (all_.size() >= next_sweep_ && !is_calling_) {
-            std::erase_if(all_, [](const entry& each) { return each.told.expired(); });
+            std::erase_if(all_, [](const entry& each) { return each.callback.expired(); });
             // Waiting until the list has doubled keeps the amortized cost of add() constant.
             next_sweep_ = std::max<std::size_t>(8, 2 * all_.size());
         }
-        auto kept = std::make_shared<callback>(std::move(told));
+        auto kept = std::make_shared<callback>(std::move(handler));
         all_.push_back({++added_, kept});
         return subscription(std::move(kept));
     }
@@ -38,7 +38,7 @@ public:
 
     /// True if no subscription is active.
     [[nodiscard]] bool is_over() const noexcept {
-        return std::ranges::all_of(all_, [](const entry& each) { return each.told.expired(); });
+        return std::ranges::all_of(all_, [](const entry& each) { return each.callback.expired(); });
     }
 
     /// Calls all callbacks that were added before this call. Passes their exceptions to `failed`.
@@ -46,7 +46,7 @@ public:
         is_calling_ = true;
         const std::uint64_t last = added_;
         for (auto at = all_.begin(); at != all_.end() && at->number <= last;) {
-            const std::shared_ptr<callback> alive = at->told.lock();
+            const std::shared_ptr<callback> alive = at->callback.lock();
             if (alive == nullptr) {
                 at = all_.erase(at);
                 continue;
@@ -64,7 +64,7 @@ public:
 private:
     struct entry {
         std::uint64_t number;
-        std::weak_ptr<callback> told;
+        std::weak_ptr<callback> handler;
     };
 
     std::list<entry> all_;

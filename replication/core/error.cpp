@@ -22,7 +22,7 @@ public:
             return "refused";
         case errc::cryptography_failed:
             return "cryptography failed";
-        case errc::overtaken:
+        case errc::fenced:
             return "overtaken: a later process runs with this node's id";
         case errc::stopping:
             return "the node is stopping";
@@ -73,7 +73,7 @@ public:
         case errc::limit_exceeded:
         case errc::refused:
         case errc::cryptography_failed:
-        case errc::overtaken:
+        case errc::fenced:
         case errc::stopping:
         case errc::closed:
         case errc::unsupported_type:

@@ -10,7 +10,7 @@ namespace {
 
 } // namespace
 
-std::string to_text(const crdt::replica_id& replica) {
+std::string to_string(const crdt::replica_id& replica) {
     return std::to_string(replica.node) + "/" + std::to_string(replica.incarnation);
 }
 
@@ -40,7 +40,7 @@ std::string describe_nodes(std::span<const std::uint64_t> ids) {
     return text;
 }
 
-std::string type_to_text(std::uint64_t id) {
+std::string type_to_string(std::uint64_t id) {
     std::string text = "0x";
     for (int shift = 60; shift >= 0; shift -= 4) {
         text += hex_digit_of(id >> shift);

@@ -15,10 +15,10 @@
 namespace phoenix::replication {
 
 /// Returns "node/incarnation".
-[[nodiscard]] std::string to_text(const crdt::replica_id& replica);
+[[nodiscard]] std::string to_string(const crdt::replica_id& replica);
 
 /// Returns the id of a type in hexadecimal.
-[[nodiscard]] std::string type_to_text(std::uint64_t id);
+[[nodiscard]] std::string type_to_string(std::uint64_t id);
 
 /// Returns a key for a message: in quotes, cut after 64 bytes, and with escapes for all bytes but printable ASCII.
 [[nodiscard]] std::string quote_key(std::string_view key);

@@ -1,7 +1,7 @@
 // Checks of the fields of an options struct.
 //
 //   const options_check expect("session_options");
-//   expect(strangers_max > 0, "strangers_max", "at least 1");
+//   expect(unauthenticated_max > 0, "unauthenticated_max", "at least 1");
 #pragma once
 
 #include <phoenix/replication/core/error.hpp>

@@ -45,12 +45,12 @@ struct link_peer {
     std::uint64_t window_bytes = ~std::uint64_t{0};
     /// Optional parts of the wire protocol that the peer supports: codec::welcome::features.
     std::uint64_t features = 0;
-    codec::member abilities = {};
+    codec::member capabilities = {};
     /// Returns the size of the frames that wait in this link's control lane, in bytes. Call it only while the link is
     /// up. In tests, this function may be unset.
     std::function<std::size_t()> backlog = {};
 
-    [[nodiscard]] bool is_visitor() const noexcept { return codec::is_visitor(replica.node); }
+    [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 
     [[nodiscard]] bool is_client() const noexcept { return replica.node == codec::client_node; }
 };
@@ -93,7 +93,7 @@ public:
 
     /// Queues a frame behind all earlier frames of its lane. Frames wait in memory until the peer reads them, and the
     /// node closes a link whose backlog exceeds a limit (protocol::bulk_window). So a protocol must limit the number of
-    /// its unacknowledged frames. A frame that is larger than link_peer::abilities.frame_bytes_max is not sent: the
+    /// its unacknowledged frames. A frame that is larger than link_peer::capabilities.frame_bytes_max is not sent: the
     /// node logs an error instead.
     void send(link_id link, codec::frame frame) { frames.push_back({link, std::move(frame)}); }
 
@@ -165,10 +165,10 @@ public:
 
     /// True if this protocol also gets links to visitors. A visitor (admin_client.hpp) is a process that inspects a node's
     /// objects without joining the cluster. Clients (client.hpp) are visitors, too.
-    [[nodiscard]] virtual bool serves_visitors() const noexcept { return false; }
+    [[nodiscard]] virtual bool serves_admin_clients() const noexcept { return false; }
 
     /// True if this protocol also gets links to nodes that an agreed member list (member_service.hpp) does not contain.
-    [[nodiscard]] virtual bool serves_outsiders() const noexcept { return false; }
+    [[nodiscard]] virtual bool serves_non_members() const noexcept { return false; }
 
     /// True while this protocol still needs its links to finish its work. A stopping node waits up to a second for the
     /// protocol to finish.

@@ -1,6 +1,6 @@
 #include <phoenix/replication/core/reflection.hpp>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 std::string last_identifier(std::string_view signature) {
     constexpr std::string_view start = "Named = ";
@@ -37,4 +37,4 @@ std::string with_arguments(std::string name, std::initializer_list<std::string> 
     return name + '>';
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

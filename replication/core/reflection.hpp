@@ -20,7 +20,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 /// Returns the last identifier of the first template argument in a __PRETTY_FUNCTION__, ignoring nested arguments.
 [[nodiscard]] std::string last_identifier(std::string_view signature);
@@ -165,4 +165,4 @@ std::string type_name(const std::string& enclosing) {
     return name;
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -23,8 +23,8 @@ namespace {
 
 constexpr std::string_view client_component = "replication.client";
 
-void set_client_level(codec::client_write& message, level wanted, net::nanoseconds timeout) {
-    static_assert(static_cast<int>(level::kind::all) == static_cast<int>(codec::client_level::all));
+void set_client_level(codec::client_write& message, consistency_level wanted, net::nanoseconds timeout) {
+    static_assert(static_cast<int>(consistency_level::kind::all) == static_cast<int>(codec::client_level::all));
     message.level = static_cast<codec::client_level>(wanted.which());
     message.level_nodes = static_cast<std::uint32_t>(std::min<std::size_t>(wanted.node_count(), UINT32_MAX));
     message.is_durable = wanted.is_durable();
@@ -59,7 +59,7 @@ void set_client_level(codec::client_write& message, level wanted, net::nanosecon
 
 /// The objects of such a type would otherwise look empty without any explanation.
 void warn_of_unknown_types(net::loop& loop, const type_registry& types, const session_peer& member) {
-    const std::vector<std::uint64_t>& known = member.abilities.types;
+    const std::vector<std::uint64_t>& known = member.capabilities.types;
     for (const auto& type : types.all()) {
         if (!std::ranges::binary_search(known, type->id()) &&
             !std::ranges::binary_search(known, type->previous_id())) {
@@ -88,7 +88,7 @@ handshake_options handshake_of(const client_options& options, const type_registr
 client_impl::client_impl(net::loop& owner, type_registry types, client_options options)
     : loop_(owner), types_(std::move(types)), options_(std::move(options)),
       identity_(handshake_of(options_, types_)), credentials_(credentials_of(identity_)),
-      greeter_(owner, identity_, options_.session, *this, counters_, credentials_.get()),
+      handshaker_(owner, identity_, options_.session, *this, counters_, credentials_.get()),
       copy_(types_, options_.frames, [this](const std::exception_ptr& failure) {
           loop_.log(net::log_level::error, client_component, "callback_failed",
                     "a subscriber's callback failed: " + net::message_of(failure));
@@ -161,8 +161,8 @@ net::task<> client_impl::run_link(net::endpoint address) {
     std::unique_ptr<transport> connection = co_await net::with_deadline(
         connect_socket(address, options_.session.stream), options_.session.connect_deadline);
     frame_stream stream(std::move(connection), options_.frames);
-    const greeter::admission anyone;
-    const greeting met = co_await greeter_.greet(stream, handshake::side::dialer, 0, anyone);
+    const handshaker::admission anyone;
+    const greeting met = co_await handshaker_.greet(stream, handshake::side::dialer, 0, anyone);
     if (!met.welcomed) {
         std::rethrow_exception(met.failure);
     }
@@ -172,7 +172,7 @@ net::task<> client_impl::run_link(net::endpoint address) {
     copy_.begin();
     link_ = &link;
     const scope_exit at_end([this] { end_link(); });
-    frames_ = lowered(options_.frames, link.peer().abilities);
+    frames_ = lowered(options_.frames, link.peer().capabilities);
     received_frames_ = 0;
     link.set_bulk_window(codec::client_write::in_flight_max * frames_.frame_bytes_max);
     link.send(codec::encode(codec::client_subscribe{options_.whole_states}));
@@ -220,7 +220,7 @@ void client_impl::received(session& /*from*/, const codec::received_frame& frame
         answered_.set();
     } else if (is_answer || !codec::is_optional(kind)) {
         throw_error(errc::protocol_violation, "expected objects or an answer from the member, found " +
-                                                  std::string(codec::to_text(kind)));
+                                                  std::string(codec::to_string(kind)));
     }
 }
 
@@ -281,7 +281,7 @@ net::task<> client_impl::repair_at_intervals() {
 
 net::task<> client_impl::compare() {
     copy_repair repair(copy_, repair_key_of(options_.cluster, options_.secret), options_.repair,
-                       link_->peer().abilities.types, frames_);
+                       link_->peer().capabilities.types, frames_);
     repair_ = &repair;
     const scope_exit at_end([this] { status_.repaired += std::exchange(repair_, nullptr)->replaced(); });
     while (!repair.is_done()) {

@@ -50,7 +50,7 @@ private:
     struct pending_write {
         /// Emptied when it is sent.
         codec::client_write message;
-        level wanted = level::local;
+        consistency_level wanted = consistency_level::local;
         net::monotonic_time deadline{};
         /// 0 while the write is queued.
         std::uint64_t number = 0;
@@ -95,7 +95,7 @@ private:
     handshake_options identity_;
     const std::unique_ptr<link_credentials> credentials_;
     mesh_counters counters_;
-    greeter greeter_;
+    handshaker handshaker_;
     client_copy copy_;
     phase phase_ = phase::created;
     /// Has only the counters and the last failure.

@@ -32,7 +32,7 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
     lag.changes += std::max(changes, joined - acknowledged);
 }
 
-[[nodiscard]] lag_reason reason_of_link(const delta_machine& delta, const delta_machine::link_state& link,
+[[nodiscard]] lag_reason reason_of_link(const replicator& delta, const replicator::link_state& link,
                                         const session& connection) {
     const std::pair<bool, lag_reason> by_priority[] = {
         {connection.is_silent(), lag_reason::peer_silent},
@@ -76,7 +76,7 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
 }
 
 /// Returns the backlog of a member, as far as this node knows the member's vector. `known` may be null.
-[[nodiscard]] lag_status backlog_of(net::monotonic_time now, const delta_machine& delta,
+[[nodiscard]] lag_status backlog_of(net::monotonic_time now, const replicator& delta,
                                     const known_peer* known) {
     lag_status lag;
     for (const auto& [origin, number] : delta.joined()) {
@@ -90,27 +90,27 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
 }
 
 /// Returns the ids of the nodes that are exactly two hops away.
-[[nodiscard]] std::set<std::uint64_t> second_hop_of(const report_exchange& reports) {
+[[nodiscard]] std::set<std::uint64_t> second_hop_of(const ack_exchange& acks) {
     std::set<std::uint64_t> found;
-    for (const auto& [id, link] : reports.links()) {
-        if (const known_peer* const peer = reports.peers().find(link.peer)) {
+    for (const auto& [id, link] : acks.links()) {
+        if (const known_peer* const peer = acks.peers().find(link.peer)) {
             found.insert(peer->neighbours.begin(), peer->neighbours.end());
         }
     }
-    for (const auto& [id, link] : reports.links()) {
+    for (const auto& [id, link] : acks.links()) {
         found.erase(link.peer.node);
     }
-    found.erase(reports.members().self());
+    found.erase(acks.members().self());
     return found;
 }
 
 } // namespace
 
-lag_status lag_of_link(net::monotonic_time now, const delta_machine& delta,
-                       const delta_machine::link_state& link, const session& connection) {
+lag_status lag_of_link(net::monotonic_time now, const replicator& delta,
+                       const replicator::link_state& link, const session& connection) {
     lag_status lag{.reason = reason_of_link(delta, link, connection)};
     // Before the first report on this link, earlier links or other nodes may have reported the peer's batches.
-    const known_peer* const known = delta.reports().peers().find(link.peer.peer);
+    const known_peer* const known = delta.acks().peers().find(link.peer.peer);
     const crdt::version_vector& has =
         link.peer.has_reported || known == nullptr ? link.peer.has : known->has.entries();
     for (const auto& [origin, number] : delta.joined()) {
@@ -121,7 +121,7 @@ lag_status lag_of_link(net::monotonic_time now, const delta_machine& delta,
     return lag;
 }
 
-lag_status lag_of_unlinked(net::monotonic_time now, const delta_machine& delta, const known_peer& peer,
+lag_status lag_of_unlinked(net::monotonic_time now, const replicator& delta, const known_peer& peer,
                            const mesh& sessions) {
     lag_status lag{.reason = reason_of_unlinked(peer.replica.node, sessions)};
     // The vector of an absent node keeps only the entries for this node's batches (peer_table.hpp).
@@ -130,18 +130,18 @@ lag_status lag_of_unlinked(net::monotonic_time now, const delta_machine& delta, 
     return lag;
 }
 
-cluster_lag lag_of_cluster(net::monotonic_time now, const delta_machine& delta, std::size_t unbatched,
+cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta, std::size_t unbatched,
                            const convergence_status& compared) {
-    const report_exchange& reports = delta.reports();
+    const ack_exchange& acks = delta.acks();
     cluster_lag all{.self = delta.self().node};
-    all.is_incomplete = !reports.has_opened() || std::ranges::any_of(reports.links(), [](const auto& each) {
+    all.is_incomplete = !acks.has_opened() || std::ranges::any_of(acks.links(), [](const auto& each) {
         return !each.second.has_reported;
     });
     // Peers also relay the last news of a node that has died. But every route without a direct link has a second hop.
-    const bool has_relays = !second_hop_of(reports).empty();
+    const bool has_relays = !second_hop_of(acks).empty();
     crdt::version_vector anywhere;
-    for (const std::uint64_t node : other_members(reports.peers(), reports.members())) {
-        const known_peer* const known = reports.peers().find(node);
+    for (const std::uint64_t node : other_members(acks.peers(), acks.members())) {
+        const known_peer* const known = acks.peers().find(node);
         const lag_status backlog = backlog_of(now, delta, known);
         member_lag& row = all.members.emplace_back();
         row.node = node;
@@ -151,10 +151,10 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const delta_machine& delta, 
             continue;
         }
         anywhere.merge(known->has.entries());
-        if (std::ranges::any_of(reports.links(),
+        if (std::ranges::any_of(acks.links(),
                                 [&](const auto& each) { return each.second.peer.node == node; })) {
             row.reached = member_route::linked;
-        } else if (has_relays && reports.is_present(now, *known)) {
+        } else if (has_relays && acks.is_present(now, *known)) {
             row.reached = member_route::relayed;
         }
         const auto result = std::ranges::find(compared.peers, known->replica, &peer_convergence::peer);

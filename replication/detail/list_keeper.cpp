@@ -30,10 +30,10 @@ constexpr std::uint64_t numbers_skipped = 1'000'000;
 
 } // namespace
 
-codec::agreed_list read_list(std::span<const std::byte> payload) {
-    const codec::frame aligned = codec::frame::of(codec::agreed_list::kind, codec::lane::control, payload);
+codec::raft_member_list read_list(std::span<const std::byte> payload) {
+    const codec::frame aligned = codec::frame::of(codec::raft_member_list::kind, codec::lane::control, payload);
     try {
-        auto list = codec::decode<codec::agreed_list>(aligned.payload(), {});
+        auto list = codec::decode<codec::raft_member_list>(aligned.payload(), {});
         check_list(list);
         return list;
     } catch (const std::system_error& e) {
@@ -54,7 +54,7 @@ void list_keeper::validate(std::span<const std::byte> data) const {
 }
 
 std::vector<std::byte> list_keeper::apply(const raft::command& next) {
-    codec::agreed_list list;
+    codec::raft_member_list list;
     try {
         list = read_list(next.data);
     } catch (const std::system_error&) {
@@ -77,14 +77,14 @@ void list_keeper::snapshot(crdt::byte_writer& out) const {
 
 void list_keeper::restore(crdt::byte_reader& in) {
     const std::span<const std::byte> saved = in.read_raw(in.read_count(1, "bytes of a member list"));
-    const codec::agreed_list list = saved.empty() ? codec::agreed_list() : read_list(saved);
+    const codec::raft_member_list list = saved.empty() ? codec::raft_member_list() : read_list(saved);
     number_ = list.number;
     committed_by_ = list.group;
     encoded_.assign(saved.begin(), saved.end());
     exchange_.offer(list);
 }
 
-net::task<list_outcome> list_keeper::commit(codec::agreed_list next, net::nanoseconds timeout) {
+net::task<list_outcome> list_keeper::commit(codec::raft_member_list next, net::nanoseconds timeout) {
     next.checksum = codec::checksum_of(next);
     const codec::frame encoded = codec::encode(next);
     std::vector<std::byte> command(encoded.payload().begin(), encoded.payload().end());
@@ -100,13 +100,13 @@ net::task<list_outcome> list_keeper::commit(codec::agreed_list next, net::nanose
 // --- Founding and recovering.
 
 net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
-    if (std::exchange(is_founding_, true)) {
+    if (std::exchange(is_bootstrapping_, true)) {
         co_return list_outcome::rejected("this node is founding a list already");
     }
-    const scope_exit guard([this] { is_founding_ = false; });
+    const scope_exit guard([this] { is_bootstrapping_ = false; });
     co_await group_.allow_stale_read(timeout);
     co_await discard_lost_group(timeout);
-    std::string obstacle = exchange_.founding_obstacle();
+    std::string obstacle = exchange_.bootstrap_obstacle();
     if (obstacle.empty()) {
         // The group exists already if an earlier founding was interrupted.
         if (status().members.voters.empty()) {
@@ -114,7 +114,7 @@ net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
             co_await group_.force_found();
         }
         co_await group_.catch_up(timeout);
-        obstacle = exchange_.founding_obstacle();
+        obstacle = exchange_.bootstrap_obstacle();
     }
     if (!obstacle.empty()) {
         co_return list_outcome::rejected(obstacle);
@@ -133,7 +133,7 @@ net::task<> list_keeper::finish_bootstrap() {
 }
 
 net::task<list_outcome> list_keeper::commit_first(net::nanoseconds timeout) {
-    codec::agreed_list first = exchange_.draft_first();
+    codec::raft_member_list first = exchange_.draft_first();
     // The other founders must keep their votes until they have sent their own rows.
     for (const raft::member& each : status().members.all()) {
         if (each.id.node != exchange_.self()) {
@@ -145,7 +145,7 @@ net::task<list_outcome> list_keeper::commit_first(net::nanoseconds timeout) {
                                          " members, and " + std::to_string(list_rows_max) +
                                          " nodes with the former members");
     }
-    first.founding = first.group = status().members.founding;
+    first.cluster_id = first.group = status().members.cluster_id;
     first.number = 1;
     co_return co_await commit(std::move(first), timeout);
 }
@@ -153,12 +153,12 @@ net::task<list_outcome> list_keeper::commit_first(net::nanoseconds timeout) {
 net::task<> list_keeper::discard_lost_group(net::nanoseconds timeout) {
     const raft::group_status now = status();
     const bool has_data = !now.members.voters.empty() || now.term != raft::term();
-    if (!has_data || is_sole_voter(now) || !exchange_.founding_obstacle().empty()) {
+    if (!has_data || is_sole_voter(now) || !exchange_.bootstrap_obstacle().empty()) {
         co_return;
     }
     // All members are linked. So if the group still has a majority, it answers, and supplies its list.
     const bool is_alive = co_await attempt(group_.catch_up(2 * keeper_timeout));
-    if (!is_alive && exchange_.founding_obstacle().empty()) {
+    if (!is_alive && exchange_.bootstrap_obstacle().empty()) {
         co_await group_.discard(timeout);
     }
 }
@@ -170,13 +170,13 @@ bool list_keeper::is_recovering() const {
 
 net::task<list_outcome> list_keeper::recover(net::nanoseconds timeout) {
     // The group has a new founding id already if an earlier recovery was interrupted.
-    if (!status().is_leader() || status().members.founding == exchange_.latest().group) {
+    if (!status().is_leader() || status().members.cluster_id == exchange_.latest().group) {
         group_.recover();
-        group_.prefer_founding(0);
+        group_.prefer_cluster_id(0);
     }
     co_await group_.catch_up(timeout);
-    codec::agreed_list next = exchange_.latest();
-    next.group = status().members.founding;
+    codec::raft_member_list next = exchange_.latest();
+    next.group = status().members.cluster_id;
     // The random founding id keeps two survivors that both recover from choosing the same number.
     next.number = (next.number / numbers_skipped + 2 + next.group % 1'000'000) * numbers_skipped;
     co_return co_await commit(std::move(next), timeout);
@@ -186,7 +186,7 @@ net::task<list_outcome> list_keeper::recover(net::nanoseconds timeout) {
 
 bool list_keeper::leads() const {
     const raft::group_status now = status();
-    return now.is_leader() && now.members.founding == exchange_.latest().group;
+    return now.is_leader() && now.members.cluster_id == exchange_.latest().group;
 }
 
 bool list_keeper::has_pending_entries() const {
@@ -223,7 +223,7 @@ net::task<> list_keeper::serve() {
         co_await finish_bootstrap();
     }
     // This node may be left with another group: from a founding that failed, or from before a recovery.
-    group_.prefer_founding(is_recovering() ? 0 : exchange_.latest().group);
+    group_.prefer_cluster_id(is_recovering() ? 0 : exchange_.latest().group);
     list_exchange::requests wanted = exchange_.take_requests();
     if (!leads() || (wanted.empty() && find_misplaced() == 0)) {
         co_return;
@@ -260,7 +260,7 @@ bool list_keeper::take_own_removal(list_exchange::requests& from) const {
 }
 
 net::task<> list_keeper::change_list(list_exchange::requests wanted) {
-    codec::agreed_list next = exchange_.latest();
+    codec::raft_member_list next = exchange_.latest();
     bool has_changed = false;
     for (const auto& [node, row] : wanted) {
         bool is_ready = is_applicable(next, row);

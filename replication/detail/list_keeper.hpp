@@ -20,8 +20,8 @@
 
 namespace phoenix::replication::detail {
 
-/// Decodes and checks the payload of an `agreed_list` frame, which need not be aligned. Throws errc::unreadable_data.
-[[nodiscard]] codec::agreed_list read_list(std::span<const std::byte> payload);
+/// Decodes and checks the payload of an `raft_member_list` frame, which need not be aligned. Throws errc::unreadable_data.
+[[nodiscard]] codec::raft_member_list read_list(std::span<const std::byte> payload);
 
 class list_keeper final : private raft::state_machine {
 public:
@@ -64,7 +64,7 @@ private:
     [[nodiscard]] net::task<> change_list(list_exchange::requests wanted);
     /// Takes a node out of the group. Returns true if it is out.
     [[nodiscard]] net::task<bool> dismiss_voter(std::uint64_t node);
-    [[nodiscard]] net::task<list_outcome> commit(codec::agreed_list next, net::nanoseconds timeout);
+    [[nodiscard]] net::task<list_outcome> commit(codec::raft_member_list next, net::nanoseconds timeout);
     /// Runs a request to the group. Logs its failure and returns false.
     [[nodiscard]] net::task<bool> attempt(net::task<> request,
                                           net::log_level level = net::log_level::warning);
@@ -77,7 +77,7 @@ private:
     std::uint64_t number_ = 0;
     std::uint64_t committed_by_ = 0;
     std::vector<std::byte> encoded_;
-    bool is_founding_ = false;
+    bool is_bootstrapping_ = false;
     /// The last term in which this node, as the leader, was asked to remove itself.
     raft::term leaving_in_;
     /// Initialized last, since opening the group takes a snapshot of the state.

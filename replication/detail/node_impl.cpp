@@ -30,12 +30,12 @@ namespace {
 
 /// Returns the identity of this process. By default, its incarnation is the start time, which is higher than all
 /// earlier incarnations unless the clock was set back.
-[[nodiscard]] crdt::replica_id begin_life(net::loop& owner, const node_options& how) {
-    how.validate();
+[[nodiscard]] crdt::replica_id begin_life(net::loop& owner, const node_options& options) {
+    options.validate();
     if (PHOENIX_PLANTED(batch_numbers_reused)) {
-        return {how.id, 1};
+        return {options.id, 1};
     }
-    return {how.id, how.incarnation != 0 ? how.incarnation : incarnation_at(wall_us(owner))};
+    return {options.id, options.incarnation != 0 ? options.incarnation : incarnation_at(wall_us(owner))};
 }
 
 /// A guard that keeps a flag set while run() is active. Its destructor freezes the store: nothing is sent later.
@@ -70,44 +70,44 @@ private:
 
 } // namespace
 
-node_impl::node_impl(net::loop& owner, type_registry types, const node_options& how)
-    : loop_(owner), cluster_(how.cluster), types_(std::move(types)),
-      objects_(types_, begin_life(owner, how), how.store), delta_(objects_, how.delta, how.members),
-      domains_(domain_settings_of(how)), repair_(objects_, delta_.reports(), how.repair, how.delta.frames,
-                                                 domains_.repair_key, how.session.client_bytes_max / 2),
-      timed_repair_(owner, repair_), durable_(objects_.self(), delta_.reports().guard(), how.delta.frames),
-      quorum_(delta_.reports()), writes_(owner, delta_, durable_, quorum_),
-      tokens_(owner, delta_, how.cluster), life_(delta_.reports(), how.life),
-      clocks_(objects_, delta_.reports(), how.delta.frames, owner.now(),
+node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
+    : loop_(owner), cluster_(options.cluster), types_(std::move(types)),
+      objects_(types_, begin_life(owner, options), options.store), delta_(objects_, options.delta, options.members),
+      domains_(domain_settings_of(options)), repair_(objects_, delta_.acks(), options.repair, options.delta.frames,
+                                                 domains_.repair_key, options.session.client_bytes_max / 2),
+      timed_repair_(owner, repair_), durable_(objects_.self(), delta_.acks().guard(), options.delta.frames),
+      quorum_(delta_.acks()), writes_(owner, delta_, durable_, quorum_),
+      tokens_(owner, delta_, options.cluster), life_(delta_.acks(), options.life),
+      clocks_(objects_, delta_.acks(), options.delta.frames, owner.now(),
               {std::bind_front(wall_us, std::ref(owner)), std::bind_front(&node_impl::named_nodes, this),
                [this] {
                    return absences().needs_exclusion();
                }}),
-      mesh_(owner, handshake_of(how, types_, objects_.self()), how.session, *this),
-      members_(delta_.reports().members(), how.delta.frames, how.delta.reports.nodes_max,
+      mesh_(owner, handshake_of(options, types_, objects_.self()), options.session, *this),
+      members_(delta_.acks().members(), options.delta.frames, options.delta.acks.nodes_max,
                [this] { members_changed(); }),
-      barriers_(objects_.self(), delta_.reports(), delta_.lowest_limits(), delta_.options().reports),
-      forgetter_({objects_, delta_, barriers_, members_, how.forgetting, how.memory_max,
+      barriers_(objects_.self(), delta_.acks(), delta_.lowest_limits(), delta_.options().acks),
+      gc_({objects_, delta_, barriers_, members_, options.gc, options.memory_max,
                   [this] { return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()); },
                   [this] {
                       return loop_.backend().now();
                   }}),
-      tracing_(owner, objects_, delta_, how.tracing), detector_(how.detector, how.session.ping_interval),
+      tracing_(owner, objects_, delta_, options.tracing), detector_(options.detector, options.session.ping_interval),
       presence_(std::make_shared<presence_service>(
-          how.presence, how.delta.frames,
-          [this, timeout = how.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
-      clients_(objects_, *this, how.delta.frames, how.session.client_bytes_max), protocols_(owner, how.id),
+          options.presence, options.delta.frames,
+          [this, timeout = options.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
+      clients_(objects_, *this, options.delta.frames, options.session.client_bytes_max), protocols_(owner, options.id),
       subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
-      reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(how)),
-      updates_(how.updates_kept), admits_restrictive_nodes_(how.admits_restrictive_nodes) {
+      reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(options)),
+      updates_(options.updates_kept), admits_restrictive_nodes_(options.admits_restrictive_nodes) {
     objects_.set_wall_clock([this] { return cluster_time(); });
-    delta_.reports().set_expects_peers([this] { return expects_peers(); });
+    delta_.acks().set_expects_peers([this] { return expects_peers(); });
     delta_.set_corruption_check(
-        [this](const stored_object& object) { return repair_.is_corrupt(object.place()); });
+        [this](const stored_object& object) { return repair_.is_corrupt(object.index()); });
     collectors_.push_back(
         metrics_.add_collector([this](telemetry::metric_writer& out) { write_metrics(out); }));
-    delta_.reports().guard().limit_incarnations([this] { return cluster_time(); });
-    members_.set_guard(delta_.reports().guard());
+    delta_.acks().guard().limit_incarnations([this] { return cluster_time(); });
+    members_.set_guard(delta_.acks().guard());
     add(members_);
     // Added before `delta_`, so that a peer's time arrives before the report that ends loading.
     add(clocks_);
@@ -117,23 +117,23 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     add(timed_repair_);
     add(durable_);
     add(barriers_);
-    add(forgetter_);
+    add(gc_);
     add(*presence_);
     add(clients_);
-    publish_abilities();
-    if (!how.directory.empty()) {
-        disk_.emplace(owner, objects_, delta_, members_, clocks_, how.cluster, how.directory, how.durability,
+    publish_capabilities();
+    if (!options.directory.empty()) {
+        disk_.emplace(owner, objects_, delta_, members_, clocks_, options.cluster, options.directory, options.durability,
                       [this] { work_.set(); });
         durable_.set_own(&disk_->durable());
-        forgetter_.set_disk(*disk_);
+        gc_.set_disk(*disk_);
     }
-    if (!how.recording.path.empty()) {
-        mesh_.set_recorder(recorder_.emplace(owner, how.recording, recording_start_of(how.id, types_)));
+    if (!options.recording.path.empty()) {
+        mesh_.set_recorder(recorder_.emplace(owner, options.recording, recording_start_of(options.id, types_)));
     }
-    for (const std::string& each : how.peers) {
+    for (const std::string& each : options.peers) {
         mesh_.dial(each);
     }
-    for (const net::endpoint& each : how.listen) {
+    for (const net::endpoint& each : options.listen) {
         mesh_.listen(each);
     }
     objects_.add_observer(*this);
@@ -172,7 +172,7 @@ void node_impl::add(protocol& added) {
     }
 }
 
-void node_impl::publish_abilities() {
+void node_impl::publish_capabilities() {
     const codec::limits& accepted = delta_.options().frames;
     skipped_types_ = objects_.skipped_types().size();
     members_.merge({.node = objects_.self().node,
@@ -186,12 +186,12 @@ void node_impl::publish_abilities() {
 }
 
 void node_impl::members_changed() {
-    const member_list& members = delta_.reports().members();
+    const member_list& members = delta_.acks().members();
     objects_.select_versions([&](std::uint64_t type) { return members.find_without(type); });
     const codec::limits lowest = members.lowest_limits(delta_.options().frames);
     objects_.limit_keys(lowest.key_bytes_max);
     objects_.set_delta_bytes_max(lowest.object_bytes_max);
-    forgetter_.members_changed();
+    gc_.members_changed();
     have_targets_changed_ = true;
     work_.set();
 }
@@ -205,7 +205,7 @@ net::task<> node_impl::run() {
     if (disk_) {
         co_await recover();
     }
-    if (!is_outsider_) {
+    if (!is_non_member_) {
         life_.begin(loop_.now());
     }
     loop_.log(net::log_level::debug, node_component, "loading", "catching up with the peers",
@@ -223,7 +223,7 @@ net::task<> node_impl::run() {
 net::task<> node_impl::recover() {
     const net::monotonic_time began = loop_.now();
     co_await disk_->recover(!mesh_.targets().empty());
-    publish_abilities();
+    publish_capabilities();
     const std::uint64_t highest = highest_incarnation(objects_.self().node);
     if (highest >= objects_.self().incarnation ||
         (PHOENIX_PLANTED(old_incarnation_continued) && highest > 0)) {
@@ -274,7 +274,7 @@ net::task<> node_impl::caught_up() {
     do {
         co_await has_loaded_.wait();
     } while (!has_loaded_.is_set());
-    if (!delta_.reports().has_opened()) {
+    if (!delta_.acks().has_opened()) {
         throw_error(errc::stopping, "node " + std::to_string(objects_.self().node) +
                                         " stops before it has caught up with its peers");
     }
@@ -286,10 +286,10 @@ void node_impl::begin_stop() {
     }
     delta_.close_batch(loop_.now());
     const bool has_leftovers = !disk_ && !delta_.try_publish_leftovers(loop_.now());
-    delta_.request_reports();
+    delta_.request_acks();
     life_.stop(loop_.now(), has_leftovers);
     presence_->stop();
-    if (source_ != nullptr && source_->has_handed_over() && is_outsider_) {
+    if (source_ != nullptr && source_->has_handed_over() && is_non_member_) {
         is_over_.set();
     }
     has_loaded_.set();
@@ -355,7 +355,7 @@ void node_impl::advance_life() {
     }
     if (life_.awaits_leftovers() && delta_.try_publish_leftovers(loop_.now())) {
         life_.leftovers_published();
-        delta_.request_reports();
+        delta_.request_acks();
         work_.set();
     }
     const std::vector<target_status> targets = mesh_.targets();

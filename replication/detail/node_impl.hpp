@@ -47,7 +47,7 @@
 
 namespace phoenix::replication::detail {
 
-[[nodiscard]] handshake_options handshake_of(const node_options& how, const type_registry& types,
+[[nodiscard]] handshake_options handshake_of(const node_options& options, const type_registry& types,
                                              const crdt::replica_id& self);
 
 /// Returns the key with which the members of a cluster hash their objects.
@@ -61,7 +61,7 @@ class node_impl final : private mesh_handler,
                         private member_host,
                         private client_host {
 public:
-    node_impl(net::loop& owner, type_registry types, const node_options& how);
+    node_impl(net::loop& owner, type_registry types, const node_options& options);
 
     node_impl(const node_impl&) = delete;
     node_impl& operator=(const node_impl&) = delete;
@@ -71,13 +71,13 @@ public:
 
     void add(protocol& added);
 
-    bool forget(std::uint64_t node, departure how);
+    bool forget(std::uint64_t node, departure kind);
 
     [[nodiscard]] net::task<> until_durable();
 
     [[nodiscard]] bool is_disk_behind() const noexcept { return disk_ && disk_->is_behind(); }
 
-    [[nodiscard]] absence_monitor& absences() noexcept { return forgetter_.absences(); }
+    [[nodiscard]] absence_monitor& absences() noexcept { return gc_.absences(); }
 
     [[nodiscard]] anti_entropy& repairs() noexcept { return repair_; }
 
@@ -101,11 +101,11 @@ public:
 
     [[nodiscard]] mesh& sessions() noexcept { return mesh_; }
 
-    [[nodiscard]] const membership& others() const noexcept { return delta_.reports(); }
+    [[nodiscard]] const membership& others() const noexcept { return delta_.acks(); }
 
     [[nodiscard]] bool is_loading() const noexcept { return life_.phase() == codec::node_phase::loading; }
 
-    [[nodiscard]] bool is_overtaken() const noexcept override { return is_overtaken_; }
+    [[nodiscard]] bool is_fenced() const noexcept override { return is_fenced_; }
 
     [[nodiscard]] net::task<> caught_up();
 
@@ -200,10 +200,10 @@ private:
     void log_skipped_types(const session& from);
     void trace(const session& from, const codec::received_frame& frame);
     /// Returns the settings for the key groups of placement.
-    [[nodiscard]] placement::domain_settings domain_settings_of(const node_options& how);
+    [[nodiscard]] placement::domain_settings domain_settings_of(const node_options& options);
     /// Configures a protocol if it is a placement::domain_host.
     void share_settings(protocol& added) const;
-    void publish_abilities();
+    void publish_capabilities();
     void members_changed();
     /// Sets codec::member::is_named for the members that have answered at a dialled address.
     void mark_named_members();
@@ -216,7 +216,7 @@ private:
     [[nodiscard]] std::uint64_t highest_incarnation(std::uint64_t node) const override;
     void session_up(session& added) override;
     void session_down(session& gone, const std::string& why) noexcept override;
-    void overtaken(std::uint64_t highest) override;
+    void fenced(std::uint64_t highest) override;
     [[nodiscard]] std::uint64_t kept_time() const override;
 
     [[nodiscard]] codec::admission_terms terms_for(std::uint64_t node, handshake::side side) const override;
@@ -229,7 +229,7 @@ private:
     }
 
     /// Returns true if this process has never heard of another node.
-    [[nodiscard]] bool is_alone() const noexcept { return delta_.reports().peers().all().empty(); }
+    [[nodiscard]] bool is_alone() const noexcept { return delta_.acks().peers().all().empty(); }
 
     /// Returns true if this node dials an address that is not its own.
     [[nodiscard]] bool expects_peers() const;
@@ -237,10 +237,10 @@ private:
     [[nodiscard]] std::size_t named_nodes() const;
 
     /// Reacts to the claims of peers that contradict this node's identity.
-    void check_overtaken();
+    void check_fenced();
 
     // --- member_host
-    void adopt(const codec::agreed_list& list) override;
+    void adopt(const codec::raft_member_list& list) override;
     void open_link(link_id link) override;
     void close_link(link_id link, const std::string& why) override;
     [[nodiscard]] std::optional<crdt::version_vector> refuse_writes() override;
@@ -270,12 +270,12 @@ private:
 
     // --- client_host
     [[nodiscard]] bool can_serve_clients() const noexcept override;
-    [[nodiscard]] level_check watch_level(const object_type& type, level wanted) override;
+    [[nodiscard]] level_check watch_level(const object_type& type, consistency_level wanted) override;
 
     [[nodiscard]] std::uint64_t level_progress() const noexcept override { return writes_.progress(); }
 
     // --- change_observer
-    void changed_here(const stored_object& object) noexcept override {
+    void changed_locally(const stored_object& object) noexcept override {
         if (updates_.is_enabled()) {
             updates_.add(object, loop_.now(), objects_.self().incarnation, delta_.last_own_batch());
         }
@@ -288,7 +288,7 @@ private:
         }
     }
 
-    void changed_elsewhere(const stored_object& /*object*/) noexcept override { work_.set(); }
+    void changed_remotely(const stored_object& /*object*/) noexcept override { work_.set(); }
 
     void record_peer(const crdt::replica_id& peer, bool is_up, const std::string& reason) noexcept;
 
@@ -296,7 +296,7 @@ private:
     const std::string cluster_;
     const type_registry types_;
     object_store objects_;
-    delta_machine delta_;
+    replicator delta_;
     const placement::domain_settings domains_;
     anti_entropy repair_;
     timed_protocol timed_repair_;
@@ -313,7 +313,7 @@ private:
     /// Empty without node_options::directory.
     std::optional<persistence> disk_;
     barriers barriers_;
-    forgetter forgetter_;
+    garbage_collector gc_;
     node_tracing tracing_;
     failure_detector detector_;
     /// Shared with the handles of presence.hpp.
@@ -341,7 +341,7 @@ private:
     /// The share of each buffer. The `used` fields stay 0: status() fills them in.
     memory_status memory_;
     update_log updates_;
-    identity_watch identity_{delta_.options().reports.repeat_interval};
+    identity_watch identity_{delta_.options().acks.repeat_interval};
     const bool admits_restrictive_nodes_;
     /// True if the disk had members or changes of an earlier process.
     bool has_past_ = false;
@@ -353,14 +353,14 @@ private:
     /// Without `source_`: the last node that has refused this one as a non-member, until it accepts a link; else 0.
     std::uint64_t refused_by_ = 0;
     /// True until `source_` has supplied a list, and while that list does not contain this node.
-    bool is_outsider_ = false;
+    bool is_non_member_ = false;
     /// True while this node is stale and is waiting for a peer to receive all of this node's changes.
     bool is_handing_over_ = false;
     /// True while the open batch waits for more changes, and its timer will soon call tick(). These changes need no
     /// tick of their own.
     bool is_collecting_ = false;
     bool have_targets_changed_ = false;
-    bool is_overtaken_ = false;
+    bool is_fenced_ = false;
     /// True between refuse_writes() and accept_writes().
     bool refuses_writes_ = false;
     bool is_running_ = false;

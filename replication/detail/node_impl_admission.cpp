@@ -7,8 +7,8 @@
 namespace phoenix::replication::detail {
 
 bool node_impl::is_established() const noexcept {
-    const report_exchange& reports = delta_.reports();
-    return has_past_ || reports.has_opened() || std::ranges::any_of(reports.links(), [](const auto& each) {
+    const ack_exchange& acks = delta_.acks();
+    return has_past_ || acks.has_opened() || std::ranges::any_of(acks.links(), [](const auto& each) {
                return each.second.has_reported && each.second.phase == codec::node_phase::open;
            });
 }

@@ -4,11 +4,11 @@
 namespace phoenix::replication::detail {
 
 bool node_impl::can_serve_clients() const noexcept {
-    return delta_.reports().has_opened() && !is_loading() && !is_handing_over_ && !is_overtaken_ &&
-           !is_outsider_;
+    return delta_.acks().has_opened() && !is_loading() && !is_handing_over_ && !is_fenced_ &&
+           !is_non_member_;
 }
 
-client_host::level_check node_impl::watch_level(const object_type& type, level wanted) {
+client_host::level_check node_impl::watch_level(const object_type& type, consistency_level wanted) {
     // In these two cases, a local writer awaits until_durable().
     const bool needs_disk = disk_ && (type.kept() == durability::disk ||
                                       (type.kept() == durability::interval && is_disk_behind()));
@@ -18,12 +18,12 @@ client_host::level_check node_impl::watch_level(const object_type& type, level w
     const write_mark written = mark();
     writes_.request_sync(written, wanted);
     if (needs_disk) {
-        writes_.request_sync(written, level::local.durable());
+        writes_.request_sync(written, consistency_level::local.durable());
     }
     // A write that has changed nothing relies on an earlier one, which any node may have made.
     return [this, written, wanted, needs_disk, received = delta_.covered()] {
         const acknowledgements found = writes_.acknowledged(written, wanted, received);
-        return found && needs_disk ? writes_.acknowledged(written, level::local.durable(), received) : found;
+        return found && needs_disk ? writes_.acknowledged(written, consistency_level::local.durable(), received) : found;
     };
 }
 

@@ -16,12 +16,12 @@ cluster_lag node_impl::lag() const {
 convergence_status node_impl::convergence() const {
     convergence_status result = repair_.status();
     result.busy = timed_repair_.busy();
-    const report_exchange& reports = delta_.reports();
-    const std::vector<std::uint64_t> members = other_members(reports.peers(), reports.members());
+    const ack_exchange& acks = delta_.acks();
+    const std::vector<std::uint64_t> members = other_members(acks.peers(), acks.members());
     result.other_members = members.size();
     for (const peer_convergence& row : result.peers) {
         // Of several processes with one node id, only the latest counts.
-        const known_peer* const latest = reports.peers().find(row.peer.node);
+        const known_peer* const latest = acks.peers().find(row.peer.node);
         if (row.state == agreement::equal && latest != nullptr && latest->replica == row.peer &&
             std::ranges::binary_search(members, row.peer.node)) {
             ++result.converged_members;

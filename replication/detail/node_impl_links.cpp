@@ -36,7 +36,7 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         life_.link_down(protocol_host::link_of(from));
         protocols_.link_down(loop_.now(), from);
         work_.set();
-        check_overtaken();
+        check_fenced();
         throw;
     }
     if (is_loading()) [[unlikely]] {
@@ -44,13 +44,13 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
     }
     if (objects_.skipped_types().size() != skipped_types_) {
         log_skipped_types(from);
-        publish_abilities();
+        publish_capabilities();
     }
     if (frame.kind() == codec::frame_kind::report) {
         refused_by_ = refused_by_ == from.peer().replica.node ? 0 : refused_by_;
     }
     work_.set();
-    check_overtaken();
+    check_fenced();
 }
 
 void node_impl::log_skipped_types(const session& from) {
@@ -59,10 +59,10 @@ void node_impl::log_skipped_types(const session& from) {
         if (!std::ranges::binary_search(announced, type)) {
             const object_type* const known = types_.find(type);
             loop_.log(net::log_level::warning, node_component, "type_skipped",
-                      "skipped data from node " + to_text(from.peer().replica) +
+                      "skipped data from node " + to_string(from.peer().replica) +
                           (known != nullptr ? " of type " + quote_key(known->name()) +
                                                   ", which exceeds this node's limits or version"
-                                            : " of the unknown type " + type_to_text(type)) +
+                                            : " of the unknown type " + type_to_string(type)) +
                           ": give this node the types and limits of its peers",
                       {{"node", objects_.self().node}, {"peer", from.peer().replica.node}, {"type", type}});
         }
@@ -70,13 +70,13 @@ void node_impl::log_skipped_types(const session& from) {
 }
 
 void node_impl::ping_received(const session& from) noexcept {
-    if (!from.peer().is_visitor()) {
+    if (!from.peer().is_admin_client()) {
         detector_.heartbeat_received(loop_.now(), from.peer().replica);
     }
 }
 
 void node_impl::ping_sent(const session& to) noexcept {
-    if (!to.peer().is_visitor()) {
+    if (!to.peer().is_admin_client()) {
         detector_.heartbeat_sent(loop_.now(), to.peer().replica);
     }
 }
@@ -112,26 +112,26 @@ std::size_t node_impl::named_nodes() const {
     return known.size() + unknown;
 }
 
-void node_impl::check_overtaken() {
-    report_guard& guard = delta_.reports().guard();
+void node_impl::check_fenced() {
+    ack_guard& guard = delta_.acks().guard();
     if (const std::uint64_t peer = guard.take_disputer()) {
         identity_.dispute(loop_.now(), peer);
     }
-    if (delta_.reports().has_opened() && clocks_.awaits_answer()) {
+    if (delta_.acks().has_opened() && clocks_.awaits_answer()) {
         // The answer may show that this process is the later one.
         return;
     }
-    if (const std::uint64_t later = guard.overtaken_by()) {
-        overtaken(later);
+    if (const std::uint64_t later = guard.fenced_by()) {
+        fenced(later);
     }
     // The member list may know of a short-lived incarnation that no report has mentioned.
     const auto& rows = others().members().rows();
     const auto own = rows.find(objects_.self().node);
     if (own != rows.end() && own->second.incarnation > objects_.self().incarnation) {
-        overtaken(own->second.incarnation);
+        fenced(own->second.incarnation);
     }
     // A true rival appears in both the member list and the reports.
-    const bool is_listed = own != rows.end() && own->second.incarnation == guard.overtaken_by();
+    const bool is_listed = own != rows.end() && own->second.incarnation == guard.fenced_by();
     if (is_listed && guard.take_sign_of_life()) {
         identity_.see_rival(loop_.now());
         stop_writing(identity_.rival());
@@ -144,22 +144,22 @@ void node_impl::trace(const session& from, const codec::received_frame& frame) {
         const codec::batch_head head =
             codec::batch_view::read(frame.payload(), delta_.options().frames).head();
         loop_.log(net::log_level::trace, node_component, "batch_received",
-                  "batch " + to_text(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
+                  "batch " + to_string(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
                       std::to_string(head.last) + sender);
     } else if (frame.kind() != codec::frame_kind::batch_ack && frame.kind() != codec::frame_kind::report) {
         loop_.log(net::log_level::trace, node_component, "frame_received",
-                  std::string(codec::to_text(frame.kind())) + sender);
+                  std::string(codec::to_string(frame.kind())) + sender);
     }
 }
 
 std::uint64_t node_impl::highest_incarnation(std::uint64_t node) const {
     std::uint64_t highest = 0;
-    if (const known_peer* const known = delta_.reports().peers().find(node)) {
+    if (const known_peer* const known = delta_.acks().peers().find(node)) {
         highest = known->replica.incarnation;
     }
     // A process that has written nothing leaves only its row in the member list on disk. Peers that receive this row
     // would ignore the barrier answers of a lower incarnation.
-    const auto& rows = delta_.reports().members().rows();
+    const auto& rows = delta_.acks().members().rows();
     if (const auto row = rows.find(node); node == objects_.self().node && row != rows.end() &&
                                           row->second.incarnation > objects_.self().incarnation) {
         highest = std::max(highest, row->second.incarnation);
@@ -174,11 +174,11 @@ std::uint64_t node_impl::highest_incarnation(std::uint64_t node) const {
 }
 
 void node_impl::session_up(session& added) {
-    if (added.peer().is_visitor()) {
+    if (added.peer().is_admin_client()) {
         protocols_.link_up(loop_.now(), added);
         return;
     }
-    const bool waits = source_ != nullptr && (added.peer().features & codec::feature::agreed_list) != 0;
+    const bool waits = source_ != nullptr && (added.peer().features & codec::feature::raft_member_list) != 0;
     protocols_.link_up(loop_.now(), added, waits);
     try {
         if (waits) {
@@ -196,11 +196,11 @@ void node_impl::session_up(session& added) {
 }
 
 void node_impl::session_down(session& gone, const std::string& why) noexcept {
-    if (held_back_.erase(protocol_host::link_of(gone)) == 0 && !gone.peer().is_visitor()) {
+    if (held_back_.erase(protocol_host::link_of(gone)) == 0 && !gone.peer().is_admin_client()) {
         record_peer(gone.peer().replica, false, why);
         detector_.link_down(loop_.now(), gone.peer().replica);
     }
-    const bool may_have_list = (gone.peer().features & codec::feature::agreed_list) != 0;
+    const bool may_have_list = (gone.peer().features & codec::feature::raft_member_list) != 0;
     if (const std::uint64_t node = gone.peer().replica.node;
         source_ == nullptr && may_have_list &&
         mesh_.history_of(node).last_reason == close_reason::not_member) {
@@ -221,16 +221,16 @@ void node_impl::record_peer(const crdt::replica_id& peer, bool is_up, const std:
 }
 
 std::uint64_t node_impl::kept_time() const {
-    return delta_.reports().has_opened() ? cluster_time() : 0;
+    return delta_.acks().has_opened() ? cluster_time() : 0;
 }
 
-void node_impl::overtaken(std::uint64_t highest) {
-    if (highest <= objects_.self().incarnation || !delta_.reports().guard().is_valid_incarnation(highest)) {
+void node_impl::fenced(std::uint64_t highest) {
+    if (highest <= objects_.self().incarnation || !delta_.acks().guard().is_valid_incarnation(highest)) {
         return;
     }
     // Despite its lower incarnation, this process may have started after the other one, if its clock was behind.
     const bool is_latest = clocks_.corrected_start(loop_.now()).value_or(0) > highest;
-    if ((delta_.reports().has_opened() && !is_latest) || is_overtaken_) {
+    if ((delta_.acks().has_opened() && !is_latest) || is_fenced_) {
         identity_.hear_of(loop_.now(), highest);
         return work_.set();
     }
@@ -252,9 +252,9 @@ void node_impl::renew_if_due() {
                                 : "peers have reported batches that this process has not made: one of them "
                                   "is faulty, or this machine was reverted to a snapshot";
     begin_incarnation(incarnation_above(identity_.rival()));
-    if (std::exchange(is_overtaken_, false)) {
-        quorum_.set_overtaken(false);
-        presence_->set_overtaken(false);
+    if (std::exchange(is_fenced_, false)) {
+        quorum_.set_fenced(false);
+        presence_->set_fenced(false);
         if (refuses_writes_) {
             objects_.freeze(errc::stopping);
         } else {
@@ -289,22 +289,22 @@ void node_impl::begin_incarnation(std::uint64_t incarnation) {
     static_cast<void>(writes_.mark());
     delta_.begin_incarnation(loop_.now(), incarnation);
     identity_.renewed(loop_.now());
-    publish_abilities();
+    publish_capabilities();
     mesh_.set_self(objects_.self());
     if (disk_) {
         disk_->update_owner();
     }
-    forgetter_.reset();
+    gc_.reset();
 }
 
 void node_impl::stop_writing(std::uint64_t later) {
-    if (is_overtaken_) {
+    if (is_fenced_) {
         return;
     }
-    is_overtaken_ = true;
-    quorum_.set_overtaken(true);
-    presence_->set_overtaken(true);
-    objects_.freeze(errc::overtaken);
+    is_fenced_ = true;
+    quorum_.set_fenced(true);
+    presence_->set_fenced(true);
+    objects_.freeze(errc::fenced);
     loop_.log(net::log_level::error, node_component, "overtaken",
               "another process runs as node " + std::to_string(objects_.self().node) + " in incarnation " +
                   std::to_string(later) +

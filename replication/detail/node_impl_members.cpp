@@ -11,12 +11,12 @@ namespace phoenix::replication::detail {
 namespace {
 
 /// True if this node and its linked peers are a majority of the members and `opponent`, which need not be a member.
-[[nodiscard]] bool linked_members_outvote(const report_exchange& reports, std::uint64_t opponent) {
-    std::vector<std::uint64_t> voters = reports.members().electorate();
+[[nodiscard]] bool linked_members_outvote(const ack_exchange& acks, std::uint64_t opponent) {
+    std::vector<std::uint64_t> voters = acks.members().electorate();
     std::erase(voters, opponent);
     const auto linked = std::ranges::count_if(voters, [&](std::uint64_t node) {
-        return node == reports.members().self() ||
-               std::ranges::any_of(reports.links(), [node](const auto& each) {
+        return node == acks.members().self() ||
+               std::ranges::any_of(acks.links(), [node](const auto& each) {
                    return each.second.peer.node == node && each.second.has_reported;
                });
     });
@@ -25,14 +25,14 @@ namespace {
 
 } // namespace
 
-bool node_impl::forget(std::uint64_t node, departure how) {
-    const report_exchange& reports = delta_.reports();
-    const bool is_linked_elsewhere = std::ranges::any_of(reports.links(), [&](const auto& each) {
-        const known_peer* const peer = reports.peers().find(each.second.peer);
+bool node_impl::forget(std::uint64_t node, departure kind) {
+    const ack_exchange& acks = delta_.acks();
+    const bool is_linked_elsewhere = std::ranges::any_of(acks.links(), [&](const auto& each) {
+        const known_peer* const peer = acks.peers().find(each.second.peer);
         return peer != nullptr && peer->is_neighbour(node);
     });
     return !is_linked_elsewhere &&
-           members_.forget(node, reports.peers().find(node) != nullptr, how == departure::for_good);
+           members_.forget(node, acks.peers().find(node) != nullptr, kind == departure::for_good);
 }
 
 void node_impl::mark_named_members() {
@@ -46,22 +46,22 @@ void node_impl::mark_named_members() {
 
 void node_impl::set_source(member_source& source) {
     source_ = &source;
-    is_outsider_ = true;
-    mesh_.announce_feature(codec::feature::agreed_list);
+    is_non_member_ = true;
+    mesh_.announce_feature(codec::feature::raft_member_list);
     source.set_node(*this);
 }
 
-void node_impl::adopt(const codec::agreed_list& list) {
-    member_list& members = delta_.reports().members();
+void node_impl::adopt(const codec::raft_member_list& list) {
+    member_list& members = delta_.acks().members();
     if (list.number != 0) {
         members.adopt(list);
         members_changed();
     }
-    const bool was_outsider = std::exchange(is_outsider_, !members.is_listed(objects_.self().node));
-    if (was_outsider == is_outsider_ || life_.phase() == codec::node_phase::stopping) {
+    const bool was_non_member = std::exchange(is_non_member_, !members.is_listed(objects_.self().node));
+    if (was_non_member == is_non_member_ || life_.phase() == codec::node_phase::stopping) {
         return;
     }
-    if (is_outsider_) {
+    if (is_non_member_) {
         has_loaded_.reset();
         life_.suspend();
     } else {
@@ -78,7 +78,7 @@ bool node_impl::is_held_back(std::uint64_t node) const noexcept {
 bool node_impl::needs_open_peer() const {
     if (source_ == nullptr) {
         // Newcomers do not know the members, so they cannot tell whether they are a majority.
-        if (refused_by_ == 0 || (has_past_ && linked_members_outvote(delta_.reports(), refused_by_))) {
+        if (refused_by_ == 0 || (has_past_ && linked_members_outvote(delta_.acks(), refused_by_))) {
             return false;
         }
         // The refusal of a node that was removed since has no weight.
@@ -87,7 +87,7 @@ bool node_impl::needs_open_peer() const {
     }
     const member_list& members = others().members();
     // A supervisor may start the other founders only once this one has opened.
-    if (members.number() != 0 || reloads_ > 0 || source_->is_founder()) {
+    if (members.number() != 0 || reloads_ > 0 || source_->is_initial_member()) {
         return false;
     }
     // The peers may have a list. This node cannot tell, unless it has met one of them, now or before a restart.
@@ -97,7 +97,7 @@ bool node_impl::needs_open_peer() const {
     // The linked nodes may be newcomers, too. They are not if they have the data of some other process.
     const auto is_self_or_linked = [this](const auto& origin) {
         return origin.replica == objects_.self() ||
-               std::ranges::any_of(delta_.reports().links(),
+               std::ranges::any_of(delta_.acks().links(),
                                    [&](const auto& link) { return link.second.peer == origin.replica; });
     };
     return std::ranges::all_of(delta_.joined(), is_self_or_linked) &&
@@ -139,7 +139,7 @@ std::optional<crdt::version_vector> node_impl::refuse_writes() {
     if (!objects_.is_frozen()) {
         objects_.freeze(errc::stopping);
     }
-    const bool is_reloading = reloads_ > 0 && !delta_.reports().has_opened();
+    const bool is_reloading = reloads_ > 0 && !delta_.acks().has_opened();
     if (is_reloading || (disk_ && disk_->status().needs_restart)) {
         return std::nullopt;
     }
@@ -159,7 +159,7 @@ void node_impl::set_leaving(leaving_step step) {
 
 void node_impl::accept_writes() noexcept {
     refuses_writes_ = false;
-    if (!is_overtaken_ && life_.phase() != codec::node_phase::stopping) {
+    if (!is_fenced_ && life_.phase() != codec::node_phase::stopping) {
         objects_.thaw();
     }
 }

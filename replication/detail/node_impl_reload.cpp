@@ -24,7 +24,7 @@ void node_impl::advance_reload() {
     // A process that was overtaken by a newer one with the same node id keeps its state: a new incarnation would
     // overtake the newer process in turn. A snapshot in progress delays the reload, since the snapshot must contain all
     // batches that the node had when writing began.
-    if (delta_.hand_over(loop_.now()) && !is_overtaken_ && !(disk_ && disk_->is_writing_snapshot())) {
+    if (delta_.hand_over(loop_.now()) && !is_fenced_ && !(disk_ && disk_->is_writing_snapshot())) {
         reload();
     }
 }
@@ -34,13 +34,13 @@ void node_impl::begin_handover(std::uint64_t to) {
     has_loaded_.reset();
     life_.load_again(loop_.now());
     delta_.close_batch(loop_.now());
-    delta_.request_reports();
+    delta_.request_acks();
     work_.set();
     loop_.log(
         net::log_level::warning, node_component, "stale",
         "node " + std::to_string(to) +
             " has forgotten removals that this node has missed: this node hands over its changes, and then " +
-            (is_overtaken_ ? "must be restarted with an id of its own" : "loads again"),
+            (is_fenced_ ? "must be restarted with an id of its own" : "loads again"),
         {{"node", objects_.self().node}, {"peer", to}});
 }
 

@@ -21,7 +21,7 @@ node_status node_impl::status(status_scope scope) const {
     now.driver = loop_.driver_name();
     now.listens = mesh_.local_endpoints();
     now.phase = life_.phase();
-    now.is_overtaken = is_overtaken_;
+    now.is_fenced = is_fenced_;
     now.cluster_time = cluster_time();
     now.is_time_provisional = objects_.is_time_provisional();
     now.clock_offset = saved_clock{now.cluster_time, wall_us(loop_)}.offset();
@@ -36,16 +36,16 @@ node_status node_impl::status(status_scope scope) const {
     now.evicted_batches = delta_.log().evicted();
     now.receives_transfer = delta_.is_receiving_transfer();
     now.convergence = convergence();
-    now.forgetting = forgetter_.status(loop_.now());
-    now.forgetting.reloads = reloads_;
+    now.gc = gc_.status(loop_.now());
+    now.gc.reloads = reloads_;
     if (scope == status_scope::full) {
         now.has = delta_.joined();
     } else {
-        now.forgetting.watermark = {};
+        now.gc.watermark = {};
     }
     now.memory = memory_;
     now.memory.batches.used = delta_.log().bytes();
-    now.memory.forgetting.used = forgetter_.copied_bytes();
+    now.memory.gc.used = gc_.copied_bytes();
     if (disk_) {
         now.memory.journal.used = disk_->backlog_bytes();
         now.durability = disk_->status();

@@ -23,7 +23,7 @@ void write_identity(metric_writer& out, const node_status& status) {
     phase.add({{"phase", "open"}}, status.phase == codec::node_phase::open);
     phase.add({{"phase", "stopping"}}, status.phase == codec::node_phase::stopping);
     out.gauge("phoenix_node_overtaken", "1 if a later process has the id of this node.")
-        .add(status.is_overtaken);
+        .add(status.is_fenced);
     out.gauge("phoenix_cluster_time_seconds", "The cluster time, since 1970.")
         .add(std::chrono::microseconds(status.cluster_time));
     out.gauge("phoenix_cluster_time_provisional",
@@ -95,7 +95,7 @@ void write_repair(metric_writer& out, const convergence_status& status) {
         .add(status.converged_ratio());
 }
 
-void write_forgetting(metric_writer& out, const forgetting_status& status) {
+void write_gc(metric_writer& out, const gc_status& status) {
     out.gauge("phoenix_forgetting_removed_objects", "Objects that are removed but not yet forgotten.")
         .add(status.removed_objects);
     out.gauge("phoenix_forgetting_pinned_bytes", "A lower bound on the memory that forgetting will free.")
@@ -115,7 +115,7 @@ void write_forgetting(metric_writer& out, const forgetting_status& status) {
     out.gauge("phoenix_forgetting_excluded_members", "Unreachable members without which a majority goes on.")
         .add(status.excluded.size());
     out.counter("phoenix_forgetting_forgotten_objects_total", "Removed objects that were forgotten.")
-        .add(status.forgotten_objects);
+        .add(status.collected_objects);
     out.counter("phoenix_forgetting_folded_objects_total",
                 "Objects in which the shares of former incarnations were merged.")
         .add(status.folded_objects);
@@ -146,7 +146,7 @@ void write_buffers(metric_writer& out, const node_status& status) {
         limit.add({{"buffer", name}}, buffer.share);
     };
     add("batches", status.memory.batches);
-    add("forgetting", status.memory.forgetting);
+    add("forgetting", status.memory.gc);
     if (status.durability) {
         add("journal", status.memory.journal);
     }
@@ -162,7 +162,7 @@ void write_node_metrics(metric_writer& out, const node_status& status) {
     write_membership(out, status);
     write_delta(out, status);
     write_repair(out, status.convergence);
-    write_forgetting(out, status.forgetting);
+    write_gc(out, status.gc);
     if (status.durability) {
         write_durability(out, *status.durability);
     }

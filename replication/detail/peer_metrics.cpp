@@ -22,7 +22,7 @@ void write_lag(metric_writer& out, const std::string& peer, const lag_status& la
     out.gauge("phoenix_peer_backlog_age_seconds", "Age of the oldest unacknowledged batch.")
         .add(labels, lag.age);
     out.gauge("phoenix_peer_lag_reason", "1 for the reason why no batches are being sent to the peer.")
-        .add({{"peer", peer}, {"reason", std::string(to_text(lag.reason))}}, 1);
+        .add({{"peer", peer}, {"reason", std::string(to_string(lag.reason))}}, 1);
 }
 
 void write_transfer(metric_writer& out, const std::string& peer, const char* direction,
@@ -67,7 +67,7 @@ void write_link(metric_writer& out, const link_status& link) {
                 "Bytes that compression produced for the peer.")
         .add(labels, totals.packed_bytes);
     out.counter("phoenix_link_compression_seconds_total", "Time spent compressing data for the peer.")
-        .add(labels, totals.packing_time);
+        .add(labels, totals.compression_time);
     write_transfer(out, peer, "out", link.outgoing_transfer);
     write_transfer(out, peer, "in", link.incoming_transfer);
 }

@@ -58,7 +58,7 @@ void count_batches_behind(std::vector<peer_status>& rows, const crdt::version_ve
 
 } // namespace
 
-std::vector<link_status> link_rows(net::monotonic_time now, const delta_machine& delta,
+std::vector<link_status> link_rows(net::monotonic_time now, const replicator& delta,
                                    const protocol_host& protocols, const mesh& sessions) {
     std::vector<link_status> rows;
     for (const auto& [id, link] : delta.links()) {
@@ -91,11 +91,11 @@ std::vector<link_status> link_rows(net::monotonic_time now, const delta_machine&
 }
 
 void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time now,
-                   const delta_machine& delta, const mesh& sessions, const failure_detector& detector) {
-    const member_list& members = delta.reports().members();
+                   const replicator& delta, const mesh& sessions, const failure_detector& detector) {
+    const member_list& members = delta.acks().members();
     std::vector<const known_peer*> listed;
     std::vector<const known_peer*> unlinked;
-    for (const auto& [id, known] : delta.reports().peers().all()) {
+    for (const auto& [id, known] : delta.acks().peers().all()) {
         if (sessions.find(id) != nullptr) {
             ++status.peer_counts.linked;
             listed.push_back(&known);

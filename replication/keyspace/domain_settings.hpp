@@ -32,7 +32,7 @@ struct domain_settings {
     std::vector<std::byte> repair_key = {};
     /// Both functions refer to the node. A protocol outlives its node, so use them only during calls from the node.
     std::function<std::uint64_t()> cluster_time = {};
-    std::function<bool()> is_overtaken = {};
+    std::function<bool()> is_fenced = {};
 };
 
 class domain_host {

@@ -11,7 +11,7 @@ namespace phoenix::replication::placement {
 namespace {
 
 /// Returns the number of holders that must acknowledge a request. It is 0 if the node that carries it out is enough.
-[[nodiscard]] std::uint32_t copies_for(level wanted, const space_options& space) {
+[[nodiscard]] std::uint32_t copies_for(consistency_level wanted, const space_options& space) {
     const std::string expected = "using key space '" + space.name + "': expected a level ";
     if (wanted.is_durable()) {
         throw_error(errc::invalid_options,
@@ -39,12 +39,12 @@ namespace {
 }
 
 [[nodiscard]] std::string reason_in(const codec::placement_reply& reply, const acknowledgements& found) {
-    return reply.status == codec::reply_status::done && !found.is_met ? to_text(found) : reply.error;
+    return reply.status == codec::reply_status::done && !found.is_met ? to_string(found) : reply.error;
 }
 
 [[nodiscard]] net::task<write_result> submit_write(detail::space_machine& space,
                                                    detail::request_client& client,
-                                                   codec::placement_request& request, level wanted,
+                                                   codec::placement_request& request, consistency_level wanted,
                                                    net::nanoseconds timeout) {
     request.copies = copies_for(wanted, space.options());
     const codec::placement_reply reply = co_await client.call(space, request, timeout);
@@ -66,7 +66,7 @@ namespace {
 
 } // namespace
 
-net::task<write_result> key_space::operate(std::uint64_t id, std::string key, bytes argument, level wanted,
+net::task<write_result> keyspace::operate(std::uint64_t id, std::string key, bytes argument, consistency_level wanted,
                                            net::nanoseconds timeout) {
     codec::placement_request request{.action = codec::placement_action::operate,
                                      .target = id,
@@ -75,7 +75,7 @@ net::task<write_result> key_space::operate(std::uint64_t id, std::string key, by
     co_return co_await submit_write(space_, client_, request, wanted, timeout);
 }
 
-net::task<write_result> key_space::remove_object(const object_type& type, std::string key, level wanted,
+net::task<write_result> keyspace::remove_object(const object_type& type, std::string key, consistency_level wanted,
                                                  net::nanoseconds timeout) {
     codec::placement_request request{.action = codec::placement_action::remove,
                                      .target = space_.shared().common_version(type),
@@ -83,8 +83,8 @@ net::task<write_result> key_space::remove_object(const object_type& type, std::s
     co_return co_await submit_write(space_, client_, request, wanted, timeout);
 }
 
-net::task<read_result<key_space::bytes>> key_space::read_object(const object_type& type, std::string key,
-                                                                level wanted, net::nanoseconds timeout) {
+net::task<read_result<keyspace::bytes>> keyspace::read_object(const object_type& type, std::string key,
+                                                                consistency_level wanted, net::nanoseconds timeout) {
     codec::placement_request request{.action = codec::placement_action::read,
                                      .target = space_.shared().common_version(type),
                                      .key = std::move(key)};
@@ -101,29 +101,29 @@ net::task<read_result<key_space::bytes>> key_space::read_object(const object_typ
     co_return result;
 }
 
-const type_registry& key_space::types() const {
+const type_registry& keyspace::types() const {
     space_.expect_node();
     return space_.shared().node.types;
 }
 
-const object_store* key_space::find_store(std::uint32_t group) const {
+const object_store* keyspace::find_store(std::uint32_t group) const {
     const detail::group_domain* const domain = space_.group(group).domain();
     return domain != nullptr ? &domain->objects() : nullptr;
 }
 
-const space_options& key_space::options() const noexcept {
+const space_options& keyspace::options() const noexcept {
     return space_.options();
 }
 
-std::uint32_t key_space::group_of(std::string_view key) const noexcept {
+std::uint32_t keyspace::group_of(std::string_view key) const noexcept {
     return placement::group_of(key, options().groups);
 }
 
-space_status key_space::status() const {
+space_status keyspace::status() const {
     return space_.status();
 }
 
-group_status key_space::status(std::uint32_t group) const {
+group_status keyspace::status(std::uint32_t group) const {
     return space_.group(group).status();
 }
 

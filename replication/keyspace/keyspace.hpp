@@ -1,8 +1,8 @@
 // A set of objects that are spread over the nodes by their keys. Any node can read and write any key.
 //
-//   placement::key_space& carts = placed.add_space({.name = "carts", .groups = 64, .factor = 3});
-//   const write_result written = co_await carts.write(add, "cart:17", "tea", level::majority, 1s);
-//   const read_result<cart> found = co_await carts.read<cart>("cart:17", level::majority, 1s);
+//   placement::keyspace& carts = placed.add_space({.name = "carts", .groups = 64, .factor = 3});
+//   const write_result written = co_await carts.write(add, "cart:17", "tea", consistency_level::majority, 1s);
+//   const read_result<cart> found = co_await carts.read<cart>("cart:17", consistency_level::majority, 1s);
 //   if (found) { std::cout << found.value->contains("tea"); }
 //
 // A request is carried out by this node if it holds the key's group, and otherwise by a linked holder. Levels count the
@@ -37,7 +37,7 @@ class space_machine;
 /// A named change of objects of type T, which every node can carry out. Made by placement_service::define().
 template <class T, class Argument>
 class operation {
-    friend class key_space;
+    friend class keyspace;
     friend class placement_service;
 
     explicit operation(std::uint64_t id) noexcept : id_(id) {}
@@ -45,21 +45,21 @@ class operation {
     std::uint64_t id_;
 };
 
-class key_space {
+class keyspace {
 public:
     /// Called only by placement_service::add_space().
-    key_space(detail::space_machine& space, detail::request_client& client) noexcept
+    keyspace(detail::space_machine& space, detail::request_client& client) noexcept
         : space_(space), client_(client) {}
 
-    key_space(const key_space&) = delete;
-    key_space& operator=(const key_space&) = delete;
+    keyspace(const keyspace&) = delete;
+    keyspace& operator=(const keyspace&) = delete;
 
     /// Applies an operation to the object of type T with this key, on one node. Waits until the write meets a level, or
     /// until `timeout` has passed. If the task is cancelled, the outcome is unknown. The task throws
     /// errc::invalid_options if the level is durable, or needs more nodes than space_options::factor.
     template <class T, class Argument>
     [[nodiscard]] net::task<write_result> write(operation<T, Argument> what, std::string key,
-                                                const std::type_identity_t<Argument>& argument, level wanted,
+                                                const std::type_identity_t<Argument>& argument, consistency_level wanted,
                                                 net::nanoseconds timeout) {
         return operate(what.id_, std::move(key), crdt::encode(argument), wanted, timeout);
     }
@@ -67,7 +67,7 @@ public:
     /// Like write(), but removes the content of the object, as far as the holder that carries it out has received it.
     /// Throws errc::unknown_type if T is not registered.
     template <crdt::removable T>
-    [[nodiscard]] net::task<write_result> remove(std::string key, level wanted, net::nanoseconds timeout) {
+    [[nodiscard]] net::task<write_result> remove(std::string key, consistency_level wanted, net::nanoseconds timeout) {
         return remove_object(types().at<T>(), std::move(key), wanted, timeout);
     }
 
@@ -76,7 +76,7 @@ public:
     /// into a frame. The task throws the same errors as that of write(), and also errc::unknown_type if T is not
     /// registered.
     template <crdt::delta_crdt T>
-    [[nodiscard]] net::task<read_result<T>> read(std::string key, level wanted, net::nanoseconds timeout) {
+    [[nodiscard]] net::task<read_result<T>> read(std::string key, consistency_level wanted, net::nanoseconds timeout) {
         auto found = co_await read_object(types().at<T>(), std::move(key), wanted, timeout);
         read_result<T> result{{}, std::move(found.acknowledged), std::move(found.reason)};
         if (found.value) {
@@ -108,12 +108,12 @@ private:
     [[nodiscard]] const type_registry& types() const;
     [[nodiscard]] const object_store* find_store(std::uint32_t group) const;
     [[nodiscard]] net::task<write_result> operate(std::uint64_t id, std::string key, bytes argument,
-                                                  level wanted, net::nanoseconds timeout);
+                                                  consistency_level wanted, net::nanoseconds timeout);
     [[nodiscard]] net::task<write_result> remove_object(const object_type& type, std::string key,
-                                                        level wanted, net::nanoseconds timeout);
+                                                        consistency_level wanted, net::nanoseconds timeout);
     /// The value is the encoded state in the latest version of the type, and has no bytes if there is no such object.
     [[nodiscard]] net::task<read_result<bytes>> read_object(const object_type& type, std::string key,
-                                                            level wanted, net::nanoseconds timeout);
+                                                            consistency_level wanted, net::nanoseconds timeout);
 
     detail::space_machine& space_;
     detail::request_client& client_;

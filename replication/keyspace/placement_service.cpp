@@ -18,11 +18,11 @@ namespace phoenix::replication::placement {
 
 struct placement_service::parts {
     struct hosted_space {
-        hosted_space(parts& all, const space_options& how)
-            : machine(all.shared, how), handle(machine, all.client) {}
+        hosted_space(parts& all, const space_options& options)
+            : machine(all.shared, options), handle(machine, all.client) {}
 
         detail::space_machine machine;
-        key_space handle;
+        keyspace handle;
     };
 
     [[nodiscard]] detail::space_machine* find(std::uint64_t space) {
@@ -41,9 +41,9 @@ struct placement_service::parts {
         observed;
 };
 
-placement_service::placement_service(const placement_options& how) : parts_(std::make_unique<parts>()) {
-    how.validate();
-    parts_->shared.options = how;
+placement_service::placement_service(const placement_options& options) : parts_(std::make_unique<parts>()) {
+    options.validate();
+    parts_->shared.options = options;
     parts_->shared.request_tick = [this] {
         request_tick();
     };
@@ -51,15 +51,15 @@ placement_service::placement_service(const placement_options& how) : parts_(std:
 
 placement_service::~placement_service() = default;
 
-key_space& placement_service::add_space(const space_options& how) {
-    how.validate();
+keyspace& placement_service::add_space(const space_options& options) {
+    options.validate();
     if (parts_->observed || !parts_->shared.links.empty()) {
         throw_error(errc::invalid_options,
-                    "adding key space '" + how.name + "': expected a node that does not run yet");
+                    "adding key space '" + options.name + "': expected a node that does not run yet");
     }
-    const auto [added, is_new] = parts_->spaces.try_emplace(space_id(how.name), *parts_, how);
+    const auto [added, is_new] = parts_->spaces.try_emplace(space_id(options.name), *parts_, options);
     if (!is_new) {
-        throw_error(errc::invalid_options, "adding key space '" + how.name + "': expected an unused name");
+        throw_error(errc::invalid_options, "adding key space '" + options.name + "': expected an unused name");
     }
     return added->second.handle;
 }
@@ -102,7 +102,7 @@ void placement_service::observe_node(net::monotonic_time now) {
     detail::service_state& shared = parts_->shared;
     const member_list& list = others_->members();
     const std::tuple condition(list.changes().count(), others_->peers().all().size(), *node_self_,
-                               others_->phase(), shared.node.is_overtaken(), parts_->leaving);
+                               others_->phase(), shared.node.is_fenced(), parts_->leaving);
     if (parts_->observed == condition) {
         return;
     }
@@ -115,7 +115,7 @@ void placement_service::observe_node(net::monotonic_time now) {
     shared.members = std::move(members);
     shared.has_started = shared.has_started || others_->phase() == codec::node_phase::open;
     shared.is_leaving = parts_->leaving != leaving_step::none;
-    shared.is_retiring = others_->phase() == codec::node_phase::stopping || shared.node.is_overtaken() ||
+    shared.is_retiring = others_->phase() == codec::node_phase::stopping || shared.node.is_fenced() ||
                          parts_->leaving == leaving_step::done;
     shared.key_bytes_max = list.lowest_limits(shared.node.delta.frames).key_bytes_max;
     shared.member_types.clear();

@@ -2,11 +2,11 @@
 //
 //   using cart = crdt::or_set<std::string>;         // registered with the node, like any other type
 //   placement::placement_service placed;
-//   placement::key_space& carts = placed.add_space({.name = "carts", .groups = 64, .factor = 3});
+//   placement::keyspace& carts = placed.add_space({.name = "carts", .groups = 64, .factor = 3});
 //   const auto add = placed.define<cart, std::string>("add", [](auto set, const auto& item) { set.add(item); });
-//   replication::node self(loop, types, how);
+//   replication::node self(loop, types, options);
 //   self.add(placed);                               // on every member, before run()
-//   const write_result written = co_await carts.write(add, "cart:17", "tea", level::majority, 1s);
+//   const write_result written = co_await carts.write(add, "cart:17", "tea", consistency_level::majority, 1s);
 //
 // A write may be carried out by another node, so it consists of a named operation and an argument. README.md describes
 // moves, levels and the features that placed objects lack. Use the service only on the loop's thread.
@@ -40,12 +40,12 @@ class placement_service final : public protocol,
                                 public telemetry::metric_source {
 public:
     /// The service must outlive its node, and serves only one node. Throws errc::invalid_options.
-    explicit placement_service(const placement_options& how = {});
+    explicit placement_service(const placement_options& options = {});
     ~placement_service() override;
 
     /// Adds a key space, which lives as long as the service. Call it before node::run(), with equal options on all
     /// members. Throws errc::invalid_options if an option is invalid, or if the name is in use.
-    key_space& add_space(const space_options& how);
+    keyspace& add_space(const space_options& options);
 
     /// Defines an operation for all key spaces: `edit(editor, argument)` changes an object of type T. For types that
     /// order writes by time, `edit` may take a crdt::timestamp as its third parameter. Define the operation under the

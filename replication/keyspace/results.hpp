@@ -1,6 +1,6 @@
 // The results of reads and writes in a key space.
 //
-//   const write_result written = co_await carts.write(add, "cart:17", "tea", level::majority, 1s);
+//   const write_result written = co_await carts.write(add, "cart:17", "tea", consistency_level::majority, 1s);
 //   if (written.outcome == write_outcome::rejected) { ... }      // only then is it safe to repeat any write
 #pragma once
 

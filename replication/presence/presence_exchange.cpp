@@ -36,7 +36,7 @@ std::span<const codec::frame_kind> presence_service::kinds() const noexcept {
 
 void presence_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     observe_self();
-    if (lowered(frames_, peer.abilities).frame_bytes_max < codec::presence_frame_bytes_min) {
+    if (lowered(frames_, peer.capabilities).frame_bytes_max < codec::presence_frame_bytes_min) {
         return;
     }
     link_state& added = links_.emplace(link, link_state{peer}).first->second;
@@ -64,7 +64,7 @@ void presence_service::receive(net::monotonic_time now, link_id link, const code
     if (found == links_.end()) {
         throw_error(errc::protocol_violation,
                     "expected presence messages only between nodes that announce presence, found " +
-                        std::string(codec::to_text(frame.kind())));
+                        std::string(codec::to_string(frame.kind())));
     }
     link_state& from = found->second;
     has_work_ = true;
@@ -209,7 +209,7 @@ void presence_service::fetch(net::monotonic_time now, const crdt::replica_id& id
             // The present copy would never learn of removals.
             drop_entries(id, owner);
             out.log(net::log_level::warning, "presence_refused",
-                    "the presence entries of node " + to_text(id) + " are not shown: their " +
+                    "the presence entries of node " + to_string(id) + " are not shown: their " +
                         std::to_string(bytes) + " bytes do not fit into presence_options::others_bytes_max",
                     {{"peer", id.node}, {"bytes", bytes}});
         }
@@ -298,7 +298,7 @@ bool presence_service::serve(net::monotonic_time now, link_id link, link_state& 
     const codec::presence_fetch& asked = to.requests.front();
     const auto found = owners_.find(from_wire(asked.owner));
     const std::size_t bytes_max =
-        std::min<std::size_t>(presence_page_bytes, lowered(frames_, to.peer.abilities).frame_bytes_max) -
+        std::min<std::size_t>(presence_page_bytes, lowered(frames_, to.peer.capabilities).frame_bytes_max) -
         codec::presence_overhead_bytes;
     out.send(link, codec::encode(found != owners_.end() ? found->second.entries.page_for(asked, bytes_max)
                                                         : codec::presence_page{asked.owner, asked.number},

@@ -5,14 +5,14 @@
 
 namespace phoenix::replication {
 
-subscription presence_feed::subscribe(std::string_view room, subscriber::callback told,
+subscription presence_feed::subscribe(std::string_view room, subscriber::callback callback,
                                       const std::vector<encoded_entry>& present) {
     if (subscribers_.size() >= next_sweep_) {
         std::erase_if(subscribers_, [](const auto& each) { return each.second->is_over(); });
         next_sweep_ = 2 * subscribers_.size();
     }
     const auto added = std::make_shared<subscriber>();
-    subscription made = added->add(std::move(told));
+    subscription made = added->add(std::move(callback));
     subscribers_.emplace(room, added);
     for (const encoded_entry& each : present) {
         pending_.push_back({added, {presence_event::joined, each}});

@@ -28,7 +28,7 @@ public:
     using subscriber = callback_list<encoded_change>;
 
     /// Adds a subscriber, and queues `present` for it as joins.
-    [[nodiscard]] subscription subscribe(std::string_view room, subscriber::callback told,
+    [[nodiscard]] subscription subscribe(std::string_view room, subscriber::callback callback,
                                          const std::vector<encoded_entry>& present);
 
     /// May still be true for a while after the room's last subscription has ended.

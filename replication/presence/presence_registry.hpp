@@ -66,7 +66,7 @@ public:
     [[nodiscard]] virtual std::size_t size(std::string_view room) const noexcept = 0;
 
     /// Reports each visible entry of a room as `joined`, and then all changes.
-    [[nodiscard]] virtual subscription subscribe(std::string_view room, callback told) = 0;
+    [[nodiscard]] virtual subscription subscribe(std::string_view room, callback handler) = 0;
 };
 
 } // namespace phoenix::replication

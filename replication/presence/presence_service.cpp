@@ -23,9 +23,9 @@ void presence_options::validate() const {
     expect(others_bytes_max > 0, "others_bytes_max", "at least 1");
 }
 
-presence_service::presence_service(const presence_options& how, const codec::limits& frames,
+presence_service::presence_service(const presence_options& options, const codec::limits& frames,
                                    std::function<void()> on_first_use)
-    : options_(how), frames_(frames), on_first_use_(std::move(on_first_use)) {}
+    : options_(options), frames_(frames), on_first_use_(std::move(on_first_use)) {}
 
 void presence_service::attach(const crdt::replica_id& self, const membership& others) {
     node_self_ = &self;
@@ -85,8 +85,8 @@ void presence_service::expect_room_for(std::size_t room, std::size_t value, std:
     if (own().has_left) {
         throw_error(errc::stopping, "presence: node " + std::to_string(self_.node) + " is stopping");
     }
-    if (is_overtaken_) {
-        throw_error(errc::overtaken, "presence: a later process runs as node " + std::to_string(self_.node));
+    if (is_fenced_) {
+        throw_error(errc::fenced, "presence: a later process runs as node " + std::to_string(self_.node));
     }
     if (frames_.frame_bytes_max < codec::presence_frame_bytes_min) {
         throw_error(errc::invalid_options, "presence: expected limits::frame_bytes_max to be at least " +
@@ -136,9 +136,9 @@ std::size_t presence_service::size(std::string_view room) const noexcept {
     return found;
 }
 
-subscription presence_service::subscribe(std::string_view room, callback told) {
+subscription presence_service::subscribe(std::string_view room, callback handler) {
     schedule_work();
-    return feed_.subscribe(room, std::move(told), entries(room));
+    return feed_.subscribe(room, std::move(handler), entries(room));
 }
 
 entry_table::observer presence_service::notifier_of(const crdt::replica_id& id, const owner_state& owner) {
@@ -259,7 +259,7 @@ void presence_service::update_visibility(net::monotonic_time now, protocol_outpu
             owner.is_alive = false;
             ++timeouts_;
             out.log(net::log_level::info, "presence_hidden",
-                    "no member has heard from node " + to_text(id) + ": its presence entries are hidden",
+                    "no member has heard from node " + to_string(id) + ": its presence entries are hidden",
                     {{"peer", id.node}, {"entries", owner.entries.size()}});
             continue;
         }
@@ -294,7 +294,7 @@ void presence_service::drop_entries(const crdt::replica_id& id, owner_state& own
 
 bool presence_service::delays_stop() const noexcept {
     const owner_state& here = owners_.find(self_)->second;
-    return here.has_left && here.version > 0 && !is_overtaken_ &&
+    return here.has_left && here.version > 0 && !is_fenced_ &&
            std::ranges::any_of(links_, [](const auto& each) { return !each.second.knows_of_stop; });
 }
 

@@ -40,14 +40,14 @@ public:
     static constexpr std::size_t owners_max = 1024;
 
     /// `frames` are the limits of this node. `on_first_use` is called once, from tick(), when the service wakes up.
-    presence_service(const presence_options& how, const codec::limits& frames,
+    presence_service(const presence_options& options, const codec::limits& frames,
                      std::function<void()> on_first_use);
 
     /// Removes the entries of this node, here and on all other nodes. join() and update() then throw errc::stopping.
     void stop();
 
     /// Makes join() and update() throw errc::overtaken while a later process has taken over the node's id.
-    void set_overtaken(bool is_overtaken) noexcept { is_overtaken_ = is_overtaken; }
+    void set_fenced(bool is_fenced) noexcept { is_fenced_ = is_fenced; }
 
     /// Hides all entries, without telling subscribers. Call it when no further tick() follows.
     void close() noexcept;
@@ -58,7 +58,7 @@ public:
     void leave(std::uint64_t id) noexcept override;
     [[nodiscard]] std::vector<encoded_entry> entries(std::string_view room) const override;
     [[nodiscard]] std::size_t size(std::string_view room) const noexcept override;
-    [[nodiscard]] subscription subscribe(std::string_view room, callback told) override;
+    [[nodiscard]] subscription subscribe(std::string_view room, callback handler) override;
 
 private:
     /// A peer's complete copy of an owner's entries.
@@ -197,7 +197,7 @@ private:
     bool has_work_ = false;
     bool has_own_changes_ = false;
     bool has_link_changes_ = false;
-    bool is_overtaken_ = false;
+    bool is_fenced_ = false;
 };
 
 } // namespace phoenix::replication

@@ -14,30 +14,30 @@ namespace phoenix::replication::detail {
 namespace {
 
 /// While this observer exists, it collects the places of all objects that are changed locally.
-class changed_places final : private change_observer {
+class changed_indices final : private change_observer {
 public:
-    explicit changed_places(object_store& objects) : objects_(objects) { objects_.add_observer(*this); }
+    explicit changed_indices(object_store& objects) : objects_(objects) { objects_.add_observer(*this); }
 
-    changed_places(const changed_places&) = delete;
-    changed_places& operator=(const changed_places&) = delete;
+    changed_indices(const changed_indices&) = delete;
+    changed_indices& operator=(const changed_indices&) = delete;
 
-    ~changed_places() override { objects_.remove_observer(*this); }
+    ~changed_indices() override { objects_.remove_observer(*this); }
 
-    [[nodiscard]] std::set<std::size_t> take() noexcept { return std::exchange(places_, {}); }
+    [[nodiscard]] std::set<std::size_t> take() noexcept { return std::exchange(indices_, {}); }
 
 private:
-    void changed_here(const stored_object& object) noexcept override {
+    void changed_locally(const stored_object& object) noexcept override {
         try {
-            places_.insert(object.place());
+            indices_.insert(object.index());
         } catch (const std::bad_alloc&) {
             return; // the change is still replicated, but not traced
         }
     }
 
-    void changed_elsewhere(const stored_object& /*object*/) noexcept override {}
+    void changed_remotely(const stored_object& /*object*/) noexcept override {}
 
     object_store& objects_;
-    std::set<std::size_t> places_;
+    std::set<std::size_t> indices_;
 };
 
 } // namespace
@@ -48,9 +48,9 @@ void node_tracing::trace(const trace_context& context, const std::function<void(
     }
     const net::monotonic_time began = now();
     std::exception_ptr failure;
-    std::set<std::size_t> places;
+    std::set<std::size_t> indices;
     {
-        changed_places changed(objects_);
+        changed_indices changed(objects_);
         const bool was_in_callback = std::exchange(is_in_callback_, true);
         try {
             change();
@@ -59,10 +59,10 @@ void node_tracing::trace(const trace_context& context, const std::function<void(
             failure = std::current_exception();
         }
         is_in_callback_ = was_in_callback;
-        places = changed.take();
+        indices = changed.take();
     }
-    if (!places.empty()) {
-        tracer_.add_write(context, began, std::move(places));
+    if (!indices.empty()) {
+        tracer_.add_write(context, began, std::move(indices));
         if (objects_.pending() == 0) {
             // change() has closed the batch by calling node::mark(). This call only tells the tracer the batch number.
             delta_.close_batch(loop_.now());
@@ -100,7 +100,7 @@ void node_tracing::stop() noexcept {
 std::uint64_t node_tracing::acknowledged(link_id link, const crdt::replica_id& peer,
                                          const crdt::replica_id& origin) const noexcept {
     // The table of peers outlasts a link, but knows only the latest process of each node.
-    const known_peer* const known = delta_.reports().peers().find(peer);
+    const known_peer* const known = delta_.acks().peers().find(peer);
     const auto linked = delta_.links().find(link);
     return std::max(known != nullptr ? known->has.at(origin) : 0,
                     linked != delta_.links().end() ? linked->second.peer.has.at(origin) : 0);

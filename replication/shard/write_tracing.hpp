@@ -16,8 +16,8 @@ namespace phoenix::replication::detail {
 class node_tracing final : private batch_progress {
 public:
     /// `owner`, `objects` and `delta` must outlive this object.
-    node_tracing(net::loop& owner, object_store& objects, delta_machine& delta, const trace_options& how)
-        : loop_(owner), objects_(objects), delta_(delta), tracer_(*this, how, delta.options().frames) {}
+    node_tracing(net::loop& owner, object_store& objects, replicator& delta, const trace_options& options)
+        : loop_(owner), objects_(objects), delta_(delta), tracer_(*this, options, delta.options().frames) {}
 
     /// The protocol, which must be added to the node before the delta machine.
     [[nodiscard]] protocol& tracer() noexcept { return tracer_; }
@@ -56,7 +56,7 @@ private:
 
     [[nodiscard]] bool is_held_by_all(const crdt::replica_id& origin,
                                       std::uint64_t number) const noexcept override {
-        return delta_.reports().is_held_by_all(origin, number);
+        return delta_.acks().is_held_by_all(origin, number);
     }
 
     [[nodiscard]] net::monotonic_time now() const noexcept override { return loop_.backend().now(); }
@@ -65,7 +65,7 @@ private:
 
     net::loop& loop_;
     object_store& objects_;
-    delta_machine& delta_;
+    replicator& delta_;
     write_tracer tracer_;
     callback_list<trace_event> hooks_;
     /// True while a hook runs, or while the function of a traced write runs. Events then stay in the queue.

@@ -93,7 +93,7 @@ net::task<std::span<const std::byte>> block_reader::next() {
 
 net::task<> block_reader::fill_buffer() {
     buffer_.resize(std::min<std::uint64_t>(block_buffer_bytes, end_ - position_));
-    const std::size_t taken = co_await read_patiently(file_, position_, buffer_);
+    const std::size_t taken = co_await read_with_retry(file_, position_, buffer_);
     unread_ = std::span(buffer_).first(taken);
     if (taken == 0) {
         end_ = position_; // the file is truncated

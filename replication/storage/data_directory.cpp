@@ -45,12 +45,12 @@ net::task<> discard_file(std::string path) {
 }
 
 net::task<net::file> lock_directory(std::string directory) {
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
     std::optional<net::file> lock;
     try {
-        lock = co_await net::file::open(directory + "/lock", how);
+        lock = co_await net::file::open(directory + "/lock", options);
     } catch (const std::system_error& e) {
         if (e.code() != std::errc::no_such_file_or_directory) {
             throw;

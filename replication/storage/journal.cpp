@@ -32,14 +32,14 @@ constexpr std::uint32_t lost_generations_max = 64;
 
 } // namespace
 
-journal::journal(net::loop& owner, std::string folder, const journal_options& how, const journal_owner& who,
+journal::journal(net::loop& owner, std::string folder, const journal_options& options, const journal_owner& who,
                  journal_content before, std::function<void()> progressed)
-    : loop_(owner), folder_(std::move(folder)), options_(how), owner_(who),
+    : loop_(owner), folder_(std::move(folder)), options_(options), owner_(who),
       progressed_(std::move(progressed)),
       next_(before.next - (before.is_tail_contiguous ? before.tail.size() : 0)),
       durable_(std::min(before.durable, next_ - 1)), written_(durable_),
       generation_(before.generation + lost_generations_max),
-      segments_(owner, folder_, how.segment_bytes, before, next_, [this] { report_progress(); }),
+      segments_(owner, folder_, options.segment_bytes, before, next_, [this] { report_progress(); }),
       sync_due_(owner, work_), synchronized_(owner.now()) {
     options_.validate();
     replaces_from_ = before.next;

@@ -47,7 +47,7 @@ class journal {
 public:
     /// Continues the journal that read_journal() has found. `owner` must outlive the journal. `progressed` is called
     /// after records became durable, after an interruption, and when is_full() may have changed.
-    journal(net::loop& owner, std::string folder, const journal_options& how, const journal_owner& who,
+    journal(net::loop& owner, std::string folder, const journal_options& options, const journal_owner& who,
             journal_content before, std::function<void()> progressed);
 
     journal(const journal&) = delete;

@@ -43,7 +43,7 @@ struct segment_file {
 /// Returns the first `bytes` of a file, or all if there are fewer.
 [[nodiscard]] net::task<std::vector<std::byte>> read_file(const net::file& from, std::uint64_t bytes) {
     std::vector<std::byte> content(bytes);
-    const std::size_t taken = co_await read_patiently(from, 0, content);
+    const std::size_t taken = co_await read_with_retry(from, 0, content);
     content.resize(taken);
     co_return content;
 }
@@ -59,7 +59,7 @@ struct segment_file {
                                                                   std::uint64_t bytes) {
     std::vector<std::byte> part(std::min<std::uint64_t>(bytes, 128UL * 1024));
     for (std::uint64_t at = 0; at < bytes; at += part.size()) {
-        const std::size_t taken = co_await read_patiently(from, at, part);
+        const std::size_t taken = co_await read_with_retry(from, at, part);
         if (end_of_records(std::span(part).first(taken)) != 0) {
             co_return co_await read_file(from, bytes);
         }
@@ -151,7 +151,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
         if (!is_complete) {
             is_complete = co_await has_records_until(all[latest], begin.replaces_from, &is_durable);
         }
-        const auto place = all.begin() + static_cast<std::ptrdiff_t>(latest);
+        const auto index = all.begin() + static_cast<std::ptrdiff_t>(latest);
         bool is_needed = true;
         if (!is_complete && latest > 0) {
             const bool is_in_others =
@@ -159,14 +159,14 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
             is_needed = !is_in_others;
         }
         if (!is_needed) {
-            found.free.push_back(std::move(place->file));
-            all.erase(place);
+            found.free.push_back(std::move(index->file));
+            all.erase(index);
             continue;
         }
         if (repeats && is_complete) {
             std::vector<journal_file>& to = is_durable ? found.free : found.repeated;
             std::vector<segment_file> kept;
-            for (auto each = all.begin(); each != place; ++each) {
+            for (auto each = all.begin(); each != index; ++each) {
                 if (each->begin.first >= begin.first) {
                     to.push_back(std::move(each->file));
                 } else {
@@ -174,7 +174,7 @@ void put_in_order(std::vector<segment_file>& all, std::vector<journal_file>& fre
                 }
             }
             latest = kept.size();
-            std::move(place, all.end(), std::back_inserter(kept));
+            std::move(index, all.end(), std::back_inserter(kept));
             all = std::move(kept);
             all[latest].begin.replaces_from = begin.first; // it has all records from this number on
             all[latest].is_durable = is_durable;

@@ -30,7 +30,7 @@ constexpr std::size_t block_bytes = 4096;
 
 } // namespace
 
-net::task<std::size_t> read_patiently(const net::file& from, std::uint64_t at, std::span<std::byte> to) {
+net::task<std::size_t> read_with_retry(const net::file& from, std::uint64_t at, std::span<std::byte> to) {
     for (int attempt = 0; attempt < attempts_max; ++attempt) {
         const std::optional<std::size_t> taken = co_await try_to_read(from, at, to);
         if (taken) {

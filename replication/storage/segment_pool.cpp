@@ -26,9 +26,9 @@ constexpr net::nanoseconds until_next_attempt = std::chrono::seconds(1);
 /// Overwrites a file with its own content, and makes it durable. A sync alone is not enough: if an earlier sync failed,
 /// the kernel does not write the data again.
 [[nodiscard]] net::task<> rewrite(std::string path) {
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    net::file file = co_await net::file::open(std::move(path), how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    net::file file = co_await net::file::open(std::move(path), options);
     std::vector<std::byte> part(std::size_t{1024} * 1024);
     for (std::uint64_t at = 0;;) {
         const std::size_t taken = co_await file.read_at(at, part);
@@ -177,8 +177,8 @@ void segment_pool::interrupt() {
     is_interrupted_ = true;
     has_spare_.set();
     for (journal_file& each : std::exchange(repeated_, {})) {
-        const auto place = std::ranges::lower_bound(used_, each.first, {}, &journal_file::first);
-        used_.insert(place, std::move(each));
+        const auto index = std::ranges::lower_bound(used_, each.first, {}, &journal_file::first);
+        used_.insert(index, std::move(each));
     }
 }
 
@@ -241,10 +241,10 @@ net::task<> segment_pool::delete_unwanted() {
 
 net::task<journal_file> segment_pool::allocate(std::uint64_t bytes) {
     journal_file made{folder_ + "/segment-" + std::to_string(++files_made_), bytes};
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::must_be_new;
-    net::file opened = co_await net::file::open(made.path, how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::must_be_new;
+    net::file opened = co_await net::file::open(made.path, options);
     std::exception_ptr failure;
     try {
         co_await allocate_segment(opened, bytes);

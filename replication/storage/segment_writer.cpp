@@ -9,17 +9,17 @@
 namespace phoenix::replication {
 
 net::task<segment_writer> segment_writer::open(std::string path, std::uint64_t capacity) {
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    net::file opened = co_await net::file::open(path, how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    net::file opened = co_await net::file::open(path, options);
     const std::size_t alignment = opened.direct_alignment();
     segment_writer made(std::move(opened), capacity);
     if (alignment == 0 || block_bytes % alignment != 0) {
         co_return made;
     }
-    how.is_direct = true;
+    options.is_direct = true;
     try {
-        made.direct_ = co_await net::file::open(path, how);
+        made.direct_ = co_await net::file::open(path, options);
         made.buffer_ = std::make_unique_for_overwrite<blocks>();
     } catch (const std::system_error& e) {
         // Only cancellation is an error here: without `direct_`, all writes use the page cache.

@@ -68,10 +68,10 @@ net::task<std::string> reserve_snapshot(std::string path, std::uint64_t usual, s
     const std::uint64_t wanted = usual + growth;
     std::string failure;
     try {
-        net::file_options how;
-        how.access = net::file_access::read_write;
-        how.creation = net::file_creation::if_missing;
-        net::file next = co_await net::file::open(std::move(path), how);
+        net::file_options options;
+        options.access = net::file_access::read_write;
+        options.creation = net::file_creation::if_missing;
+        net::file next = co_await net::file::open(std::move(path), options);
         const std::uint64_t present = co_await next.size();
         if (present < wanted) {
             failure = co_await extend(next, wanted);

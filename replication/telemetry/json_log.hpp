@@ -1,8 +1,8 @@
 // A log sink that writes one JSON object per line.
 //
-//   net::loop_options how;
-//   how.log.sink = replication::json_log_sink({{"service", "shop"}});
-//   net::loop loop(how);
+//   net::loop_options options;
+//   options.log.sink = replication::json_log_sink({{"service", "shop"}});
+//   net::loop loop(options);
 //
 // TRACING.md describes the format, and lists the events.
 #pragma once

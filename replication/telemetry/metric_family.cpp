@@ -58,15 +58,15 @@ void append_histogram(std::string& text, std::string_view name, const series& hi
 
 } // namespace
 
-std::string_view to_text(metric_type type) noexcept {
+std::string_view to_string(metric_type type) noexcept {
     return type == metric_type::counter ? "counter" : type == metric_type::gauge ? "gauge" : "histogram";
 }
 
-std::string to_text(std::span<const metric_family> families) {
+std::string to_string(std::span<const metric_family> families) {
     std::string text;
     for (const metric_family& family : families) {
         text.append("# HELP ").append(family.name).append(" ").append(family.help);
-        text.append("\n# TYPE ").append(family.name).append(" ").append(to_text(family.type)).append("\n");
+        text.append("\n# TYPE ").append(family.name).append(" ").append(to_string(family.type)).append("\n");
         for (const series& each : family.series) {
             if (family.type == metric_type::histogram) {
                 append_histogram(text, family.name, each);

@@ -1,7 +1,7 @@
 // Collected metrics, in the data model of Prometheus. They are plain values, so they may be passed to another thread.
 //
 //   const std::vector<telemetry::metric_family> all = self.metrics().collect();
-//   std::cout << telemetry::to_text(all);           // the body of a reply to GET /metrics
+//   std::cout << telemetry::to_string(all);           // the body of a reply to GET /metrics
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,7 @@ namespace phoenix::replication::telemetry {
 
 enum class metric_type : std::uint8_t { counter, gauge, histogram };
 
-[[nodiscard]] std::string_view to_text(metric_type type) noexcept;
+[[nodiscard]] std::string_view to_string(metric_type type) noexcept;
 
 struct label {
     std::string name;
@@ -50,6 +50,6 @@ struct metric_family {
 };
 
 /// Returns the metrics in the text format 0.0.4 of Prometheus. The result does not depend on the locale.
-[[nodiscard]] std::string to_text(std::span<const metric_family> families);
+[[nodiscard]] std::string to_string(std::span<const metric_family> families);
 
 } // namespace phoenix::replication::telemetry

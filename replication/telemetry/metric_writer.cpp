@@ -51,17 +51,17 @@ void metric_writer::histogram(std::string_view name, std::string_view help, labe
 }
 
 metric_family& metric_writer::family(metric_type type, std::string_view name, std::string_view help) {
-    auto place = families_.lower_bound(name);
-    if (place == families_.end() || place->first != name) {
+    auto index = families_.lower_bound(name);
+    if (index == families_.end() || index->first != name) {
         check_metric(type, name, help);
         // finish() moves the key into the family.
-        place = families_.emplace_hint(place, name, metric_family{{}, std::string(help), type, {}});
-    } else if (place->second.type != type) {
-        throw_error(errc::invalid_options, "a metric: expected " + place->first + " to be a " +
-                                               std::string(to_text(place->second.type)) + ", found a " +
-                                               std::string(to_text(type)));
+        index = families_.emplace_hint(index, name, metric_family{{}, std::string(help), type, {}});
+    } else if (index->second.type != type) {
+        throw_error(errc::invalid_options, "a metric: expected " + index->first + " to be a " +
+                                               std::string(to_string(index->second.type)) + ", found a " +
+                                               std::string(to_string(type)));
     }
-    return place->second;
+    return index->second;
 }
 
 std::vector<metric_family>

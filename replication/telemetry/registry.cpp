@@ -16,8 +16,8 @@ Instrument& registry::add(std::string name, owned_family&& described, label_set 
     auto& [known_name, family] = *owned_.try_emplace(std::move(name), std::move(described)).first;
     if (family.type != type) {
         throw_error(errc::invalid_options, "a metric: expected " + known_name + " to be a " +
-                                               std::string(to_text(family.type)) + ", found a " +
-                                               std::string(to_text(type)));
+                                               std::string(to_string(family.type)) + ", found a " +
+                                               std::string(to_string(type)));
     }
     return std::get<Instrument>(
         family.series.try_emplace(std::move(labels), std::in_place_type<Instrument>).first->second);

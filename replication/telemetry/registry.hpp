@@ -6,7 +6,7 @@
 //   const telemetry::registration pots = metrics.add_collector([&](telemetry::metric_writer& out) {
 //       out.gauge("tea_pots", "Pots on the stove.").add(stove.size());
 //   });
-//   std::cout << telemetry::to_text(metrics.collect());
+//   std::cout << telemetry::to_string(metrics.collect());
 //
 // A registry does nothing between two calls of collect(). Use it only on the loop's thread: an HTTP server on another
 // thread calls collect() through loop::post(). Each added instrument may be written by a single thread of your choice.

@@ -2,7 +2,7 @@
 
 namespace phoenix::replication {
 
-std::string_view to_text(trace_step step) noexcept {
+std::string_view to_string(trace_step step) noexcept {
     switch (step) {
     case trace_step::changed:
         return "changed";
@@ -22,7 +22,7 @@ std::string_view to_text(trace_step step) noexcept {
     return {};
 }
 
-std::string_view to_text(trace_outcome outcome) noexcept {
+std::string_view to_string(trace_outcome outcome) noexcept {
     switch (outcome) {
     case trace_outcome::ok:
         return "ok";

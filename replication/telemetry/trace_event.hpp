@@ -1,7 +1,7 @@
 // The steps of a traced write, as the trace hook of a node sees them.
 //
 //   const subscription tracing = self.on_trace([](const trace_event& event) {
-//       std::cout << event.context.traceparent() << ' ' << to_text(event.step) << ' ' << event.peer << '\n';
+//       std::cout << event.context.traceparent() << ' ' << to_string(event.step) << ' ' << event.peer << '\n';
 //   });
 //
 // The events of one write on one node form a span. A span begins with `changed` or `joined`, and has exactly one
@@ -40,8 +40,8 @@ enum class trace_outcome : std::uint8_t {
 };
 
 /// Returns the enumerator's name.
-[[nodiscard]] std::string_view to_text(trace_step step) noexcept;
-[[nodiscard]] std::string_view to_text(trace_outcome outcome) noexcept;
+[[nodiscard]] std::string_view to_string(trace_step step) noexcept;
+[[nodiscard]] std::string_view to_string(trace_outcome outcome) noexcept;
 
 struct trace_event {
     /// The context that was passed to node::traced(), unchanged on all nodes. Valid only during the call of the hook.

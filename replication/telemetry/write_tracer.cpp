@@ -28,8 +28,8 @@ void erase_first_writes(Map& writes, Predicate is_done) {
 
 } // namespace
 
-write_tracer::write_tracer(batch_progress& progress, const trace_options& how, const codec::limits& frames)
-    : progress_(progress), options_(how), frames_(frames) {
+write_tracer::write_tracer(batch_progress& progress, const trace_options& options, const codec::limits& frames)
+    : progress_(progress), options_(options), frames_(frames) {
     options_.validate();
 }
 
@@ -40,7 +40,7 @@ write_tracer::~write_tracer() {
 // --- Local writes.
 
 void write_tracer::add_write(const trace_context& context, net::monotonic_time began,
-                             std::set<std::size_t> places) {
+                             std::set<std::size_t> indices) {
     const bool has_room = !is_stopped_ && make_room();
     // Writes beyond the limit still queue events. The queue fills up only if a hook makes traced writes of its own.
     if (!has_room && (is_stopped_ || events_.size() >= 2 * options_.writes_max)) {
@@ -51,7 +51,7 @@ void write_tracer::add_write(const trace_context& context, net::monotonic_time b
                        progress_.wall_now() - (progress_.now() - began)};
     events_.push_back({write.context, {*write.context, key.span, trace_step::changed, write.wall_began}});
     if (has_room) {
-        unbatched_.push_back({key, std::move(write), std::move(places)});
+        unbatched_.push_back({key, std::move(write), std::move(indices)});
         set_active(true);
     } else {
         report(key, write, trace_step::ended, 0, trace_outcome::limit);
@@ -62,7 +62,7 @@ void write_tracer::add_write(const trace_context& context, net::monotonic_time b
 void write_tracer::batch_closed(const crdt::replica_id& self, std::uint64_t last,
                                 const std::set<std::size_t>& too_large) {
     for (unbatched_write& each : std::exchange(unbatched_, {})) {
-        if (std::ranges::any_of(each.places, [&](std::size_t place) { return too_large.contains(place); })) {
+        if (std::ranges::any_of(each.indices, [&](std::size_t index) { return too_large.contains(index); })) {
             report(each.key, each.write, trace_step::ended, 0, trace_outcome::too_large);
             continue;
         }

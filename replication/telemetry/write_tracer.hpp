@@ -35,12 +35,12 @@ namespace phoenix::replication {
 class write_tracer final : public protocol, private batch_listener {
 public:
     /// `progress` must outlive the tracer. `frames` are the limits for decoding. Throws errc::invalid_options.
-    write_tracer(batch_progress& progress, const trace_options& how, const codec::limits& frames);
+    write_tracer(batch_progress& progress, const trace_options& options, const codec::limits& frames);
 
     ~write_tracer() override;
 
     /// Begins the span of a local write. `began` is the write's start time. `places` holds the indexes of the changed objects in the store.
-    void add_write(const trace_context& context, net::monotonic_time began, std::set<std::size_t> places);
+    void add_write(const trace_context& context, net::monotonic_time began, std::set<std::size_t> indices);
 
     /// Ends all spans, and ignores all later writes.
     void stop();
@@ -92,7 +92,7 @@ private:
     struct unbatched_write {
         write_key key;
         traced_write write;
-        std::set<std::size_t> places;
+        std::set<std::size_t> indices;
     };
 
     struct link_state {

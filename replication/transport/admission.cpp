@@ -22,7 +22,7 @@ using codec::admission_terms;
 }
 
 /// Describes the first type or limit in which `offered` falls short of the judge's cluster; empty if there is none.
-[[nodiscard]] std::string find_shortfall(const codec::welcome& judge, const codec::abilities& offered) {
+[[nodiscard]] std::string find_shortfall(const codec::welcome& judge, const codec::capabilities& offered) {
     for (const std::uint64_t id : judge.terms.written_types) {
         if (!std::ranges::binary_search(offered.types, id)) {
             return describe_missing_type(judge, id);
@@ -35,7 +35,7 @@ using codec::admission_terms;
         std::uint64_t found;
     };
 
-    const codec::abilities& shared = judge.terms.shared;
+    const codec::capabilities& shared = judge.terms.shared;
     for (const compared_limit& each :
          {compared_limit{"object_bytes_max", shared.object_bytes_max, offered.object_bytes_max},
           compared_limit{"frame_bytes_max", shared.frame_bytes_max, offered.frame_bytes_max},
@@ -78,7 +78,7 @@ using codec::admission_terms;
         return {};
     }
     // As in the member list, a node that announces no types restricts none.
-    codec::abilities offered{types.empty() ? terms.written_types : types, applicant.object_bytes_max,
+    codec::capabilities offered{types.empty() ? terms.written_types : types, applicant.object_bytes_max,
                              applicant.frame_bytes_max, applicant.entries_max, applicant.key_bytes_max};
     std::string own = find_shortfall(judge.welcome, offered);
     // The member list of a former member may be out of date, so it is not judged.

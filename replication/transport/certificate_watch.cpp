@@ -28,14 +28,14 @@ net::task<> certificate_watch::run() {
 }
 
 net::task<> certificate_watch::serve(net::scope& children, certificate_watch* self) {
-    const security_options& how = self->state_.who.security;
-    if (!how.watched_files.identities.empty()) {
+    const security_options& options = self->state_.who.security;
+    if (!options.watched_files.identities.empty()) {
         // A task of its own, so that a stalled disk does not delay the checks.
         children.spawn(self->watch_files());
     }
     for (;;) {
         self->check_own_certificate();
-        co_await net::sleep_for(how.check_interval);
+        co_await net::sleep_for(options.check_interval);
         co_await self->verify_peers();
         self->renew_one_link();
     }
@@ -61,12 +61,12 @@ void certificate_watch::replace(const net::tls_credentials& credentials) {
 }
 
 net::task<> certificate_watch::watch_files() {
-    const security_options& how = state_.who.security;
+    const security_options& options = state_.who.security;
     std::string last_error;
     for (;;) {
-        co_await net::sleep_for(how.check_interval);
+        co_await net::sleep_for(options.check_interval);
         try {
-            const net::tls_credentials found = co_await net::read_credentials(how.watched_files);
+            const net::tls_credentials found = co_await net::read_credentials(options.watched_files);
             net::verify_credentials(found, state_.loop.wall_now(), state_.credentials->source());
             replace(found);
             last_error.clear();
@@ -114,7 +114,7 @@ void certificate_watch::renew_one_link() {
     for (session* const each : state_.sessions.all()) {
         const tls_transport* const secured = tls_of(each);
         // A visitor would not come back, and a client would have to load a new copy.
-        if (secured != nullptr && secured->is_outdated() && !each->peer().is_visitor()) {
+        if (secured != nullptr && secured->is_outdated() && !each->peer().is_admin_client()) {
             renewed_peer_ = each->peer().replica.node;
             host_.close(*each, close_reason::replaced,
                         "node " + std::to_string(state_.who.self.node) + " has a new certificate");

@@ -4,7 +4,7 @@
 
 namespace phoenix::replication {
 
-std::string to_text(close_reason reason) {
+std::string to_string(close_reason reason) {
     switch (reason) {
     case close_reason::leaving:
         return "the node leaves";
@@ -18,7 +18,7 @@ std::string to_text(close_reason reason) {
         return "wrong proof";
     case close_reason::own_node:
         return "the same node id";
-    case close_reason::overtaken:
+    case close_reason::fenced:
         return "overtaken by a later process";
     case close_reason::replaced:
         return "another connection is used instead";
@@ -36,7 +36,7 @@ std::string to_text(close_reason reason) {
         return "a certificate for another identity";
     case close_reason::altered:
         return "data was altered on its way";
-    case close_reason::too_many_visitors:
+    case close_reason::too_many_admin_clients:
         return "too many visitors";
     case close_reason::restrictive:
         return "missing types or lower limits";
@@ -46,14 +46,14 @@ std::string to_text(close_reason reason) {
 
 session_closed::session_closed(errc code, close_reason reason, const std::string& text,
                                std::uint64_t highest_incarnation, bool is_by_peer)
-    : std::system_error(code, (is_by_peer ? "the peer reports: " : "") + to_text(reason) + ": " + text),
+    : std::system_error(code, (is_by_peer ? "the peer reports: " : "") + to_string(reason) + ": " + text),
       reason_(reason), text_(text), highest_incarnation_(highest_incarnation), is_by_peer_(is_by_peer) {}
 
 codec::frame session_closed::bye() const {
     // Peers with default limits accept a text of this length.
     return codec::encode(codec::bye{static_cast<std::uint16_t>(reason_),
                                     text_.substr(0, codec::limits().text_bytes_max),
-                                    reason_ == close_reason::overtaken ? highest_incarnation_ : 0});
+                                    reason_ == close_reason::fenced ? highest_incarnation_ : 0});
 }
 
 } // namespace phoenix::replication

@@ -27,7 +27,7 @@ enum class close_reason : std::uint16_t {
     other_cluster,      ///< the clusters have different names
     wrong_proof,        ///< the secrets differ, or a proof was replayed
     own_node,           ///< both sides have the same node id
-    overtaken = 7,      ///< the peer has just started, but a later process with its node id is known
+    fenced = 7,      ///< the peer has just started, but a later process with its node id is known
     replaced = 9,       ///< another connection to the same peer is used instead
     too_slow,           ///< the peer missed a deadline, or left too many frames unread
     cut,                ///< an operator has cut the link to this peer
@@ -36,12 +36,12 @@ enum class close_reason : std::uint16_t {
     tls_failed,        ///< the TLS handshake has failed, or a certificate is no longer accepted
     wrong_certificate, ///< a certificate is not for the cluster and the node id that its holder claims
     altered,           ///< bytes were changed, dropped, repeated or reordered on their way
-    too_many_visitors, ///< the node has reached its limit on sessions with visitors
+    too_many_admin_clients, ///< the node has reached its limit on sessions with visitors
     restrictive,       ///< one side lacks a type of the other's cluster, or would lower one of its limits
 };
 
 /// Returns a short text; "unknown reason" for values that later releases have added.
-[[nodiscard]] std::string to_text(close_reason reason);
+[[nodiscard]] std::string to_string(close_reason reason);
 
 /// Thrown when one side has closed a session. what() contains the reason, preceded by "the peer reports" if the peer
 /// closed the session.

@@ -43,26 +43,26 @@ constexpr net::nanoseconds longest_rest = std::chrono::seconds(30);
 
 } // namespace
 
-packing_choice::packing_choice(link_compression how, std::uint32_t methods, std::uint32_t window_bytes)
+compression_choice::compression_choice(link_compression chosen_method, std::uint32_t methods, std::uint32_t window_bytes)
     : window_bytes_(window_bytes) {
     const auto is_common = [methods](codec::compression method) {
         return (methods >> static_cast<unsigned>(method) & 1) != 0;
     };
-    if (how == link_compression::automatic) {
+    if (chosen_method == link_compression::automatic) {
         for (const auto each :
              {codec::compression::zstd, codec::compression::lz4, codec::compression::zlib}) {
             if (is_common(each)) {
                 methods_.push_back({.method = each});
             }
         }
-    } else if (how != link_compression::none) {
+    } else if (chosen_method != link_compression::none) {
         const auto forced =
-            static_cast<codec::compression>(static_cast<int>(how) - static_cast<int>(link_compression::none));
+            static_cast<codec::compression>(static_cast<int>(chosen_method) - static_cast<int>(link_compression::none));
         method_ = is_common(forced) ? forced : codec::compression::none;
     }
 }
 
-void packing_choice::observe(net::monotonic_time now, std::uint64_t raw_bytes,
+void compression_choice::observe(net::monotonic_time now, std::uint64_t raw_bytes,
                              const transport_progress& progress) {
     const mark before = begun_;
     const net::nanoseconds passed = now - before.at;
@@ -73,7 +73,7 @@ void packing_choice::observe(net::monotonic_time now, std::uint64_t raw_bytes,
     begun_ = {now, raw_bytes, progress};
     // On a very slow network, a single write can take longer than idle_time.
     if (passed > idle_time && !had_to_wait_since(before)) {
-        stop_packing();
+        stop_compressing();
         return;
     }
     update_network_speed(before);
@@ -94,14 +94,14 @@ void packing_choice::observe(net::monotonic_time now, std::uint64_t raw_bytes,
     }
 }
 
-bool packing_choice::had_to_wait_since(const mark& before) const noexcept {
+bool compression_choice::had_to_wait_since(const mark& before) const noexcept {
     const transport_progress& then = before.progress;
     const transport_progress& now = begun_.progress;
     return (then.waiting_bytes > 0 && now.waiting_bytes > 0) ||
            now.write_time - then.write_time > (begun_.at - before.at) / 2;
 }
 
-void packing_choice::update_network_speed(const mark& before) {
+void compression_choice::update_network_speed(const mark& before) {
     const transport_progress& then = before.progress;
     const transport_progress& now = begun_.progress;
     const net::nanoseconds passed = begun_.at - before.at;
@@ -117,11 +117,11 @@ void packing_choice::update_network_speed(const mark& before) {
     }
 }
 
-void packing_choice::judge_method(double raw_speed) {
+void compression_choice::judge_method(double raw_speed) {
     if (stage_ == stage::proven) {
         const bool is_outdated = begun_.at - network_was_full_ > speed_lifetime;
         if (is_outdated || raw_speed < low_use * network_speed_) {
-            stop_packing();
+            stop_compressing();
         }
         return;
     }
@@ -137,10 +137,10 @@ void packing_choice::judge_method(double raw_speed) {
         each.rests_until =
             std::max(each.rests_until, begun_.at + (&each == &tried ? tried.rest : first_rest));
     }
-    stop_packing();
+    stop_compressing();
 }
 
-void packing_choice::try_methods(std::span<const std::byte> sample,
+void compression_choice::try_methods(std::span<const std::byte> sample,
                                  const std::function<net::monotonic_time()>& read_time) {
     PHOENIX_ASSERT(stage_ == stage::plain, "methods are compared while none is in use", stage_);
     wants_sample_ = false;
@@ -169,13 +169,13 @@ void packing_choice::try_methods(std::span<const std::byte> sample,
     }
 }
 
-void packing_choice::stop_packing() noexcept {
+void compression_choice::stop_compressing() noexcept {
     method_ = codec::compression::none;
     stage_ = stage::plain;
     wants_sample_ = false;
 }
 
-packing_choice::candidate& packing_choice::current() noexcept {
+compression_choice::candidate& compression_choice::current() noexcept {
     return *std::ranges::find(methods_, method_, &candidate::method);
 }
 

@@ -1,6 +1,6 @@
 // Chooses how a session compresses its frames.
 //
-//   packing_choice choice(link_compression::automatic, methods, window_bytes);
+//   compression_choice choice(link_compression::automatic, methods, window_bytes);
 //   if (choice.is_due(now, raw_bytes)) {
 //       choice.observe(now, raw_bytes, connection.progress());
 //       if (choice.wants_sample()) { choice.try_methods(waiting_frames, read_time); }
@@ -31,10 +31,10 @@
 
 namespace phoenix::replication {
 
-class packing_choice {
+class compression_choice {
 public:
     /// `methods` are those that both sides support, as in codec::supported_compressions().
-    packing_choice(link_compression how, std::uint32_t methods, std::uint32_t window_bytes);
+    compression_choice(link_compression method, std::uint32_t methods, std::uint32_t window_bytes);
 
     [[nodiscard]] codec::compression method() const noexcept { return method_; }
 
@@ -50,7 +50,7 @@ public:
     [[nodiscard]] bool wants_sample() const noexcept { return wants_sample_; }
 
     /// Compresses a sample of the queued frames with each method, and switches to the best one if it promises a gain.
-    /// The time that `read_time()` returns must advance meanwhile. `sample` has 2 to codec::packed_bytes_max bytes.
+    /// The time that `read_time()` returns must advance meanwhile. `sample` has 2 to codec::compressed_block_max bytes.
     void try_methods(std::span<const std::byte> sample,
                      const std::function<net::monotonic_time()>& read_time);
 
@@ -84,7 +84,7 @@ private:
     [[nodiscard]] bool had_to_wait_since(const mark& before) const noexcept;
     void update_network_speed(const mark& before);
     void judge_method(double raw_speed);
-    void stop_packing() noexcept;
+    void stop_compressing() noexcept;
     [[nodiscard]] candidate& current() noexcept;
 
     std::vector<candidate> methods_;

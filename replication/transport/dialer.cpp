@@ -13,9 +13,9 @@
 namespace phoenix::replication {
 
 dialer::dialer(net::loop& owner, std::string name, const net::endpoint& where, session_table& sessions,
-               session_connector& connector, const session_options& how)
+               session_connector& connector, const session_options& options)
     : loop_(owner), name_(std::move(name)), address_(where), sessions_(sessions), connector_(connector),
-      options_(how) {}
+      options_(options) {}
 
 net::task<> dialer::run() {
     backoff pauses(loop_, options_.first_pause, options_.longest_pause);

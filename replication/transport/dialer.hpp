@@ -52,9 +52,9 @@ public:
 
 class dialer {
 public:
-    /// `where` is an address of `name`, or `name` itself. `sessions`, `connector` and `how` must outlive the dialer.
+    /// `where` is an address of `name`, or `name` itself. `sessions`, `connector` and `options` must outlive the dialer.
     dialer(net::loop& owner, std::string name, const net::endpoint& where, session_table& sessions,
-           session_connector& connector, const session_options& how);
+           session_connector& connector, const session_options& options);
 
     dialer(const dialer&) = delete;
     dialer& operator=(const dialer&) = delete;

@@ -24,11 +24,11 @@ constexpr std::size_t addresses_max = 1024;
 
 } // namespace
 
-directory::directory(net::loop& owner, session_table& sessions, session_connector& connector,
-                     const session_options& how)
-    : loop_(owner), sessions_(sessions), connector_(connector), options_(how) {}
+discovery::discovery(net::loop& owner, session_table& sessions, session_connector& connector,
+                     const session_options& options)
+    : loop_(owner), sessions_(sessions), connector_(connector), options_(options) {}
 
-bool directory::add(const std::string& name) {
+bool discovery::add(const std::string& name) {
     if (!net::endpoint::try_parse(name) && !net::is_service_name(name)) {
         static_cast<void>(net::host_and_port::parse(name));
     }
@@ -45,7 +45,7 @@ bool directory::add(const std::string& name) {
     return true;
 }
 
-bool directory::remove(std::string_view name) {
+bool discovery::remove(std::string_view name) {
     const auto found = find(name);
     if (found == entries_.end()) {
         return false;
@@ -56,11 +56,11 @@ bool directory::remove(std::string_view name) {
     return true;
 }
 
-std::list<std::shared_ptr<directory::entry>>::const_iterator directory::find(std::string_view name) const {
+std::list<std::shared_ptr<discovery::entry>>::const_iterator discovery::find(std::string_view name) const {
     return std::ranges::find(entries_, name, [](const auto& each) { return std::string_view(each->name); });
 }
 
-std::vector<target_status> directory::status() const {
+std::vector<target_status> discovery::status() const {
     std::vector<target_status> all;
     for (const auto& each : entries_) {
         add_rows(*each, all);
@@ -68,7 +68,7 @@ std::vector<target_status> directory::status() const {
     return all;
 }
 
-void directory::add_rows(const entry& which, std::vector<target_status>& all) {
+void discovery::add_rows(const entry& which, std::vector<target_status>& all) {
     std::map<net::address_family, bool> spare;
     for (const dialer& one : which.dialers) {
         target_status& row = all.emplace_back(one.status());
@@ -88,11 +88,11 @@ void directory::add_rows(const entry& which, std::vector<target_status>& all) {
     }
 }
 
-net::task<> directory::run() {
-    co_await net::with_scope(&directory::serve, this);
+net::task<> discovery::run() {
+    co_await net::with_scope(&discovery::serve, this);
 }
 
-net::task<> directory::serve(net::scope& children, directory* self) {
+net::task<> discovery::serve(net::scope& children, discovery* self) {
     self->children_ = &children;
     for (const auto& each : self->entries_) {
         children.spawn(self->follow(each));
@@ -109,14 +109,14 @@ net::task<> directory::serve(net::scope& children, directory* self) {
     std::rethrow_exception(end);
 }
 
-net::task<> directory::follow(std::shared_ptr<entry> which) {
-    co_await net::when_any(net::with_scope(&directory::dial_all, this, which.get()),
+net::task<> discovery::follow(std::shared_ptr<entry> which) {
+    co_await net::when_any(net::with_scope(&discovery::dial_all, this, which.get()),
                            which->is_removed.wait());
 }
 
 // --- One name.
 
-net::task<> directory::dial_all(net::scope& dialers, directory* self, entry* which) {
+net::task<> discovery::dial_all(net::scope& dialers, discovery* self, entry* which) {
     if (const auto address = net::endpoint::try_parse(which->name)) {
         self->update(dialers, *which, {*address});
         co_await dialers.join();
@@ -140,7 +140,7 @@ net::task<> directory::dial_all(net::scope& dialers, directory* self, entry* whi
     }
 }
 
-net::task<> directory::resolve(net::scope& dialers, entry& which) {
+net::task<> discovery::resolve(net::scope& dialers, entry& which) {
     try {
         if (net::is_service_name(which.name)) {
             co_await resolve_targets(dialers, which);
@@ -158,7 +158,7 @@ net::task<> directory::resolve(net::scope& dialers, entry& which) {
     }
 }
 
-net::task<> directory::resolve_targets(net::scope& children, entry& service) {
+net::task<> discovery::resolve_targets(net::scope& children, entry& service) {
     const std::vector<net::service_record> records = co_await net::resolve_service(service.name);
     // Sorted, so that the status does not show the random order of the records.
     std::set<std::string> listed;
@@ -187,13 +187,13 @@ net::task<> directory::resolve_targets(net::scope& children, entry& service) {
     }
 }
 
-net::task<> directory::follow_target(entry& service, std::list<entry>::iterator target) {
-    co_await net::with_scope(&directory::dial_all, this, &*target);
+net::task<> discovery::follow_target(entry& service, std::list<entry>::iterator target) {
+    co_await net::with_scope(&discovery::dial_all, this, &*target);
     service.targets.erase(target);
     connector_.targets_changed();
 }
 
-void directory::set_failure(entry& which, std::string why) {
+void discovery::set_failure(entry& which, std::string why) {
     const bool is_news = why != which.failure;
     loop_.log(is_news ? net::log_level::info : net::log_level::debug, session_component, "resolve_failed",
               "no address for " + which.name + ", retrying: " + why,
@@ -204,14 +204,14 @@ void directory::set_failure(entry& which, std::string why) {
     }
 }
 
-void directory::warn_of_too_many(const entry& which) {
+void discovery::warn_of_too_many(const entry& which) {
     loop_.log(net::log_level::warning, session_component, "too_many_addresses",
               which.name + " has too many addresses: only " + std::to_string(addresses_max) +
                   " of them are dialled",
               {{"address", which.name}});
 }
 
-void directory::update(net::scope& dialers, entry& which, const std::vector<net::endpoint>& found) {
+void discovery::update(net::scope& dialers, entry& which, const std::vector<net::endpoint>& found) {
     for (dialer& each : which.dialers) {
         each.set_dropped(std::ranges::find(found, each.address()) == found.end());
     }
@@ -229,13 +229,13 @@ void directory::update(net::scope& dialers, entry& which, const std::vector<net:
     }
 }
 
-net::task<> directory::dial(entry& of, std::list<dialer>::iterator which) {
+net::task<> discovery::dial(entry& of, std::list<dialer>::iterator which) {
     co_await which->run();
     of.dialers.erase(which);
     connector_.targets_changed();
 }
 
-bool directory::is_spare(const entry& which, net::address_family family) {
+bool discovery::is_spare(const entry& which, net::address_family family) {
     std::size_t same = 0;
     std::size_t others = 0;
     for (const dialer& each : which.dialers) {
@@ -250,9 +250,9 @@ bool directory::is_spare(const entry& which, net::address_family family) {
     return others > 0 && others >= same;
 }
 
-bool directory::is_settled(const entry& which) {
+bool discovery::is_settled(const entry& which) {
     if (!which.targets.empty()) {
-        return std::ranges::all_of(which.targets, &directory::is_settled);
+        return std::ranges::all_of(which.targets, &discovery::is_settled);
     }
     return !which.dialers.empty() && std::ranges::all_of(which.dialers, [&which](const dialer& each) {
         return each.is_settled() || is_spare(which, each.address().family());

@@ -30,14 +30,14 @@
 
 namespace phoenix::replication {
 
-class directory {
+class discovery {
 public:
     /// All arguments must outlive the directory.
-    directory(net::loop& owner, session_table& sessions, session_connector& connector,
-              const session_options& how);
+    discovery(net::loop& owner, session_table& sessions, session_connector& connector,
+              const session_options& options);
 
-    directory(const directory&) = delete;
-    directory& operator=(const directory&) = delete;
+    discovery(const discovery&) = delete;
+    discovery& operator=(const discovery&) = delete;
 
     /// Starts to dial a name: "HOST:PORT", a service name, or an endpoint's text (net::endpoint::parse). Returns false
     /// if the name is present already. Throws net::errc::invalid_endpoint.
@@ -66,9 +66,9 @@ private:
         bool is_withdrawn = false;
     };
 
-    [[nodiscard]] static net::task<> serve(net::scope& children, directory* self);
+    [[nodiscard]] static net::task<> serve(net::scope& children, discovery* self);
     [[nodiscard]] net::task<> follow(std::shared_ptr<entry> which);
-    [[nodiscard]] static net::task<> dial_all(net::scope& dialers, directory* self, entry* which);
+    [[nodiscard]] static net::task<> dial_all(net::scope& dialers, discovery* self, entry* which);
     [[nodiscard]] net::task<> resolve(net::scope& dialers, entry& which);
     [[nodiscard]] net::task<> resolve_targets(net::scope& children, entry& service);
     [[nodiscard]] net::task<> follow_target(entry& service, std::list<entry>::iterator target);

@@ -9,7 +9,7 @@
 
 namespace phoenix::replication {
 
-void frame_packer::add(codec::frame added) {
+void frame_compressor::add(codec::frame added) {
     PHOENIX_ASSERT(!is_full(), "a frame is added to a block with room", block_.size(), block_bytes_);
     last_lane_ = added.on();
     rest_ = codec::compressible(std::move(added));
@@ -17,7 +17,7 @@ void frame_packer::add(codec::frame added) {
     fill();
 }
 
-void frame_packer::fill() {
+void frame_compressor::fill() {
     const std::span<const std::byte> left = rest_.bytes().subspan(rest_packed_);
     const std::size_t taken = std::min(left.size(), block_bytes_ - block_.size());
     block_.insert(block_.end(), left.begin(), left.begin() + static_cast<std::ptrdiff_t>(taken));
@@ -27,12 +27,12 @@ void frame_packer::fill() {
     }
 }
 
-codec::frame frame_packer::pack(codec::compression method) {
+codec::frame frame_compressor::pack(codec::compression method) {
     if (method != method_) {
-        with_ = codec::make_compressor(method, window_bytes_);
+        compressor_ = codec::make_compressor(method, window_bytes_);
         method_ = method;
     }
-    codec::frame packed = codec::pack(*with_, method, block_);
+    codec::frame packed = codec::pack(*compressor_, method, block_);
     block_.clear();
     if (has_rest()) {
         fill();

@@ -1,6 +1,6 @@
 // Collects frames in a block, and compresses each block into one `packed` frame.
 //
-//   frame_packer packer(window_bytes, codec::packable_bytes(peer_frame_bytes_max));
+//   frame_compressor packer(window_bytes, codec::compressible_bytes(peer_frame_bytes_max));
 //   packer.add(first);
 //   packer.add(second);
 //   send(packer.pack(codec::compression::lz4));
@@ -20,11 +20,11 @@
 
 namespace phoenix::replication {
 
-class frame_packer {
+class frame_compressor {
 public:
     /// `window_bytes` is the largest compression window (codec/compressor.hpp) that both sides accept. `block_bytes` is
     /// the maximum size of a block. Memory for both is allocated when it is first needed.
-    frame_packer(std::uint32_t window_bytes, std::size_t block_bytes) noexcept
+    frame_compressor(std::uint32_t window_bytes, std::size_t block_bytes) noexcept
         : window_bytes_(window_bytes), block_bytes_(block_bytes) {}
 
     /// Precondition: the block is not full.
@@ -65,7 +65,7 @@ private:
     std::uint32_t window_bytes_;
     std::size_t block_bytes_;
     codec::compression method_ = codec::compression::none;
-    std::unique_ptr<codec::compressor> with_;
+    std::unique_ptr<codec::compressor> compressor_;
     /// Holds at most `block_bytes_` bytes.
     std::vector<std::byte> block_;
     /// The last frame, if only a part of it fitted into the block; otherwise empty.

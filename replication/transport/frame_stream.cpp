@@ -27,14 +27,14 @@ void frame_stream::authenticate(const record_keys& keys) {
 
 std::optional<codec::received_frame> frame_stream::next_unpacked() {
     for (;;) {
-        if (const auto inner = unpacker_->next()) {
+        if (const auto inner = decompressor_->next()) {
             return inner;
         }
         const auto received = reader_.next(arrived_);
         if (!received || received->kind() != codec::frame_kind::packed) {
             return received;
         }
-        unpacker_->unpack(*received);
+        decompressor_->unpack(*received);
         unpacked_bytes_ += received->header().raw_length;
     }
 }

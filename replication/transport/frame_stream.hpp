@@ -36,7 +36,7 @@ public:
     /// Returns the next frame if read() has already received all of it, otherwise nothing. The frame is valid
     /// until the next call of next() or read().
     [[nodiscard]] std::optional<codec::received_frame> next() {
-        return unpacker_ != nullptr ? next_unpacked() : reader_.next(arrived_);
+        return decompressor_ != nullptr ? next_unpacked() : reader_.next(arrived_);
     }
 
     /// Waits for the next frame. Returns nothing if the peer has closed its side of the connection. The frame
@@ -51,8 +51,8 @@ public:
 
     /// Makes next() and read() decompress frames of kind `packed`, and return the frames inside. Before this call, they
     /// return such frames unchanged. `window_bytes` is the largest compression window that the peer may use.
-    void accept_packed(std::uint32_t window_bytes) {
-        unpacker_ = std::make_unique<codec::unpacker>(bounds_, window_bytes);
+    void accept_compressed(std::uint32_t window_bytes) {
+        decompressor_ = std::make_unique<codec::frame_decompressor>(bounds_, window_bytes);
     }
 
     /// The total uncompressed size of the packed frames received so far, in bytes.
@@ -60,7 +60,7 @@ public:
 
     [[nodiscard]] const codec::limits& limits() const noexcept { return bounds_; }
 
-    /// Applies from the next frame on. Call before accept_packed().
+    /// Applies from the next frame on. Call before accept_compressed().
     void set_limits(const codec::limits& bounds) {
         bounds_ = bounds;
         reader_.set_limits(bounds);
@@ -105,8 +105,8 @@ private:
     codec::frame_reader reader_;
     /// Data that was read, but not returned yet. The transport owns it, and keeps it valid until the next read.
     std::span<const std::byte> arrived_;
-    /// Null until accept_packed().
-    std::unique_ptr<codec::unpacker> unpacker_;
+    /// Null until accept_compressed().
+    std::unique_ptr<codec::frame_decompressor> decompressor_;
     std::uint64_t unpacked_bytes_ = 0;
 };
 

@@ -37,28 +37,28 @@ void handshake_options::validate() const {
                                [](const std::string& each) { return each.size() >= secret_bytes_min; }),
            "secret_fallbacks", "secrets of at least 16 bytes");
     expect(secret_fallbacks.size() <= secret_fallbacks_max, "secret_fallbacks", "at most 15 secrets");
-    expect(packing_window_bytes >= codec::packing_window_min &&
-               packing_window_bytes <= codec::packing_window_max,
-           "packing_window_bytes", "4 KiB to 8 MiB");
+    expect(compression_window_bytes >= codec::compression_window_min &&
+               compression_window_bytes <= codec::compression_window_max,
+           "compression_window_bytes", "4 KiB to 8 MiB");
     expect(window_bytes >= frames.frame_bytes_max, "window_bytes", "at least frames.frame_bytes_max");
     expect(std::ranges::adjacent_find(types, std::greater_equal<>(), &codec::type_entry::name) == types.end(),
            "types", "sorted by name, without duplicates");
 }
 
-handshake::handshake(side which, const handshake_options& how, const moment& at,
+handshake::handshake(side which, const handshake_options& options, const moment& at,
                      std::function<std::uint64_t(std::uint64_t)> highest_incarnation_of,
                      std::function<void(const crdt::replica_id&)> admit)
-    : side_(which), how_(how), at_(at), highest_incarnation_of_(std::move(highest_incarnation_of)),
+    : side_(which), options_(options), at_(at), highest_incarnation_of_(std::move(highest_incarnation_of)),
       admit_(std::move(admit)), secret_(at.secret) {
-    how_.validate();
+    options_.validate();
     codec::hello mine;
-    mine.cluster = how_.cluster;
-    mine.self = {how_.self.node, how_.self.incarnation};
+    mine.cluster = options_.cluster;
+    mine.self = {options_.self.node, options_.self.incarnation};
     mine.wall_us = at_.time_us;
     mine.nonce = at_.nonce;
     mine.features = hello_features();
-    hello_ = codec::encode(mine, how_.frames);
-    peer_.local_replica = how_.self;
+    hello_ = codec::encode(mine, options_.frames);
+    peer_.local_replica = options_.self;
     check_invariants();
 }
 
@@ -70,18 +70,18 @@ std::vector<codec::frame> handshake::receive(const codec::frame& frame) {
 }
 
 void handshake::check_invariants() const {
-    PHOENIX_ASSERT(secret_ <= how_.secret_fallbacks.size(), "a handshake uses a secret that this node has",
-                   secret_, how_.secret_fallbacks.size());
-    PHOENIX_ASSERT(expected_ == expected::hello || peer_.replica.node != how_.self.node,
-                   "a handshake continues only with another node", peer_.replica.node, how_.self.node);
+    PHOENIX_ASSERT(secret_ <= options_.secret_fallbacks.size(), "a handshake uses a secret that this node has",
+                   secret_, options_.secret_fallbacks.size());
+    PHOENIX_ASSERT(expected_ == expected::hello || peer_.replica.node != options_.self.node,
+                   "a handshake continues only with another node", peer_.replica.node, options_.self.node);
     PHOENIX_ASSERT(!has_proved_ || side_ == side::dialer || is_authenticated(),
                    "an acceptor proves itself only to a peer that has done so", side_, expected_);
 }
 
 std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
     if (frame.kind() == codec::frame_kind::bye) {
-        auto told = codec::decode<codec::bye>(frame.payload(), how_.frames);
-        if (!is_authenticated() || peer_.is_visitor()) {
+        auto told = codec::decode<codec::bye>(frame.payload(), options_.frames);
+        if (!is_authenticated() || peer_.is_admin_client()) {
             // A stranger or a visitor could invent an incarnation, so the value is ignored.
             told.highest_incarnation = 0;
         }
@@ -99,11 +99,11 @@ std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
     static constexpr std::string_view names[] = {"hello", "proof", "welcome", "nothing"};
     throw handshake_refused(close_reason::protocol_violation,
                             "expected " + std::string(names[static_cast<std::size_t>(expected_)]) +
-                                ", found " + std::string(codec::to_text(frame.kind())));
+                                ", found " + std::string(codec::to_string(frame.kind())));
 }
 
 std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
-    const auto theirs = codec::decode<codec::hello>(frame.payload(), how_.frames);
+    const auto theirs = codec::decode<codec::hello>(frame.payload(), options_.frames);
     peer_.replica = {theirs.self.node, theirs.self.incarnation};
     check_certificate(theirs);
     if (theirs.wire_min > codec::wire_version_max || theirs.wire_max < codec::wire_version_min) {
@@ -112,10 +112,10 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
                                 "expected version " +
                                     describe_versions(codec::wire_version_min, codec::wire_version_max) +
                                     ", found " + describe_versions(theirs.wire_min, theirs.wire_max) +
-                                    ": upgrade " + describe(is_older ? theirs.self.node : how_.self.node));
+                                    ": upgrade " + describe(is_older ? theirs.self.node : options_.self.node));
     }
-    if (theirs.cluster != how_.cluster) {
-        throw handshake_refused(close_reason::other_cluster, "expected the cluster \"" + how_.cluster +
+    if (theirs.cluster != options_.cluster) {
+        throw handshake_refused(close_reason::other_cluster, "expected the cluster \"" + options_.cluster +
                                                                  "\", found \"" + theirs.cluster + "\"");
     }
     if (theirs.self.node == 0 || theirs.self.incarnation == 0) {
@@ -128,13 +128,13 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     if (theirs.nonce == at_.nonce) {
         throw handshake_refused(close_reason::wrong_proof, "both sides sent the same nonce");
     }
-    if (theirs.self.node == how_.self.node) {
+    if (theirs.self.node == options_.self.node) {
         throw handshake_refused(close_reason::own_node,
-                                "node " + std::to_string(how_.self.node) +
+                                "node " + std::to_string(options_.self.node) +
                                     " found a peer with its own id: give each node an id of its own",
                                 theirs.self.incarnation);
     }
-    if (side_ == side::dialer && peer_.is_visitor()) {
+    if (side_ == side::dialer && peer_.is_admin_client()) {
         throw handshake_refused(close_reason::protocol_violation,
                                 "expected a node at the dialled address, found a visitor");
     }
@@ -153,22 +153,22 @@ std::string handshake::describe(std::uint64_t node) {
     if (node == codec::client_node) {
         return "the client";
     }
-    return node == codec::visitor_node ? "the visitor" : "node " + std::to_string(node);
+    return node == codec::admin_node ? "the visitor" : "node " + std::to_string(node);
 }
 
 std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
-    const auto theirs = codec::decode<codec::proof>(frame.payload(), how_.frames);
+    const auto theirs = codec::decode<codec::proof>(frame.payload(), options_.frames);
     if (!accept_mac(theirs.mac)) {
         throw handshake_refused(close_reason::wrong_proof,
-                                describe(how_.self.node) + " does not accept the secret that " +
+                                describe(options_.self.node) + " does not accept the secret that " +
                                     describe(peer_.replica.node) + " used: give all nodes the same secret");
     }
     expected_ = expected::welcome;
-    const std::uint64_t highest = peer_.is_visitor() ? 0 : highest_incarnation_of_(peer_.replica.node);
+    const std::uint64_t highest = peer_.is_admin_client() ? 0 : highest_incarnation_of_(peer_.replica.node);
     // A peer with an outdated incarnation is refused only while it is loading its state (and so sends 0 as its time).
     // Once it has loaded, it is accepted, because it may have batches that the other nodes lack.
     if (peer_.replica.incarnation < highest && (their_time_us_ == 0 || PHOENIX_PLANTED(overtaken_refused))) {
-        throw handshake_refused(close_reason::overtaken,
+        throw handshake_refused(close_reason::fenced,
                                 "expected an incarnation of node " + std::to_string(peer_.replica.node) +
                                     " of at least " + std::to_string(highest) + ", found " +
                                     std::to_string(peer_.replica.incarnation),
@@ -177,7 +177,7 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     if (admit_) {
         admit_(peer_.replica);
     }
-    if (at_.terms_for && !peer_.is_visitor()) {
+    if (at_.terms_for && !peer_.is_admin_client()) {
         terms_ = at_.terms_for(peer_.replica.node);
     }
     std::vector<codec::frame> answers;
@@ -185,7 +185,7 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
         has_proved_ = true;
         answers.push_back(proof_of(side::acceptor));
     }
-    answers.push_back(codec::encode(welcome(), how_.frames));
+    answers.push_back(codec::encode(welcome(), options_.frames));
     return answers;
 }
 
@@ -197,14 +197,14 @@ std::vector<codec::frame> handshake::parting(const handshake_refused& why) const
 }
 
 std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
-    auto theirs = codec::decode<codec::welcome>(frame.payload(), how_.frames);
+    auto theirs = codec::decode<codec::welcome>(frame.payload(), options_.frames);
     check_admission(theirs);
     peer_.software = std::move(theirs.software);
     peer_.features = theirs.features;
     peer_.window_bytes = theirs.window_bytes;
     peer_.compressions = theirs.compressions;
-    peer_.packing_window_bytes = theirs.packing_window_bytes;
-    peer_.abilities = {.node = peer_.replica.node,
+    peer_.compression_window_bytes = theirs.compression_window_bytes;
+    peer_.capabilities = {.node = peer_.replica.node,
                        .incarnation = peer_.replica.incarnation,
                        .object_bytes_max = theirs.object_bytes_max,
                        .frame_bytes_max = theirs.frame_bytes_max,
@@ -216,11 +216,11 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
 }
 
 void handshake::check_admission(const codec::welcome& theirs) {
-    if (codec::is_visitor(how_.self.node) || peer_.is_visitor()) {
+    if (codec::is_admin_client(options_.self.node) || peer_.is_admin_client()) {
         return;
     }
     const codec::welcome mine = welcome();
-    const admission_party local{how_.self.node, side_ == side::dialer, mine};
+    const admission_party local{options_.self.node, side_ == side::dialer, mine};
     const admission_party remote{peer_.replica.node, side_ != side::dialer, theirs};
     std::string objection = find_objection(local, remote);
     if (objection.empty()) {
@@ -236,23 +236,23 @@ void handshake::check_admission(const codec::welcome& theirs) {
 
 codec::welcome handshake::welcome() const {
     codec::welcome mine;
-    mine.software = how_.software;
-    mine.frame_bytes_max = how_.frames.frame_bytes_max;
-    mine.window_bytes = how_.window_bytes;
-    mine.types = how_.types;
-    mine.features = how_.accepts_traces ? codec::feature::tracing : 0;
-    mine.features |= how_.added_features;
-    for (const auto* const all : {&how_.types, &how_.previous_types}) {
+    mine.software = options_.software;
+    mine.frame_bytes_max = options_.frames.frame_bytes_max;
+    mine.window_bytes = options_.window_bytes;
+    mine.types = options_.types;
+    mine.features = options_.accepts_traces ? codec::feature::tracing : 0;
+    mine.features |= options_.added_features;
+    for (const auto* const all : {&options_.types, &options_.previous_types}) {
         for (const codec::type_entry& each : *all) {
             mine.type_ids.push_back(type_id_of(each.name, each.fingerprint));
         }
     }
     std::ranges::sort(mine.type_ids);
-    mine.entries_max = how_.frames.entries_max;
-    mine.key_bytes_max = how_.frames.key_bytes_max;
-    mine.object_bytes_max = how_.frames.object_bytes_max;
-    mine.compressions = how_.compressions;
-    mine.packing_window_bytes = how_.packing_window_bytes;
+    mine.entries_max = options_.frames.entries_max;
+    mine.key_bytes_max = options_.frames.key_bytes_max;
+    mine.object_bytes_max = options_.frames.object_bytes_max;
+    mine.compressions = options_.compressions;
+    mine.compression_window_bytes = options_.compression_window_bytes;
     mine.terms = terms_;
     return mine;
 }

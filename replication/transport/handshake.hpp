@@ -64,7 +64,7 @@ struct handshake_options {
     /// The compressions that this node accepts, as in codec::welcome.
     std::uint32_t compressions = codec::supported_compressions() | codec::short_forms_bit;
     /// The largest compression window that this node accepts for `packed` frames (codec/compressor.hpp).
-    std::uint32_t packing_window_bytes = 64 * 1024;
+    std::uint32_t compression_window_bytes = 64 * 1024;
     /// Name and version of this program. Peers show this text in their status.
     std::string software = "phoenix";
     /// True if peers may send trace contexts (codec::feature::tracing).
@@ -85,12 +85,12 @@ struct session_peer {
     std::string software;
     std::uint64_t features = 0;
     std::uint64_t window_bytes = 0;
-    codec::member abilities;
+    codec::member capabilities;
     /// Methods with which the peer can decompress frames, as in codec::welcome.
     std::uint32_t compressions = 0;
-    std::uint32_t packing_window_bytes = 0;
+    std::uint32_t compression_window_bytes = 0;
 
-    [[nodiscard]] bool is_visitor() const noexcept { return codec::is_visitor(replica.node); }
+    [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 };
 
 class handshake {
@@ -113,9 +113,9 @@ public:
     };
 
     /// `highest_incarnation_of(node)` returns the latest known incarnation of a node, or 0. `admit(peer)` may
-    /// refuse an authenticated peer by throwing handshake_refused. `how` and everything that the two
+    /// refuse an authenticated peer by throwing handshake_refused. `options` and everything that the two
     /// functions refer to must outlive the handshake. Throws errc::invalid_options.
-    handshake(side which, const handshake_options& how, const moment& at,
+    handshake(side which, const handshake_options& options, const moment& at,
               std::function<std::uint64_t(std::uint64_t)> highest_incarnation_of,
               std::function<void(const crdt::replica_id&)> admit = {});
 
@@ -139,7 +139,7 @@ public:
     /// True if this side requires TLS, but the connection lacks it. The hello must then not be sent, since it would tell
     /// a stranger the cluster's name. receive() refuses the peer's hello.
     [[nodiscard]] bool lacks_tls() const noexcept {
-        return how_.security.tls == tls_mode::required && at_.channel == nullptr;
+        return options_.security.tls == tls_mode::required && at_.channel == nullptr;
     }
 
     /// Returns the keys that authenticate all frames after the proofs; nothing unless both hellos have announced that.
@@ -181,7 +181,7 @@ private:
     [[nodiscard]] codec::welcome welcome() const;
 
     side side_;
-    const handshake_options& how_;
+    const handshake_options& options_;
     moment at_;
     std::function<std::uint64_t(std::uint64_t)> highest_incarnation_of_;
     std::function<void(const crdt::replica_id&)> admit_;

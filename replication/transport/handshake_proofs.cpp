@@ -10,9 +10,9 @@ namespace phoenix::replication {
 
 std::uint64_t handshake::hello_features() const noexcept {
     if (at_.channel != nullptr) {
-        return how_.secret.empty() ? codec::hello_feature::no_secret : 0;
+        return options_.secret.empty() ? codec::hello_feature::no_secret : 0;
     }
-    return how_.security.frames != frame_authentication::off ? codec::hello_feature::frame_authentication : 0;
+    return options_.security.frames != frame_authentication::off ? codec::hello_feature::frame_authentication : 0;
 }
 
 void handshake::check_certificate(const codec::hello& theirs) const {
@@ -36,11 +36,11 @@ void handshake::check_certificate(const codec::hello& theirs) const {
 }
 
 void handshake::agree_on_protection(const codec::hello& theirs) {
-    const std::string self = describe(how_.self.node);
+    const std::string self = describe(options_.self.node);
     const std::string peer = describe(theirs.self.node);
     if (at_.channel != nullptr) {
-        uses_secret_ = !how_.secret.empty() && (theirs.features & codec::hello_feature::no_secret) == 0;
-        if (!uses_secret_ && !how_.secret.empty() && !how_.security.is_secret_optional) {
+        uses_secret_ = !options_.secret.empty() && (theirs.features & codec::hello_feature::no_secret) == 0;
+        if (!uses_secret_ && !options_.secret.empty() && !options_.security.is_secret_optional) {
             throw handshake_refused(close_reason::unprotected,
                                     self + " requires the secret in addition to a certificate, and " + peer +
                                         " has none: give it the secret, or make the secret optional");
@@ -49,7 +49,7 @@ void handshake::agree_on_protection(const codec::hello& theirs) {
     }
     authenticates_frames_ =
         (hello_features() & theirs.features & codec::hello_feature::frame_authentication) != 0;
-    if (!authenticates_frames_ && how_.security.frames == frame_authentication::required) {
+    if (!authenticates_frames_ && options_.security.frames == frame_authentication::required) {
         throw handshake_refused(close_reason::unprotected, self + " requires authenticated frames, and " +
                                                                peer +
                                                                " does not offer them: turn them on there");
@@ -60,7 +60,7 @@ std::string_view handshake::secret_at(std::size_t number) const {
     if (!uses_secret_) {
         return "";
     }
-    return number == 0 ? how_.secret : how_.secret_fallbacks[number - 1];
+    return number == 0 ? options_.secret : options_.secret_fallbacks[number - 1];
 }
 
 bool handshake::accept_mac(const digest256& theirs) {
@@ -70,7 +70,7 @@ bool handshake::accept_mac(const digest256& theirs) {
     }
     bool is_found = false;
     // All secrets are compared, so that timing does not reveal which one matched.
-    for (std::size_t each = 0; each <= how_.secret_fallbacks.size(); ++each) {
+    for (std::size_t each = 0; each <= options_.secret_fallbacks.size(); ++each) {
         if (equal_in_constant_time(theirs, mac_of(side::dialer, each))) {
             secret_ = each;
             is_found = true;
@@ -96,7 +96,7 @@ digest256 handshake::mac_of(side which, std::size_t secret) const {
 }
 
 codec::frame handshake::proof_of(side which) const {
-    return codec::encode(codec::proof{mac_of(which, secret_)}, how_.frames);
+    return codec::encode(codec::proof{mac_of(which, secret_)}, options_.frames);
 }
 
 std::optional<record_keys> handshake::keys() const {

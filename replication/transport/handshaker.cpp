@@ -19,10 +19,10 @@ namespace {
 
 /// Maximum size of a frame from an unauthenticated peer. `hello`, `proof` and `bye` frames are smaller, unless the
 /// cluster name has thousands of bytes. With such a name, all handshakes fail.
-constexpr std::uint32_t stranger_frame_bytes_max = 4096;
+constexpr std::uint32_t unauthenticated_frame_bytes_max = 4096;
 
-[[nodiscard]] codec::limits stranger_limits(codec::limits bounds) {
-    bounds.frame_bytes_max = std::min(bounds.frame_bytes_max, stranger_frame_bytes_max);
+[[nodiscard]] codec::limits unauthenticated_limits(codec::limits bounds) {
+    bounds.frame_bytes_max = std::min(bounds.frame_bytes_max, unauthenticated_frame_bytes_max);
     return bounds;
 }
 
@@ -63,7 +63,7 @@ constexpr std::uint32_t stranger_frame_bytes_max = 4096;
 } // namespace
 
 /// The handshake on one connection.
-struct greeter::attempt {
+struct handshaker::attempt {
     attempt(frame_stream& connection, handshake::side which, std::size_t secret_index, admission check)
         : frames(connection), side(which), secret(secret_index), admit(std::move(check)) {}
 
@@ -89,7 +89,7 @@ struct greeter::attempt {
     bool follows_proof = false;
 };
 
-net::task<greeting> greeter::greet(frame_stream& frames, handshake::side side, std::size_t secret,
+net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side, std::size_t secret,
                                    admission admit) {
     attempt with(frames, side, secret, std::move(admit));
     greeting met;
@@ -130,18 +130,18 @@ net::task<greeting> greeter::greet(frame_stream& frames, handshake::side side, s
     co_return met;
 }
 
-net::task<> greeter::shake_hands(attempt& with) {
-    with.frames.set_limits(stranger_limits(who_.frames));
-    std::optional<stranger> place;
+net::task<> handshaker::shake_hands(attempt& with) {
+    with.frames.set_limits(unauthenticated_limits(who_.frames));
+    std::optional<stranger> index;
     if (with.side == handshake::side::acceptor) {
         // Peers that this node dials do not count towards the limit for strangers.
-        place.emplace(*this, with.frames);
+        index.emplace(*this, with.frames);
     }
     net::nanoseconds time_left = options_.handshake_deadline;
     if (credentials_ != nullptr) {
         const net::monotonic_time began = loop_.now();
         net::event never;
-        net::event& evicted = place ? place->evicted : never;
+        net::event& evicted = index ? index->evicted : never;
         co_await net::with_deadline(net::when_any(secure(with), evicted.wait()), time_left);
         if (evicted.is_set()) {
             with.frames.connection().reset();
@@ -152,7 +152,7 @@ net::task<> greeter::shake_hands(attempt& with) {
     co_await net::with_deadline(exchange_frames(with), time_left);
 }
 
-net::task<> greeter::secure(attempt& with) {
+net::task<> handshaker::secure(attempt& with) {
     net::stream* const socket = with.frames.connection().plain_socket();
     PHOENIX_ASSERT(socket != nullptr, "TLS needs a socket");
     const bool is_dialer = with.side == handshake::side::dialer;
@@ -169,7 +169,7 @@ net::task<> greeter::secure(attempt& with) {
     }
 }
 
-net::task<> greeter::exchange_frames(attempt& with) {
+net::task<> handshaker::exchange_frames(attempt& with) {
     frame_stream& frames = with.frames;
     handshake::moment at;
     at.time_us = view_.kept_time();
@@ -208,34 +208,34 @@ net::task<> greeter::exchange_frames(attempt& with) {
 
 // --- Strangers.
 
-greeter::stranger::stranger(greeter& owner, frame_stream& frames) : owner_(owner), frames_(frames) {
-    if (owner_.strangers_.size() >= owner_.options_.strangers_max) {
-        owner_.evict_oldest_stranger();
+handshaker::stranger::stranger(handshaker& owner, frame_stream& frames) : owner_(owner), frames_(frames) {
+    if (owner_.unauthenticated_.size() >= owner_.options_.unauthenticated_max) {
+        owner_.evict_oldest_unauthenticated();
     }
-    place_ = owner_.strangers_.insert(owner_.strangers_.end(), this);
-    PHOENIX_ASSERT(owner_.strangers_.size() <= owner_.options_.strangers_max,
-                   "the number of strangers stays within its limit", owner_.strangers_.size(),
-                   owner_.options_.strangers_max);
+    index_ = owner_.unauthenticated_.insert(owner_.unauthenticated_.end(), this);
+    PHOENIX_ASSERT(owner_.unauthenticated_.size() <= owner_.options_.unauthenticated_max,
+                   "the number of strangers stays within its limit", owner_.unauthenticated_.size(),
+                   owner_.options_.unauthenticated_max);
 }
 
-greeter::stranger::~stranger() {
+handshaker::stranger::~stranger() {
     if (!evicted.is_set()) {
-        owner_.strangers_.erase(place_);
+        owner_.unauthenticated_.erase(index_);
     }
 }
 
-void greeter::stranger::evict() noexcept {
+void handshaker::stranger::evict() noexcept {
     evicted.set();
     frames_.connection().reset();
 }
 
-void greeter::evict_oldest_stranger() {
+void handshaker::evict_oldest_unauthenticated() {
     ++counters_.evicted;
     loop_.log(net::log_level::warning, session_component, "handshake_evicted",
-              "more than " + std::to_string(options_.strangers_max) +
+              "more than " + std::to_string(options_.unauthenticated_max) +
                   " accepted connections have not finished their handshake: the oldest is closed");
-    stranger& oldest = *strangers_.front();
-    strangers_.pop_front();
+    stranger& oldest = *unauthenticated_.front();
+    unauthenticated_.pop_front();
     oldest.evict();
 }
 

@@ -1,6 +1,6 @@
 // Runs the handshake on new connections, and limits strangers (peers that have not authenticated yet).
 //
-//   greeter doorman(loop, handshake_options, session_options, view, counters);
+//   handshaker doorman(loop, handshake_options, session_options, view, counters);
 //   const greeting met = co_await doorman.greet(frames, handshake::side::acceptor, 0, admit);
 //   if (met.welcomed) { ... }                        // `frames` can carry a session with *met.welcomed
 //
@@ -72,21 +72,21 @@ struct greeting {
     }
 };
 
-class greeter {
+class handshaker {
 public:
     /// A check of an authenticated peer. Throws handshake_refused to refuse the peer.
     using admission = std::function<void(const crdt::replica_id& peer)>;
 
-    /// All arguments must outlive the greeter. If `who.self` changes, handshakes in progress fail. `credentials`
+    /// All arguments must outlive the handshaker. If `who.self` changes, handshakes in progress fail. `credentials`
     /// is null if TLS is off, and must also outlive the connections.
-    greeter(net::loop& owner, const handshake_options& who, const session_options& how,
+    handshaker(net::loop& owner, const handshake_options& who, const session_options& options,
             const cluster_view& view, mesh_counters& counters,
             const link_credentials* credentials = nullptr) noexcept
-        : loop_(owner), who_(who), options_(how), view_(view), counters_(counters),
+        : loop_(owner), who_(who), options_(options), view_(view), counters_(counters),
           credentials_(credentials) {}
 
-    greeter(const greeter&) = delete;
-    greeter& operator=(const greeter&) = delete;
+    handshaker(const handshaker&) = delete;
+    handshaker& operator=(const handshaker&) = delete;
 
     /// Runs a handshake, and tells a refused peer the reason. `secret` selects the secret that a dialer authenticates
     /// with: 0 for `handshake_options::secret`, `n` for `secret_fallbacks[n - 1]`. `frames` must live until the await
@@ -95,26 +95,26 @@ public:
                                             admission admit);
 
     /// Number of accepted connections whose handshakes are in progress.
-    [[nodiscard]] std::size_t strangers() const noexcept { return strangers_.size(); }
+    [[nodiscard]] std::size_t strangers() const noexcept { return unauthenticated_.size(); }
 
 private:
     class stranger {
     public:
-        stranger(greeter& owner, frame_stream& frames);
+        stranger(handshaker& owner, frame_stream& frames);
         stranger(const stranger&) = delete;
         stranger& operator=(const stranger&) = delete;
         ~stranger();
 
-        /// Closes the connection. Precondition: the greeter has removed this stranger from its list.
+        /// Closes the connection. Precondition: the handshaker has removed this stranger from its list.
         void evict() noexcept;
 
         /// Ends a TLS handshake, during which the transport does not own the socket.
         net::event evicted;
 
     private:
-        greeter& owner_;
+        handshaker& owner_;
         frame_stream& frames_;
-        std::list<stranger*>::iterator place_;
+        std::list<stranger*>::iterator index_;
     };
 
     struct attempt;
@@ -123,7 +123,7 @@ private:
     /// Puts TLS below the frames, if this node's mode and the peer's first bytes call for it.
     [[nodiscard]] net::task<> secure(attempt& with);
     [[nodiscard]] net::task<> exchange_frames(attempt& with);
-    void evict_oldest_stranger();
+    void evict_oldest_unauthenticated();
 
     net::loop& loop_;
     const handshake_options& who_;
@@ -131,8 +131,8 @@ private:
     const cluster_view& view_;
     mesh_counters& counters_;
     const link_credentials* credentials_;
-    /// Oldest first; at most session_options::strangers_max.
-    std::list<stranger*> strangers_;
+    /// Oldest first; at most session_options::unauthenticated_max.
+    std::list<stranger*> unauthenticated_;
     /// See codec::admission_terms::was_refused.
     bool was_refused_ = false;
 };

@@ -28,7 +28,7 @@ enum class link_compression : std::uint8_t {
 [[nodiscard]] std::optional<link_compression> link_compression_of(std::string_view name) noexcept;
 
 /// Statistics of the frames that a session has packed. A short form counts with its own size in `raw_bytes`.
-struct packing_figures {
+struct compression_figures {
     /// The current method; at first `none`.
     codec::compression method{};
     std::uint64_t raw_bytes = 0;

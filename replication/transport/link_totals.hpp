@@ -14,7 +14,7 @@ struct link_totals {
     /// For the frames that this node has compressed: their size before and after, and the time spent compressing.
     std::uint64_t raw_bytes = 0;
     std::uint64_t packed_bytes = 0;
-    net::nanoseconds packing_time{0};
+    net::nanoseconds compression_time{0};
 };
 
 } // namespace phoenix::replication

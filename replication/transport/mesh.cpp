@@ -7,11 +7,11 @@
 
 namespace phoenix::replication {
 
-mesh::mesh(net::loop& owner, handshake_options who, session_options how, mesh_handler& handler)
-    : state_(owner, std::move(who), std::move(how), handler),
-      greeter_(owner, state_.who, state_.options, handler, state_.counters, state_.credentials.get()),
-      host_(state_), acceptor_(state_, greeter_, host_), opener_(state_, greeter_, host_, acceptor_),
-      directory_(owner, state_.sessions, opener_, state_.options), certificates_(state_, host_) {}
+mesh::mesh(net::loop& owner, handshake_options who, session_options options, mesh_handler& handler)
+    : state_(owner, std::move(who), std::move(options), handler),
+      handshaker_(owner, state_.who, state_.options, handler, state_.counters, state_.credentials.get()),
+      host_(state_), acceptor_(state_, handshaker_, host_), opener_(state_, handshaker_, host_, acceptor_),
+      discovery_(owner, state_.sessions, opener_, state_.options), certificates_(state_, host_) {}
 
 net::task<> mesh::run() {
     co_await net::with_scope(&mesh::serve, this);
@@ -20,7 +20,7 @@ net::task<> mesh::run() {
 net::task<> mesh::serve(net::scope& children, mesh* self) {
     self->host_.run_in(children);
     self->acceptor_.run_in(children);
-    children.spawn(self->directory_.run());
+    children.spawn(self->discovery_.run());
     if (self->state_.credentials) {
         children.spawn(self->certificates_.run());
     }

@@ -10,7 +10,7 @@
 //   directory, dialer      the names to dial, and their addresses
 //   session_opener         connects to an address
 //   session_acceptor       accepts connections
-//   greeter                runs the handshake on dialled and accepted connections
+//   handshaker                runs the handshake on dialled and accepted connections
 //   session_host           runs the sessions, and reports them to the mesh_handler
 //   certificate_watch      applies new TLS credentials, also to the sessions that are running
 //
@@ -40,7 +40,7 @@ namespace phoenix::replication {
 class mesh {
 public:
     /// `handler` must outlive the mesh. Throws errc::invalid_options.
-    mesh(net::loop& owner, handshake_options who, session_options how, mesh_handler& handler);
+    mesh(net::loop& owner, handshake_options who, session_options options, mesh_handler& handler);
 
     mesh(const mesh&) = delete;
     mesh& operator=(const mesh&) = delete;
@@ -54,12 +54,12 @@ public:
     /// Dials every address of `name` whenever there is no session with the node there. The name is "HOST:PORT", or an
     /// address that net::endpoint::parse() accepts. Returns false if the name is dialled already. Throws
     /// net::errc::invalid_endpoint.
-    bool dial(const std::string& name) { return directory_.add(name); }
+    bool dial(const std::string& name) { return discovery_.add(name); }
 
     /// Stops dialling a name; sessions stay up. Returns false if the name is not dialled.
-    bool stop_dialling(std::string_view name) { return directory_.remove(name); }
+    bool stop_dialling(std::string_view name) { return discovery_.remove(name); }
 
-    [[nodiscard]] std::vector<target_status> targets() const { return directory_.status(); }
+    [[nodiscard]] std::vector<target_status> targets() const { return discovery_.status(); }
 
     /// Returns the latest refused connection from each node, unless that node has had a session since then. Lists at
     /// most `refusal_list::size_max` nodes. Either side may have refused the other.
@@ -122,11 +122,11 @@ private:
     [[nodiscard]] static net::task<> serve(net::scope& children, mesh* self);
 
     mesh_state state_;
-    greeter greeter_;
+    handshaker handshaker_;
     session_host host_;
     session_acceptor acceptor_;
     session_opener opener_;
-    directory directory_;
+    discovery discovery_;
     certificate_watch certificates_;
 };
 

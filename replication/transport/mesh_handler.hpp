@@ -19,7 +19,7 @@ public:
 
     /// Called when an authenticated peer refuses this node because a later process has the same node id.
     /// `highest` is the highest incarnation of this node that the peer knows.
-    virtual void overtaken(std::uint64_t highest) = 0;
+    virtual void fenced(std::uint64_t highest) = 0;
 
     /// Called when the result of mesh::targets() changes. If the only reason is that a session has begun or ended,
     /// session_up() or session_down() is called instead.

@@ -7,8 +7,8 @@
 
 namespace phoenix::replication {
 
-mesh_state::mesh_state(net::loop& owner, handshake_options identity, session_options how, mesh_handler& user)
-    : loop(owner), who(std::move(identity)), options(std::move(how)), handler(user),
+mesh_state::mesh_state(net::loop& owner, handshake_options identity, session_options settings, mesh_handler& user)
+    : loop(owner), who(std::move(identity)), options(std::move(settings)), handler(user),
       sessions(who.self.node, options.clients_max) {
     who.validate();
     options.validate();
@@ -18,11 +18,11 @@ mesh_state::mesh_state(net::loop& owner, handshake_options identity, session_opt
     credentials = credentials_of(who);
 }
 
-void mesh_state::check_overtaken(const session_closed& closed) const {
+void mesh_state::check_fenced(const session_closed& closed) const {
     const std::uint64_t highest = closed.highest_incarnation();
     // An incarnation above number_max is invalid, so such a report is ignored.
     if (closed.is_by_peer() && highest >= who.self.incarnation && highest <= number_max) {
-        handler.overtaken(highest);
+        handler.fenced(highest);
     }
 }
 

@@ -19,10 +19,10 @@ class frame_recorder;
 
 struct mesh_state {
     /// `owner` and `user` must outlive the state. Throws errc::invalid_options, and like link_credentials.
-    mesh_state(net::loop& owner, handshake_options identity, session_options how, mesh_handler& user);
+    mesh_state(net::loop& owner, handshake_options identity, session_options options, mesh_handler& user);
 
     /// Calls mesh_handler::overtaken() if the peer closed the connection because another process has this node's id.
-    void check_overtaken(const session_closed& closed) const;
+    void check_fenced(const session_closed& closed) const;
 
     net::loop& loop;
     handshake_options who;

@@ -28,7 +28,7 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
 
 [[nodiscard]] link_peer describe_peer(session& with) {
     const session_peer& peer = with.peer();
-    return {peer.replica, peer.window_bytes, peer.features, peer.abilities, [&with] {
+    return {peer.replica, peer.window_bytes, peer.features, peer.capabilities, [&with] {
                 return with.queued_control_bytes();
             }};
 }
@@ -44,7 +44,7 @@ protocol_host::~protocol_host() {
 void protocol_host::add(protocol& added) {
     for (const codec::frame_kind kind : added.kinds()) {
         const auto number = static_cast<std::uint8_t>(kind);
-        const bool is_known = number >= first_own_kind || !codec::to_text(kind).empty();
+        const bool is_known = number >= first_own_kind || !codec::to_string(kind).empty();
         if (number < first_kind || !is_known || by_kind_[number] != nullptr) {
             throw_error(errc::invalid_options,
                         "adding a protocol: expected unused frame kinds of 192 or above, found " +
@@ -67,8 +67,8 @@ void protocol_host::link_up(net::monotonic_time now, session& added, bool is_hel
     added.set_bulk_window(windows);
     try {
         for (const hosted& each : protocols_) {
-            if (peer.is_visitor() ? each.self->serves_visitors()
-                                  : !is_held_back || each.self->serves_outsiders()) {
+            if (peer.is_admin_client() ? each.self->serves_admin_clients()
+                                  : !is_held_back || each.self->serves_non_members()) {
                 each.self->link_up(now, link, peer);
             }
         }
@@ -85,13 +85,13 @@ void protocol_host::open(net::monotonic_time now, session& held) {
     const link_peer peer = describe_peer(held);
     try {
         for (const hosted& each : protocols_) {
-            if (!each.self->serves_outsiders()) {
+            if (!each.self->serves_non_members()) {
                 each.self->link_up(now, link_of(held), peer);
             }
         }
     } catch (...) {
         for (const hosted& each : protocols_) {
-            if (!each.self->serves_outsiders()) {
+            if (!each.self->serves_non_members()) {
                 each.self->link_down(now, link_of(held));
             }
         }
@@ -111,12 +111,12 @@ void protocol_host::link_down(net::monotonic_time now, const session& gone) noex
 void protocol_host::receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
                             bool is_held_back) {
     protocol* const owner = by_kind_[static_cast<std::uint8_t>(frame.kind())];
-    if (owner != nullptr && from.peer().is_visitor() && !owner->serves_visitors()) {
+    if (owner != nullptr && from.peer().is_admin_client() && !owner->serves_admin_clients()) {
         throw_error(errc::protocol_violation,
                     "expected only questions from a visitor, found a frame of kind " +
                         std::to_string(static_cast<int>(frame.kind())));
     }
-    if (is_held_back && owner != nullptr && !owner->serves_outsiders()) {
+    if (is_held_back && owner != nullptr && !owner->serves_non_members()) {
         throw_error(errc::protocol_violation,
                     "expected no data before both nodes have admitted each other, found a frame of kind " +
                         std::to_string(static_cast<int>(frame.kind())));
@@ -164,7 +164,7 @@ void protocol_host::flush(const closer& close, traffic& sent) {
             continue;
         }
         const std::uint32_t bytes = each.frame.header().length;
-        const std::uint32_t bytes_max = to->peer().abilities.frame_bytes_max;
+        const std::uint32_t bytes_max = to->peer().capabilities.frame_bytes_max;
         if (bytes_max != 0 && bytes > bytes_max) {
             // The peer would close the session on receiving this frame, and that would affect all protocols.
             loop_.log(net::log_level::error, node_component, "frame_too_large",

@@ -5,7 +5,7 @@
 
 namespace phoenix::replication {
 
-std::string_view to_text(link_protection protection) noexcept {
+std::string_view to_string(link_protection protection) noexcept {
     switch (protection) {
     case link_protection::authenticated:
         return "authenticated";
@@ -51,7 +51,7 @@ std::string certified_name(std::string_view cluster, std::uint64_t node) {
     if (node == codec::client_node) {
         return name + "/client";
     }
-    return name + (node == codec::visitor_node ? "/visitor" : "/node/" + std::to_string(node));
+    return name + (node == codec::admin_node ? "/visitor" : "/node/" + std::to_string(node));
 }
 
 } // namespace phoenix::replication

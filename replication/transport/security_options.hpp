@@ -1,9 +1,9 @@
 // The protection of the links between nodes: TLS, or else the authentication of frames. SECURITY.md is the guide.
 //
 //   const net::tls_files files{{{"node1.crt", "node1.key"}}, "authority.crt"};
-//   how.security.tls = tls_mode::required;
-//   how.security.credentials = co_await net::read_credentials(files);
-//   how.security.watched_files = files;                    // picks up renewed certificates
+//   options.security.tls = tls_mode::required;
+//   options.security.credentials = co_await net::read_credentials(files);
+//   options.security.watched_files = files;                    // picks up renewed certificates
 //
 // The certificate of node 1 in the cluster "tea" needs the URI phoenix://tea/node/1 among its alternative names.
 #pragma once
@@ -36,7 +36,7 @@ enum class frame_authentication : std::uint8_t {
 enum class link_protection : std::uint8_t { none, authenticated, tls };
 
 /// Returns the enumerator's name.
-[[nodiscard]] std::string_view to_text(link_protection protection) noexcept;
+[[nodiscard]] std::string_view to_string(link_protection protection) noexcept;
 
 struct security_options {
     frame_authentication frames = frame_authentication::preferred;
@@ -61,7 +61,7 @@ struct security_options {
 };
 
 /// Returns the URI that the certificate of a node needs: "phoenix://CLUSTER/node/ID", or "phoenix://CLUSTER/visitor" for
-/// codec::visitor_node, or "phoenix://CLUSTER/client" for codec::client_node.
+/// codec::admin_node, or "phoenix://CLUSTER/client" for codec::client_node.
 /// All bytes of the cluster's name but letters, digits and "-._~" are percent-encoded.
 [[nodiscard]] std::string certified_name(std::string_view cluster, std::uint64_t node);
 

@@ -39,7 +39,7 @@ constexpr std::size_t sample_bytes_min = 16 * 1024;
 }
 
 [[nodiscard]] std::uint32_t payload_limit_of(const session_peer& peer) noexcept {
-    const std::uint32_t accepted = peer.abilities.frame_bytes_max;
+    const std::uint32_t accepted = peer.capabilities.frame_bytes_max;
     return accepted != 0 ? accepted : codec::limits().frame_bytes_max;
 }
 
@@ -52,20 +52,20 @@ constexpr std::size_t sample_bytes_min = 16 * 1024;
 } // namespace
 
 session::session(net::loop& owner, session_id id, frame_stream connection, session_peer peer,
-                 handshake::side which, std::string address, const session_options& how)
+                 handshake::side which, std::string address, const session_options& options)
     : loop_(owner), id_(id), frames_(std::move(connection)), peer_(std::move(peer)), side_(which),
-      address_(std::move(address)), options_(how),
-      shortens_(how.compression != link_compression::none &&
+      address_(std::move(address)), options_(options),
+      shortens_(options.compression != link_compression::none &&
                 (peer_.compressions & codec::short_forms_bit) != 0),
       shortener_(to_wire(peer_.local_replica), to_wire(peer_.replica), payload_limit_of(peer_)),
       expander_(to_wire(peer_.replica), to_wire(peer_.local_replica), frames_.limits()),
-      packer_(std::min(how.packing_window_bytes, peer_.packing_window_bytes),
-              codec::packable_bytes(payload_limit_of(peer_))),
-      choice_(how.compression, peer_.compressions & codec::supported_compressions(),
-              std::min(how.packing_window_bytes, peer_.packing_window_bytes)),
+      packer_(std::min(options.compression_window_bytes, peer_.compression_window_bytes),
+              codec::compressible_bytes(payload_limit_of(peer_))),
+      choice_(options.compression, peer_.compressions & codec::supported_compressions(),
+              std::min(options.compression_window_bytes, peer_.compression_window_bytes)),
       heard_(owner.now()) {
-    if (how.compression != link_compression::none) {
-        frames_.accept_packed(how.packing_window_bytes);
+    if (options.compression != link_compression::none) {
+        frames_.accept_compressed(options.compression_window_bytes);
     }
 }
 
@@ -195,7 +195,7 @@ codec::received_frame session::expand(const codec::received_frame& frame) {
     if (codec::is_compressed(plain.kind())) [[unlikely]] {
         codec::throw_error(codec::errc::unsupported_compression,
                            "expected only the compressions that the welcome lists, found a frame of kind " +
-                               std::string(codec::to_text(plain.kind())));
+                               std::string(codec::to_string(plain.kind())));
     }
     return plain;
 }
@@ -214,7 +214,7 @@ void session::handle(session_receiver& receiver, const codec::received_frame& fr
         }
     } else if (frame.kind() == codec::frame_kind::bye) {
         auto told = codec::decode<codec::bye>(frame.payload(), {});
-        if (peer_.is_visitor()) {
+        if (peer_.is_admin_client()) {
             // Only a node may tell this node that it is overtaken, or not a member.
             told.code = static_cast<std::uint16_t>(close_reason::leaving);
             told.highest_incarnation = 0;
@@ -234,12 +234,12 @@ void session::update_choice() {
     }
     std::vector<std::byte> sample;
     for (const codec::frame& each : bulk_.frames) {
-        if (sample.size() == codec::packed_bytes_max) {
+        if (sample.size() == codec::compressed_block_max) {
             break;
         }
         const codec::frame packable = codec::compressible(each);
         const std::span<const std::byte> bytes = packable.bytes();
-        const std::size_t taken = std::min(bytes.size(), codec::packed_bytes_max - sample.size());
+        const std::size_t taken = std::min(bytes.size(), codec::compressed_block_max - sample.size());
         sample.insert(sample.end(), bytes.begin(), bytes.begin() + static_cast<std::ptrdiff_t>(taken));
     }
     if (sample.size() >= sample_bytes_min) {

@@ -55,9 +55,9 @@ public:
 
 class session {
 public:
-    /// `how` must outlive the session.
+    /// `options` must outlive the session.
     session(net::loop& owner, session_id id, frame_stream connection, session_peer peer,
-            handshake::side which, std::string address, const session_options& how);
+            handshake::side which, std::string address, const session_options& options);
 
     session(const session&) = delete;
     session& operator=(const session&) = delete;
@@ -118,8 +118,8 @@ public:
     }
 
     /// The compression of the frames that this session has sent.
-    [[nodiscard]] packing_figures packing() const noexcept {
-        packing_figures found = packing_;
+    [[nodiscard]] compression_figures packing() const noexcept {
+        compression_figures found = packing_;
         found.method = choice_.method();
         return found;
     }
@@ -176,9 +176,9 @@ private:
     bool shortens_;
     codec::frame_shortener shortener_;
     codec::frame_expander expander_;
-    frame_packer packer_;
-    packing_choice choice_;
-    packing_figures packing_;
+    frame_compressor packer_;
+    compression_choice choice_;
+    compression_figures packing_;
     /// Total of bytes that were passed to the transport, before compression.
     std::uint64_t raw_bytes_ = 0;
     /// Total time for which frames had to wait for the transport.

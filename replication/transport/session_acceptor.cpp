@@ -47,10 +47,10 @@ net::task<> session_acceptor::accept(std::unique_ptr<transport> connection) {
     const std::string address = connection->peer_address();
     frame_stream frames(std::move(connection), state_.who.frames);
     frames.set_recorder(state_.recorder, address);
-    const greeter::admission admit = [this](const crdt::replica_id& peer) {
+    const handshaker::admission admit = [this](const crdt::replica_id& peer) {
         state_.sessions.check(peer, handshake::side::acceptor);
     };
-    greeting met = co_await greeter_.greet(frames, handshake::side::acceptor, 0, admit);
+    greeting met = co_await handshaker_.greet(frames, handshake::side::acceptor, 0, admit);
     if (met.welcomed) {
         met.refusal = host_.start(std::move(frames), *met.welcomed, handshake::side::acceptor, address);
     } else if (!met.refusal) {
@@ -98,13 +98,13 @@ void session_acceptor::record_refusal(const greeting& met, const std::string& ad
         // TLS fails before the peer names itself. Such peers share one row, so each refusal may be news.
         state_.refusals.add({0, address, refusal.what(), state_.loop.wall_now()}, refusal.reason(), false);
     }
-    const std::string reason = to_text(refusal.reason());
+    const std::string reason = to_string(refusal.reason());
     // The log limits the messages per key. Each reason has its own key, so one reason cannot crowd out the others.
     state_.loop.log(
         is_news ? net::log_level::warning : net::log_level::debug, session_component,
         "link_refused:" + reason, text,
         {{"node", state_.who.self.node}, {"peer", met.peer.node}, {"address", address}, {"reason", reason}});
-    state_.check_overtaken(refusal);
+    state_.check_fenced(refusal);
 }
 
 } // namespace phoenix::replication

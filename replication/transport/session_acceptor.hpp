@@ -1,6 +1,6 @@
 // Listens, and opens sessions on accepted connections. Refusals are logged, and listed in mesh_state::refusals.
 //
-//   session_acceptor doors(state, greeter, host);
+//   session_acceptor doors(state, handshaker, host);
 //   doors.listen(endpoint);                         // throws if the address is not available
 //   doors.run_in(children);
 //
@@ -26,8 +26,8 @@ namespace phoenix::replication {
 class session_acceptor {
 public:
     /// All arguments must outlive this object.
-    session_acceptor(mesh_state& state, greeter& doorman, session_host& host) noexcept
-        : state_(state), greeter_(doorman), host_(host) {}
+    session_acceptor(mesh_state& state, handshaker& doorman, session_host& host) noexcept
+        : state_(state), handshaker_(doorman), host_(host) {}
 
     session_acceptor(const session_acceptor&) = delete;
     session_acceptor& operator=(const session_acceptor&) = delete;
@@ -48,7 +48,7 @@ private:
     void record_refusal(const greeting& met, const std::string& address);
 
     mesh_state& state_;
-    greeter& greeter_;
+    handshaker& handshaker_;
     session_host& host_;
     std::vector<transport_listener> listeners_;
 };

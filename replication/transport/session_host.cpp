@@ -89,9 +89,9 @@ std::optional<handshake_refused> session_host::admit(session& added) {
     // This may be the node that failed before it named itself. If not, that node is listed again at its next attempt.
     state_.refusals.erase(0);
     ++state_.counters.sessions;
-    state_.loop.log(added.peer().is_visitor() ? net::log_level::debug : net::log_level::info,
+    state_.loop.log(added.peer().is_admin_client() ? net::log_level::debug : net::log_level::info,
                     session_component, "link_up",
-                    "session with node " + to_text(peer) + " at " + added.address() +
+                    "session with node " + to_string(peer) + " at " + added.address() +
                         (added.side() == handshake::side::dialer ? ", dialled" : ", accepted"),
                     {{"node", state_.who.self.node},
                      {"peer", peer.node},
@@ -125,12 +125,12 @@ net::task<> session_host::run(owned_session talk, bool is_admitted) {
     }
     log_end(*talk, end, is_admitted);
     if (closed) {
-        state_.check_overtaken(*closed);
+        state_.check_fenced(*closed);
     }
 }
 
 void session_host::log_end(const session& gone, const std::exception_ptr& end, bool was_admitted) const {
-    const std::string who = "session with node " + to_text(gone.peer().replica) + " at " + gone.address();
+    const std::string who = "session with node " + to_string(gone.peer().replica) + " at " + gone.address();
     const std::string why = net::message_of(end);
     if (!was_admitted) {
         state_.loop.log(net::log_level::debug, session_component, "link_duplicate", "no " + who + ": " + why,
@@ -139,7 +139,7 @@ void session_host::log_end(const session& gone, const std::exception_ptr& end, b
     }
     // A replacement is normal if two nodes dial each other.
     const auto closed = failure_as<session_closed>(end);
-    const bool is_usual = gone.peer().is_visitor() || (closed && closed->reason() == close_reason::replaced);
+    const bool is_usual = gone.peer().is_admin_client() || (closed && closed->reason() == close_reason::replaced);
     const net::log_level level = is_alarming(end) ? net::log_level::warning
                                  : is_usual       ? net::log_level::debug
                                                   : net::log_level::info;

@@ -99,17 +99,17 @@ net::task<dial_result> session_opener::connect_with(net::endpoint where, net::na
 
 net::task<dial_result> session_opener::open(frame_stream frames, net::endpoint where, std::size_t secret) {
     claim own(*this);
-    const greeter::admission admit = [this, &own](const crdt::replica_id& peer) {
+    const handshaker::admission admit = [this, &own](const crdt::replica_id& peer) {
         state_.sessions.check(peer, handshake::side::dialer);
         own.take(peer);
     };
-    greeting met = co_await greeter_.greet(frames, handshake::side::dialer, secret, admit);
+    greeting met = co_await handshaker_.greet(frames, handshake::side::dialer, secret, admit);
     if (met.welcomed) {
         met.refusal =
             host_.start(std::move(frames), *met.welcomed, handshake::side::dialer, where.to_string());
     }
     if (met.refusal) {
-        state_.check_overtaken(*met.refusal);
+        state_.check_fenced(*met.refusal);
     }
     dial_result result;
     result.is_self = met.is_self;

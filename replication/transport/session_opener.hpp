@@ -18,9 +18,9 @@ namespace phoenix::replication {
 class session_opener final : public session_connector {
 public:
     /// All arguments must outlive this object.
-    session_opener(mesh_state& state, greeter& doorman, session_host& host,
+    session_opener(mesh_state& state, handshaker& doorman, session_host& host,
                    const session_acceptor& doors) noexcept
-        : state_(state), greeter_(doorman), host_(host), acceptor_(doors) {}
+        : state_(state), handshaker_(doorman), host_(host), acceptor_(doors) {}
 
     [[nodiscard]] net::task<dial_result> connect(net::endpoint where, net::nanoseconds deadline) override;
 
@@ -35,7 +35,7 @@ private:
     [[nodiscard]] net::task<dial_result> open(frame_stream frames, net::endpoint where, std::size_t secret);
 
     mesh_state& state_;
-    greeter& greeter_;
+    handshaker& handshaker_;
     session_host& host_;
     const session_acceptor& acceptor_;
     /// The peer processes that this node has dialled and is now opening a session with. Any other dialled connection to

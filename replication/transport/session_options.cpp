@@ -8,7 +8,7 @@ namespace phoenix::replication {
 void session_options::validate() const {
     constexpr options_check expect("session_options");
     expect(handshake_deadline.count() > 0, "handshake_deadline", "more than zero");
-    expect(strangers_max > 0, "strangers_max", "at least 1");
+    expect(unauthenticated_max > 0, "unauthenticated_max", "at least 1");
     expect(ping_interval.count() > 0, "ping_interval", "more than zero");
     expect(silence_max > ping_interval, "silence_max", "more than ping_interval");
     expect(recovery_time.count() == 0 ||
@@ -22,9 +22,9 @@ void session_options::validate() const {
     expect(longest_pause >= first_pause, "longest_pause", "at least first_pause");
     expect(recheck_interval.count() > 0, "recheck_interval", "more than zero");
     expect(resolve_interval.count() > 0, "resolve_interval", "more than zero");
-    expect(packing_window_bytes >= codec::packing_window_min &&
-               packing_window_bytes <= codec::packing_window_max,
-           "packing_window_bytes", "4 KiB to 8 MiB");
+    expect(compression_window_bytes >= codec::compression_window_min &&
+               compression_window_bytes <= codec::compression_window_max,
+           "compression_window_bytes", "4 KiB to 8 MiB");
     stream.validate();
 }
 

@@ -23,7 +23,7 @@ struct session_options {
     net::nanoseconds handshake_deadline = std::chrono::seconds(5);
 
     /// Maximum number of accepted connections whose handshakes are in progress. Accepting one more closes the oldest.
-    std::size_t strangers_max = 64;
+    std::size_t unauthenticated_max = 64;
 
     net::nanoseconds ping_interval = std::chrono::seconds(1);
 
@@ -41,7 +41,7 @@ struct session_options {
     net::nanoseconds close_timeout = std::chrono::seconds(1);
 
     /// Maximum backlog of control frames. A session with a larger backlog ends. Each new peer is sent this node's whole
-    /// version vector, so allow for `report_options::origins_max` entries of 24 bytes each.
+    /// version vector, so allow for `ack_options::origins_max` entries of 24 bytes each.
     std::size_t control_bytes_max = 64UL * 1024 * 1024;
 
     /// Maximum backlog of bulk frames, in addition to the windows of the protocols (protocol::bulk_window). A session
@@ -71,7 +71,7 @@ struct session_options {
     /// Size of the compression window: how far back in the stream the compressor can refer. Must be 4 KiB to 8 MiB.
     /// Each direction of a link has its own window. If the options of the two nodes differ, the smaller size is used.
     /// compressor.hpp states how much memory this needs.
-    std::uint32_t packing_window_bytes = 64 * 1024;
+    std::uint32_t compression_window_bytes = 64 * 1024;
 
     net::stream_options stream;
 

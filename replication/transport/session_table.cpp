@@ -18,13 +18,13 @@ namespace {
 }
 
 void add_session(link_totals& totals, const session& added) noexcept {
-    const packing_figures packing = added.packing();
+    const compression_figures packing = added.packing();
     ++totals.sessions;
     totals.received_bytes += added.connection().received_bytes();
     totals.sent_bytes += added.connection().sent_bytes();
     totals.raw_bytes += packing.raw_bytes;
     totals.packed_bytes += packing.packed_bytes;
-    totals.packing_time += packing.time;
+    totals.compression_time += packing.time;
 }
 
 } // namespace
@@ -58,14 +58,14 @@ void session_table::check(const crdt::replica_id& peer, handshake::side side) co
                                                        std::to_string(peer.node));
     }
     const session* const present = find(peer);
-    if (present == nullptr && peer.node == codec::visitor_node &&
-        count(codec::visitor_node) >= visitors_max) {
-        throw handshake_refused(close_reason::too_many_visitors,
+    if (present == nullptr && peer.node == codec::admin_node &&
+        count(codec::admin_node) >= admin_clients_max) {
+        throw handshake_refused(close_reason::too_many_admin_clients,
                                 "node " + std::to_string(self_) + " already serves " +
-                                    std::to_string(visitors_max) + " visitors: try again later");
+                                    std::to_string(admin_clients_max) + " visitors: try again later");
     }
     if (present == nullptr && peer.node == codec::client_node && count(peer.node) >= clients_max_) {
-        throw handshake_refused(close_reason::too_many_visitors,
+        throw handshake_refused(close_reason::too_many_admin_clients,
                                 "node " + std::to_string(self_) + " already serves " +
                                     std::to_string(clients_max_) +
                                     " clients: use another member, or raise session_options::clients_max");
@@ -98,8 +98,8 @@ std::size_t session_table::count(std::uint64_t node) const noexcept {
 }
 
 void session_table::check_invariants() const {
-    PHOENIX_ASSERT(count(codec::visitor_node) <= visitors_max,
-                   "the number of visitors stays within its limit", count(codec::visitor_node));
+    PHOENIX_ASSERT(count(codec::admin_node) <= admin_clients_max,
+                   "the number of visitors stays within its limit", count(codec::admin_node));
     for (const auto& [process, each] : sessions_) {
         PHOENIX_ASSERT(each->peer().replica == process, "the table lists each session under its peer",
                        process.node, each->peer().replica.node);

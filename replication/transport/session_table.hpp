@@ -32,7 +32,7 @@ class session;
 class session_table {
 public:
     /// Maximum number of sessions with visitors. Further visitors are refused.
-    static constexpr std::size_t visitors_max = 32;
+    static constexpr std::size_t admin_clients_max = 32;
 
     /// The ended sessions with a node.
     struct history {

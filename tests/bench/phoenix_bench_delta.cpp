@@ -101,19 +101,19 @@ struct scene {
 }
 
 [[nodiscard]] replication::node_options node_of(std::uint64_t id, const options& given) {
-    replication::node_options how;
-    how.id = id;
-    how.cluster = "bench";
-    how.secret = "the secret of a benchmark on loopback";
-    how.security.frames = given.protection == replication::link_protection::none
+    replication::node_options settings;
+    settings.id = id;
+    settings.cluster = "bench";
+    settings.secret = "the secret of a benchmark on loopback";
+    settings.security.frames = given.protection == replication::link_protection::none
                               ? replication::frame_authentication::off
                               : replication::frame_authentication::required;
     if (given.protection == replication::link_protection::tls) {
-        how.security.tls = replication::tls_mode::required;
-        how.security.credentials = given.credentials.at(id - 1);
-        how.security.expiry_warning = 0h;
+        settings.security.tls = replication::tls_mode::required;
+        settings.security.credentials = given.credentials.at(id - 1);
+        settings.security.expiry_warning = 0h;
     }
-    return how;
+    return settings;
 }
 
 [[nodiscard]] net::loop_options quiet(net::driver_kind driver) {
@@ -141,7 +141,7 @@ public:
         co_await net::sleep_for(interval / 2);
         for (;;) {
             const std::uint64_t begun = clock_ns(CLOCK_THREAD_CPUTIME_ID);
-            bytes = replication::telemetry::to_text(scraped->metrics().collect()).size();
+            bytes = replication::telemetry::to_string(scraped->metrics().collect()).size();
             cpu_ns += clock_ns(CLOCK_THREAD_CPUTIME_ID) - begun;
             ++scrapes;
             co_await net::sleep_for(interval);
@@ -158,8 +158,8 @@ public:
 
 class far_side {
 public:
-    far_side(blackboard& board, const scene& what, const options& how)
-        : board_(board), what_(what), loop_(quiet(how.driver)), node_(loop_, types(), dialling(board, how)),
+    far_side(blackboard& board, const scene& what, const options& settings)
+        : board_(board), what_(what), loop_(quiet(settings.driver)), node_(loop_, types(), dialling(board, settings)),
           begun_ns_(clock_ns()), visible_(what.keys, 1) {
         waits_us_.reserve(what.writes);
     }
@@ -179,9 +179,9 @@ public:
 
 private:
     static replication::node_options dialling(const blackboard& board, const options& given) {
-        replication::node_options how = node_of(2, given);
-        how.peers = {"127.0.0.1:" + std::to_string(board.port.load())};
-        return how;
+        replication::node_options settings = node_of(2, given);
+        settings.peers = {"127.0.0.1:" + std::to_string(board.port.load())};
+        return settings;
     }
 
     void count_entries() {
@@ -197,7 +197,7 @@ private:
             return;
         }
         if (board_.begun_ns == 0) {
-            board_.is_ready = ++told_ == what_.keys;
+            board_.is_ready = ++callback_ == what_.keys;
             return;
         }
         std::size_t number = 0;
@@ -224,24 +224,24 @@ private:
     const std::uint64_t begun_ns_;
     std::vector<std::uint64_t> visible_; // the value of each counter; 1 before the measurement
     std::vector<double> waits_us_;
-    std::size_t told_ = 0; // notifications before the measurement
+    std::size_t callback_ = 0; // notifications before the measurement
 };
 
-void run_far_side(blackboard& board, const scene& what, const options& how) {
-    bench::pin_to(how.far_cpu);
+void run_far_side(blackboard& board, const scene& what, const options& settings) {
+    bench::pin_to(settings.far_cpu);
     while (board.port == 0) {
         usleep(100);
     }
-    far_side(board, what, how).run(how.scrapes);
+    far_side(board, what, settings).run(settings.scrapes);
 }
 
 // --- The near side, in this process.
 
 class near_side {
 public:
-    near_side(const scene& what, const options& how)
-        : what_(what), how_(how), far_([&](blackboard& board) { run_far_side(board, what, how); }),
-          loop_(quiet(how.driver)), node_(loop_, types(), listening(how)) {
+    near_side(const scene& what, const options& settings)
+        : what_(what), options_(settings), far_([&](blackboard& board) { run_far_side(board, what, settings); }),
+          loop_(quiet(settings.driver)), node_(loop_, types(), listening(settings)) {
         for (std::size_t number = 0; number < what.keys; ++number) {
             objects_.push_back(node_.open<counter>(key_name(number)));
             increment(number);
@@ -267,8 +267,8 @@ public:
     [[nodiscard]] std::uint64_t writing_cpu_ns() const noexcept { return writing_cpu_ns_; }
 
 private:
-    static replication::node_options listening(const options& how) {
-        replication::node_options made = node_of(1, how);
+    static replication::node_options listening(const options& settings) {
+        replication::node_options made = node_of(1, settings);
         made.listen = {net::endpoint::loopback_v4(0)};
         return made;
     }
@@ -280,7 +280,7 @@ private:
     net::task<> work() {
         try {
             co_await until_held();
-            loop_.spawn(scraper_.run(&node_, how_.scrapes));
+            loop_.spawn(scraper_.run(&node_, options_.scrapes));
             if (what_.is_newcomer) {
                 co_await until_done();
             } else if (what_.rate == 0) {
@@ -297,7 +297,7 @@ private:
     net::task<> until_held() { co_await until_held(node_.mark()); }
 
     net::task<> until_held(replication::write_mark mark) {
-        const auto sent = co_await node_.until_acknowledged(mark, replication::level::others(1), patience);
+        const auto sent = co_await node_.until_acknowledged(mark, replication::consistency_level::others(1), patience);
         if (!sent) {
             throw std::runtime_error("the far side did not acknowledge all changes in time");
         }
@@ -317,7 +317,7 @@ private:
         std::deque<replication::write_mark> under_way;
         const std::uint64_t begun = clock_ns();
         std::uint64_t written = 0;
-        while (static_cast<double>(clock_ns() - begun) < how_.seconds * ns_a_second) {
+        while (static_cast<double>(clock_ns() - begun) < options_.seconds * ns_a_second) {
             for (std::size_t i = 0; i < chunk; ++i) {
                 increment(written++ % what_.keys);
             }
@@ -357,7 +357,7 @@ private:
     }
 
     const scene what_;
-    const options how_;
+    const options options_;
     scraper scraper_;
     bench::far_process<blackboard> far_; // forks, so it must come before the loop
     net::loop loop_;
@@ -382,54 +382,54 @@ private:
     return grouped(keys) + (keys == 1 ? " key" : " keys");
 }
 
-[[nodiscard]] bool is_wanted(const std::string& name, const options& how) {
-    return how.only.empty() || name.find(how.only) != std::string::npos;
+[[nodiscard]] bool is_wanted(const std::string& name, const options& settings) {
+    return settings.only.empty() || name.find(settings.only) != std::string::npos;
 }
 
-void measure_rate(std::size_t keys, const options& how) {
+void measure_rate(std::size_t keys, const options& settings) {
     const std::string name = "at will, " + keys_name(keys);
-    if (is_wanted(name, how)) {
-        report(name).line("changes applied", "/s", near_side(scene{.keys = keys}, how).run());
+    if (is_wanted(name, settings)) {
+        report(name).line("changes applied", "/s", near_side(scene{.keys = keys}, settings).run());
     }
 }
 
-void measure_visible(std::size_t keys, std::uint64_t rate, const options& how) {
+void measure_visible(std::size_t keys, std::uint64_t rate, const options& settings) {
     const std::string name = grouped(rate) + "/s, " + keys_name(keys);
-    if (!is_wanted(name, how)) {
+    if (!is_wanted(name, settings)) {
         return;
     }
-    const auto writes = static_cast<std::uint64_t>(how.seconds * static_cast<double>(rate));
-    near_side near(scene{.keys = keys, .rate = rate, .writes = writes}, how);
+    const auto writes = static_cast<std::uint64_t>(settings.seconds * static_cast<double>(rate));
+    near_side near(scene{.keys = keys, .rate = rate, .writes = writes}, settings);
     static_cast<void>(near.run());
     report(name).line("write to visible, p50", "us", near.board().p50_us);
     report(name).line("write to visible, p99", "us", near.board().p99_us);
 }
 
 /// Times the scrapes themselves: the difference between runs with and without them is far below the noise.
-void measure_scrapes(std::uint64_t rate, options how) {
+void measure_scrapes(std::uint64_t rate, options settings) {
     const std::string name = "scraped, " + grouped(rate) + " writes/s";
-    if (!is_wanted(name, how)) {
+    if (!is_wanted(name, settings)) {
         return;
     }
-    how.scrapes = how.scrapes > 0 ? how.scrapes : 1;
-    const double seconds = std::max(how.seconds, 1 / how.scrapes);
+    settings.scrapes = settings.scrapes > 0 ? settings.scrapes : 1;
+    const double seconds = std::max(settings.seconds, 1 / settings.scrapes);
     near_side near(scene{.keys = 100,
                          .rate = rate,
                          .writes = static_cast<std::uint64_t>(seconds * static_cast<double>(rate))},
-                   how);
+                   settings);
     static_cast<void>(near.run());
     const double each_ns =
         static_cast<double>(near.scraped().cpu_ns) / static_cast<double>(near.scraped().scrapes);
     const auto others_ns = static_cast<double>(near.writing_cpu_ns() - near.scraped().cpu_ns);
     report(name).line("CPU per scrape", "us", each_ns / 1000);
-    report(name).line("CPU added by scrapes", "%", 100 * each_ns * how.scrapes * seconds / others_ns);
+    report(name).line("CPU added by scrapes", "%", 100 * each_ns * settings.scrapes * seconds / others_ns);
     report(name).line("size of a scrape", "B", static_cast<double>(near.scraped().bytes));
 }
 
-void measure_newcomer(std::size_t entries, const options& how) {
+void measure_newcomer(std::size_t entries, const options& settings) {
     const std::string name = "newcomer, " + grouped(entries) + " entries";
-    if (is_wanted(name, how)) {
-        near_side near(scene{.keys = entries, .is_newcomer = true}, how);
+    if (is_wanted(name, settings)) {
+        near_side near(scene{.keys = entries, .is_newcomer = true}, settings);
         static_cast<void>(near.run());
         report(name).line("fed", "s", near.board().fed_s);
     }
@@ -471,26 +471,26 @@ void measure_newcomer(std::size_t entries, const options& how) {
 } // namespace
 
 int main(int count, char** words) try {
-    const std::optional<options> how = read_options(std::span(words, static_cast<std::size_t>(count)));
-    if (!how) {
+    const std::optional<options> settings = read_options(std::span(words, static_cast<std::size_t>(count)));
+    if (!settings) {
         std::fprintf(
             stderr,
             "usage: phoenix_bench_delta [--cpu N] [--far-cpu N] [--driver auto|uring|asio] [--seconds S] "
             "[--only WORDS] [--scrapes PER_SECOND] [--protection none|authenticated|tls]\n");
         return 2;
     }
-    bench::pin_to(how->cpu);
+    bench::pin_to(settings->cpu);
     for (const std::size_t keys : {1, 100, 100'000}) {
-        measure_rate(keys, *how);
+        measure_rate(keys, *settings);
     }
     for (const std::size_t keys : {1, 100, 100'000}) {
         for (const std::uint64_t rate : {1'000, 10'000, 100'000}) {
-            measure_visible(keys, rate, *how);
+            measure_visible(keys, rate, *settings);
         }
     }
-    measure_newcomer(100'000, *how);
+    measure_newcomer(100'000, *settings);
     for (const std::uint64_t rate : {1'000, 100'000}) {
-        measure_scrapes(rate, *how);
+        measure_scrapes(rate, *settings);
     }
     return 0;
 } catch (const std::exception& error) {

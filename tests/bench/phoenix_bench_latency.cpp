@@ -80,8 +80,8 @@ private:
 };
 
 struct side {
-    side(const scene& what, unsigned cpu, const replication::node_options& how)
-        : loop(loop_options_of(what.loops, cpu)), node(loop, types(), how) {}
+    side(const scene& what, unsigned cpu, const replication::node_options& options)
+        : loop(loop_options_of(what.loops, cpu)), node(loop, types(), options) {}
 
     [[nodiscard]] static net::loop_options loop_options_of(const loop_setting& loops, unsigned cpu) {
         net::loop_options made;
@@ -102,11 +102,11 @@ struct side {
 };
 
 [[nodiscard]] replication::node_options node_of(std::uint64_t id) {
-    replication::node_options how;
-    how.id = id;
-    how.cluster = "bench";
-    how.secret = "the secret of a benchmark on loopback";
-    return how;
+    replication::node_options options;
+    options.id = id;
+    options.cluster = "bench";
+    options.secret = "the secret of a benchmark on loopback";
+    return options;
 }
 
 /// The writes rotate among this many keys, so that a late write is not hidden by the next one.
@@ -115,10 +115,10 @@ constexpr std::size_t keys = 1000;
 /// The key of the write that ends a scene.
 constexpr std::string_view last_key = "last";
 
-void watch(blackboard& board, const scene& what, const options& how) {
+void watch(blackboard& board, const scene& what, const options& settings) {
     replication::node_options dialling = node_of(2);
     dialling.peers = {"127.0.0.1:" + std::to_string(bench::wait_for_port(board.port))};
-    side far(what, how.far_cpu, dialling);
+    side far(what, settings.far_cpu, dialling);
     std::vector<double> times_us;
     times_us.reserve(what.writes);
     std::optional<cpu_meter> meter;
@@ -143,7 +143,7 @@ void write(replication::node& node, std::string_view key) {
 }
 
 net::task<> until_held(replication::node* node) {
-    const auto sent = co_await node->until_acknowledged(node->mark(), replication::level::others(1), 20s);
+    const auto sent = co_await node->until_acknowledged(node->mark(), replication::consistency_level::others(1), 20s);
     if (!sent) {
         throw std::runtime_error("the far side did not acknowledge all changes in time");
     }
@@ -170,13 +170,13 @@ net::task<double> write_all(side* near, const scene* what) {
     co_return share;
 }
 
-void measure(const std::string& name, const scene& what, const options& how) {
-    const percentiles back_to_back = bench::raw_round_trip(how, 0ns, 5000);
-    const percentiles paced = bench::raw_round_trip(how, what.interval, what.writes / 4 + 1);
-    bench::far_process<blackboard> far([&](blackboard& board) { watch(board, what, how); });
+void measure(const std::string& name, const scene& what, const options& settings) {
+    const percentiles back_to_back = bench::raw_round_trip(settings, 0ns, 5000);
+    const percentiles paced = bench::raw_round_trip(settings, what.interval, what.writes / 4 + 1);
+    bench::far_process<blackboard> far([&](blackboard& board) { watch(board, what, settings); });
     replication::node_options listening = node_of(1);
     listening.listen = net::endpoint::loopback_v4(0);
-    side near(what, how.cpu, listening);
+    side near(what, settings.cpu, listening);
     far.board().port = near.node.local_endpoint()->port();
     const double near_cpu_share = near.loop.run(write_all(&near, &what));
     far.wait_until([](const blackboard& board) { return board.is_done.load(); });
@@ -193,9 +193,9 @@ void measure(const std::string& name, const scene& what, const options& how) {
 } // namespace
 
 int main(int count, char** words) try {
-    const std::optional<options> how =
+    const std::optional<options> chosen_settings =
         bench::read_latency_options(std::span(words, static_cast<std::size_t>(count)));
-    if (!how) {
+    if (!chosen_settings) {
         std::fprintf(stderr,
                      "usage: phoenix_bench_latency --cpu N --far-cpu N [--seconds S] [--only WORDS]\n");
         return 2;
@@ -204,9 +204,9 @@ int main(int count, char** words) try {
         for (const loop_setting& loops : settings) {
             const std::string name = std::string(rate) + ", " + loops.name;
             const auto writes =
-                static_cast<std::size_t>(std::chrono::duration<double>(how->seconds) / interval);
-            if (name.find(how->only) != std::string::npos) {
-                measure(name, {loops, interval, std::max<std::size_t>(writes, 1)}, *how);
+                static_cast<std::size_t>(std::chrono::duration<double>(chosen_settings->seconds) / interval);
+            if (name.find(chosen_settings->only) != std::string::npos) {
+                measure(name, {loops, interval, std::max<std::size_t>(writes, 1)}, *chosen_settings);
             }
         }
     }

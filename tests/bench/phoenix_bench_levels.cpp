@@ -35,7 +35,7 @@ namespace {
 using namespace phoenix;
 using namespace std::chrono_literals;
 using replication::acknowledgements;
-using replication::level;
+using replication::consistency_level;
 
 constexpr std::uint64_t nodes = 3;
 constexpr net::nanoseconds patience = 20s;
@@ -59,8 +59,8 @@ constexpr std::array scenes{
 };
 
 struct side {
-    side(unsigned cpu, const replication::node_options& how)
-        : loop(pinned_to(cpu)), node(loop, types(), how) {}
+    side(unsigned cpu, const replication::node_options& options)
+        : loop(pinned_to(cpu)), node(loop, types(), options) {}
 
     [[nodiscard]] static net::loop_options pinned_to(unsigned cpu) {
         net::loop_options made;
@@ -88,7 +88,7 @@ net::task<> operate(replication::node* node, const scene* what) {
                       : node->open<crdt::grow_counter>("hits").change(increment, what->wanted, patience);
     const acknowledgements done = co_await std::move(pending);
     if (!done) {
-        throw std::runtime_error(std::string(what->name) + ": " + to_text(done));
+        throw std::runtime_error(std::string(what->name) + ": " + to_string(done));
     }
 }
 
@@ -115,8 +115,8 @@ net::task<bench::percentiles> time_operations(side* near, const scene* what, dou
     co_return bench::percentiles(std::move(times_us));
 }
 
-void measure(const scene& what, const bench::latency_options& how) {
-    const bench::percentiles raw = bench::raw_round_trip(how, 0ns, 5000);
+void measure(const scene& what, const bench::latency_options& options) {
+    const bench::percentiles raw = bench::raw_round_trip(options, 0ns, 5000);
     const bench::scratch_folder folder(what.wanted.is_durable(), nodes);
     replication::node_options next;
     next.cluster = "bench";
@@ -128,7 +128,7 @@ void measure(const scene& what, const bench::latency_options& how) {
     for (next.id = nodes; next.id > 1; --next.id) {
         next.directory = folder.of(next.id);
         auto& started = others.emplace_back([&](std::atomic<std::uint16_t>& port) {
-            side far(how.far_cpu, next);
+            side far(options.far_cpu, next);
             port = far.node.local_endpoint().value().port();
             far.loop.run(far.node.run());
         });
@@ -136,8 +136,8 @@ void measure(const scene& what, const bench::latency_options& how) {
         next.peers.push_back("127.0.0.1:" + std::to_string(started.board().load()));
     }
     next.directory = folder.of(next.id);
-    side near(how.cpu, next);
-    const bench::percentiles found = near.loop.run(time_operations(&near, &what, how.seconds));
+    side near(options.cpu, next);
+    const bench::percentiles found = near.loop.run(time_operations(&near, &what, options.seconds));
     const crdt::bench::report to{std::string(what.name)};
     to.line("p50", "us", found.p50_us, "raw round trip", raw.p50_us);
     to.line("p99", "us", found.p99_us, "raw round trip", raw.p99_us);
@@ -146,15 +146,15 @@ void measure(const scene& what, const bench::latency_options& how) {
 } // namespace
 
 int main(int count, char** words) try {
-    const auto how = bench::read_latency_options(std::span(words, static_cast<std::size_t>(count)));
-    if (!how) {
+    const auto options = bench::read_latency_options(std::span(words, static_cast<std::size_t>(count)));
+    if (!options) {
         std::fprintf(stderr,
                      "usage: phoenix_bench_levels --cpu N --far-cpu N [--seconds S] [--only WORDS]\n");
         return 2;
     }
     for (const scene& each : scenes) {
-        if (each.name.find(how->only) != std::string_view::npos) {
-            measure(each, *how);
+        if (each.name.find(options->only) != std::string_view::npos) {
+            measure(each, *options);
         }
     }
     return 0;

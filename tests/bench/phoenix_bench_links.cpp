@@ -98,12 +98,12 @@ struct blackboard {
     double fed_s = 0;
 };
 
-[[nodiscard]] replication::node_options node_of(std::uint64_t id, const options& how) {
+[[nodiscard]] replication::node_options node_of(std::uint64_t id, const options& settings) {
     replication::node_options made;
     made.id = id;
     made.cluster = "bench";
     made.secret = "the secret of a benchmark";
-    made.session.compression = *replication::link_compression_of(how.compression);
+    made.session.compression = *replication::link_compression_of(settings.compression);
     return made;
 }
 
@@ -159,20 +159,20 @@ constexpr std::array<std::string_view, 16> notes{"call",   "back",  "on",    "Mo
 
 // --- The far side, in a separate process.
 
-void run_far_side(blackboard& board, const options& how) {
-    bench::pin_to(how.far_cpu);
+void run_far_side(blackboard& board, const options& settings) {
+    bench::pin_to(settings.far_cpu);
     enter_network();
     board.stage = 1;
     while (board.stage < 2) {
         usleep(1000);
     }
-    set_up_device("far", "10.99.0.2", how.mbit);
+    set_up_device("far", "10.99.0.2", settings.mbit);
     while (board.stage < 3) {
         usleep(100);
     }
     const double begun = seconds_now();
     net::loop loop(quiet());
-    replication::node_options made = node_of(2, how);
+    replication::node_options made = node_of(2, settings);
     made.peers = {"10.99.0.1:" + std::to_string(port)};
     replication::node node(loop, types(), made);
     const auto watching = node.on_change([&](const replication::change&) {
@@ -187,11 +187,11 @@ void run_far_side(blackboard& board, const options& how) {
 /// The far side, with a link between its network namespace and that of this process.
 class linked_process : public bench::far_process<blackboard> {
 public:
-    explicit linked_process(const options& how)
-        : far_process([&](blackboard& board) { run_far_side(board, how); }) {
+    explicit linked_process(const options& settings)
+        : far_process([&](blackboard& board) { run_far_side(board, settings); }) {
         wait_until([](const blackboard& now) { return now.stage >= 1; });
         run_command("ip link add near type veth peer name far netns " + std::to_string(pid()));
-        set_up_device("near", "10.99.0.1", how.mbit);
+        set_up_device("near", "10.99.0.1", settings.mbit);
         board().stage = 2;
     }
 };
@@ -200,8 +200,8 @@ public:
 
 class near_side {
 public:
-    near_side(const options& how, bool is_join)
-        : how_(how), is_join_(is_join), far_(how), loop_(quiet()), node_(loop_, types(), listening(how)),
+    near_side(const options& settings, bool is_join)
+        : options_(settings), is_join_(is_join), far_(settings), loop_(quiet()), node_(loop_, types(), listening(settings)),
           values_(json_values(20'000)) {
         for (std::size_t number = 0; number < entries; ++number) {
             objects_.push_back(node_.open<text>(key_name(number)));
@@ -225,8 +225,8 @@ public:
     [[nodiscard]] const replication::link_status& link() const noexcept { return link_; }
 
 private:
-    static replication::node_options listening(const options& how) {
-        replication::node_options made = node_of(1, how);
+    static replication::node_options listening(const options& settings) {
+        replication::node_options made = node_of(1, settings);
         made.listen = {net::endpoint::parse("10.99.0.1:" + std::to_string(port))};
         return made;
     }
@@ -255,7 +255,7 @@ private:
     }
 
     net::task<> until_held(replication::write_mark mark) {
-        const auto sent = co_await node_.until_acknowledged(mark, replication::level::others(1), patience);
+        const auto sent = co_await node_.until_acknowledged(mark, replication::consistency_level::others(1), patience);
         if (!sent) {
             throw std::runtime_error("the far side did not acknowledge all changes in time");
         }
@@ -265,7 +265,7 @@ private:
         std::deque<replication::write_mark> under_way;
         const double begun = seconds_now();
         std::size_t written = 0;
-        while (seconds_now() - begun < how_.seconds) {
+        while (seconds_now() - begun < options_.seconds) {
             for (std::size_t i = 0; i < chunk; ++i) {
                 write(written++);
             }
@@ -281,7 +281,7 @@ private:
         written_a_second_ = static_cast<double>(written) / (seconds_now() - begun);
     }
 
-    const options how_;
+    const options options_;
     const bool is_join_;
     linked_process far_; // forks, so it must come before the loop
     net::loop loop_;
@@ -293,17 +293,17 @@ private:
     std::exception_ptr failure_;
 };
 
-void measure(const std::string& scene, const options& how) {
-    if (!how.only.empty() && how.only != scene) {
+void measure(const std::string& scene, const options& settings) {
+    if (!settings.only.empty() && settings.only != scene) {
         return;
     }
     const bool is_join = scene == "join";
-    near_side near(how, is_join);
+    near_side near(settings, is_join);
     const double result = near.run();
-    const crdt::bench::report out(scene + ", " + std::to_string(how.mbit) + " Mbit/s, " + how.compression);
+    const crdt::bench::report out(scene + ", " + std::to_string(settings.mbit) + " Mbit/s, " + settings.compression);
     out.line(is_join ? "fed" : "values applied", is_join ? "s" : "/s", result);
     out.line("sent", "MB", static_cast<double>(near.link().sent_bytes) / 1e6);
-    if (const replication::packing_figures& packing = near.link().packing; packing.raw_bytes > 0) {
+    if (const replication::compression_figures& packing = near.link().packing; packing.raw_bytes > 0) {
         out.line("compressed", "MB", static_cast<double>(packing.raw_bytes) / 1e6);
         out.line("ratio", "",
                  static_cast<double>(packing.raw_bytes) / static_cast<double>(packing.packed_bytes));
@@ -338,18 +338,18 @@ void measure(const std::string& scene, const options& how) {
 } // namespace
 
 int main(int count, char** words) try {
-    const std::optional<options> how = read_options(std::span(words, static_cast<std::size_t>(count)));
-    if (!how) {
+    const std::optional<options> settings = read_options(std::span(words, static_cast<std::size_t>(count)));
+    if (!settings) {
         std::fprintf(stderr,
                      "usage: phoenix_bench_links [--mbit N] [--compression auto|none|zlib|lz4|snappy|zstd] "
                      "[--only delta|join] [--seconds S] [--cpu N] [--far-cpu N]\n");
         return 2;
     }
-    bench::pin_to(how->cpu);
+    bench::pin_to(settings->cpu);
     for (const char* const scene : {"delta", "join"}) {
-        if (how->only.empty() || how->only == scene) {
+        if (settings->only.empty() || settings->only == scene) {
             enter_network();
-            measure(scene, *how);
+            measure(scene, *settings);
         }
     }
     return 0;

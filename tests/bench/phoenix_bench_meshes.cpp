@@ -77,16 +77,16 @@ private:
         types.add<set_type>("set");
         types.add<counter_type>("counter");
         types.add<map_type>("map");
-        replication::node_options how;
-        how.id = index + 1;
-        how.cluster = "bench";
-        how.secret = "the secret of a simulated cluster";
-        how.listen = net::endpoint::any_v4(7000);
-        how.delta = delta_;
+        replication::node_options options;
+        options.id = index + 1;
+        options.cluster = "bench";
+        options.secret = "the secret of a simulated cluster";
+        options.listen = net::endpoint::any_v4(7000);
+        options.delta = delta_;
         for (const std::size_t other : links_[index]) {
-            how.peers.push_back("10.0.0." + std::to_string(other + 1) + ":7000");
+            options.peers.push_back("10.0.0." + std::to_string(other + 1) + ":7000");
         }
-        replication::node self(machine.here(), std::move(types), how);
+        replication::node self(machine.here(), std::move(types), options);
         nodes_[index] = &self;
         co_await self.run();
     }
@@ -171,8 +171,8 @@ struct scene {
 void measure(const scene& what, const replication::delta_options& delta) {
     const traffic own = simulated_cluster(what.links, delta).run(what.events);
     const crdt::bench::report to(what.name);
-    const auto compare = [&](const char* rival, algorithm how) {
-        const traffic theirs = run_rival(how, what.links, what.events);
+    const auto compare = [&](const char* rival, algorithm method) {
+        const traffic theirs = run_rival(method, what.links, what.events);
         to.line("elements", "elements", static_cast<double>(own.elements), rival,
                 static_cast<double>(theirs.elements));
         to.line("bytes", "B", static_cast<double>(own.bytes), rival, static_cast<double>(theirs.bytes));
@@ -195,8 +195,8 @@ int main(int count, char** words) try {
             return true;
         }
         if (name == "--report-interval") {
-            delta.reports.interval = std::chrono::milliseconds(std::stoul(value));
-            delta.forward_delay = delta.reports.interval * 5 / 2;
+            delta.acks.interval = std::chrono::milliseconds(std::stoul(value));
+            delta.forward_delay = delta.acks.interval * 5 / 2;
             return true;
         }
         only = std::move(value);

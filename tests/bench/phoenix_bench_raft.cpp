@@ -124,12 +124,12 @@ private:
     raft::output out_;
 };
 
-void measure_core(const options& how) {
-    const std::size_t clients = how.clients != 0 ? how.clients : 1024;
+void measure_core(const options& settings) {
+    const std::size_t clients = settings.clients != 0 ? settings.clients : 1024;
     bare_group group;
     crdt::bench::stopwatch watch;
     const double from = crdt::bench::processor_time_ns();
-    while (crdt::bench::processor_time_ns() - from < how.seconds * 1e9) {
+    while (crdt::bench::processor_time_ns() - from < settings.seconds * 1e9) {
         constexpr std::size_t rounds = 50;
         watch.time(rounds * clients, [&] {
             for (std::size_t round = 0; round < rounds; ++round) {
@@ -236,14 +236,14 @@ net::task<> propose_until(raft::group* group, net::monotonic_time end, results* 
     }
 }
 
-net::task<> run_clients(net::scope& children, raft::group* group, const run_plan* how) {
+net::task<> run_clients(net::scope& children, raft::group* group, const run_plan* options) {
     net::loop& here = co_await net::this_loop();
     const net::monotonic_time began = here.now();
-    for (std::size_t client = 0; client < how->clients; ++client) {
-        children.spawn(propose_until(group, began + how->length, how->seen));
+    for (std::size_t client = 0; client < options->clients; ++client) {
+        children.spawn(propose_until(group, began + options->length, options->seen));
     }
     co_await children.join();
-    how->seen->took = here.now() - began;
+    options->seen->took = here.now() - began;
 }
 
 net::task<> found_with_all(raft::group* group) {
@@ -254,7 +254,7 @@ net::task<> found_with_all(raft::group* group) {
 }
 
 /// Creates idle groups, waits until their heartbeats stop, and measures the CPU time that they still use.
-net::task<> lead_idle(std::vector<raft::group>* groups, const run_plan* how) {
+net::task<> lead_idle(std::vector<raft::group>* groups, const run_plan* options) {
     for (raft::group& each : *groups) {
         co_await found_with_all(&each);
     }
@@ -262,81 +262,81 @@ net::task<> lead_idle(std::vector<raft::group>* groups, const run_plan* how) {
     net::loop& here = co_await net::this_loop();
     const net::monotonic_time began = here.now();
     const double from = crdt::bench::processor_time_ns();
-    co_await net::sleep_for(how->length);
+    co_await net::sleep_for(options->length);
     const double used = crdt::bench::processor_time_ns() - from;
     report("idle, " + std::to_string(groups->size()) + " groups")
         .line("processor time", "%", 100 * used / static_cast<double>((here.now() - began).count()));
 }
 
-net::task<> lead(raft::group* group, const run_plan* how) {
+net::task<> lead(raft::group* group, const run_plan* options) {
     co_await found_with_all(group);
     co_await net::with_scope(&fill_map, group);
-    if (!how->directory.empty()) {
+    if (!options->directory.empty()) {
         // New members allocate the spare files of their journals in the background, which keeps the disk busy.
         co_await net::sleep_for(1s);
     }
-    co_await net::with_scope(&run_clients, group, how);
+    co_await net::with_scope(&run_clients, group, options);
 }
 
 net::task<> serve(net::scope& children, replication::node* self, raft::raft_service* service,
-                  raft::group* group, std::vector<raft::group>* idle, const run_plan* how) {
+                  raft::group* group, std::vector<raft::group>* idle, const run_plan* options) {
     children.spawn(service->run());
     children.spawn(self->run());
-    if (how->id == 1 && how->idle > 0) {
-        co_await lead_idle(idle, how);
-    } else if (how->clients > 0) {
-        co_await lead(group, how);
+    if (options->id == 1 && options->idle > 0) {
+        co_await lead_idle(idle, options);
+    } else if (options->clients > 0) {
+        co_await lead(group, options);
     } else {
         co_await children.join();
     }
 }
 
-void run_node(const run_plan& how) {
+void run_node(const run_plan& settings) {
     net::loop_options quiet;
     quiet.log.level = net::log_level::error;
     net::loop here(quiet);
     replication::node_options options;
-    options.id = how.id;
+    options.id = settings.id;
     options.cluster = "bench";
     options.secret = "a secret for benchmarks only";
     options.life.handover_max = 10ms;
     for (std::uint64_t id = 1; id <= nodes; ++id) {
-        options.peers.push_back("127.0.0.1:" + std::to_string(how.first_port + id));
+        options.peers.push_back("127.0.0.1:" + std::to_string(settings.first_port + id));
     }
-    options.listen = net::endpoint::parse(options.peers[how.id - 1]);
+    options.listen = net::endpoint::parse(options.peers[settings.id - 1]);
     key_value_map state;
     raft::service_options groups;
-    groups.directory = how.directory;
-    raft::raft_service service(here, how.id, groups);
+    groups.directory = settings.directory;
+    raft::raft_service service(here, settings.id, groups);
     raft::group group = service.open("bench", state);
-    std::deque<key_value_map> idle_states(how.idle);
+    std::deque<key_value_map> idle_states(settings.idle);
     std::vector<raft::group> idle;
     for (key_value_map& each : idle_states) {
         idle.push_back(service.open("idle" + std::to_string(idle.size()), each));
     }
     replication::node self(here, {}, options);
     self.add(service);
-    here.run(net::with_scope(&serve, &self, &service, &group, &idle, &how));
+    here.run(net::with_scope(&serve, &self, &service, &group, &idle, &settings));
 }
 
-void measure_idle(const options& how) {
+void measure_idle(const options& settings) {
     constexpr std::size_t groups = 1000;
     const auto first_port = static_cast<std::uint16_t>(30'000 + getpid() % 2'000);
     std::deque<bench::far_process<board>> others;
     for (std::uint64_t id = 2; id <= nodes; ++id) {
         others.emplace_back([&](board&) {
-            bench::pin_to(how.far_cpu);
+            bench::pin_to(settings.far_cpu);
             run_node({.id = id, .first_port = first_port, .idle = groups});
         });
     }
-    const std::chrono::duration<double> length(how.seconds);
+    const std::chrono::duration<double> length(settings.seconds);
     run_node({.id = 1,
               .first_port = first_port,
               .idle = groups,
               .length = std::chrono::duration_cast<net::nanoseconds>(length)});
 }
 
-void measure_group(const options& how, bool has_disk, std::size_t clients) {
+void measure_group(const options& settings, bool has_disk, std::size_t clients) {
     const bench::scratch_folder folder(has_disk, nodes);
     // Each run uses new ports, since those of the previous group may still be in use.
     static auto first_port = static_cast<std::uint16_t>(10'000 + getpid() % 5'000 * 4);
@@ -344,7 +344,7 @@ void measure_group(const options& how, bool has_disk, std::size_t clients) {
     std::deque<bench::far_process<board>> others;
     for (std::uint64_t id = 2; id <= nodes; ++id) {
         others.emplace_back([&](board&) {
-            bench::pin_to(how.far_cpu);
+            bench::pin_to(settings.far_cpu);
             run_node({.id = id, .first_port = first_port, .directory = folder.of(id)});
         });
     }
@@ -354,12 +354,12 @@ void measure_group(const options& how, bool has_disk, std::size_t clients) {
          .first_port = first_port,
          .directory = folder.of(1),
          .clients = clients,
-         .length = std::chrono::duration_cast<net::nanoseconds>(std::chrono::duration<double>(how.seconds)),
+         .length = std::chrono::duration_cast<net::nanoseconds>(std::chrono::duration<double>(settings.seconds)),
          .seen = &seen});
     std::ranges::sort(seen.times);
     const auto percentile = [&](double share) {
-        const auto place = static_cast<std::size_t>(static_cast<double>(seen.times.size()) * share);
-        return static_cast<double>(seen.times[std::min(place, seen.times.size() - 1)].count()) / 1000;
+        const auto index = static_cast<std::size_t>(static_cast<double>(seen.times.size()) * share);
+        return static_cast<double>(seen.times[std::min(index, seen.times.size() - 1)].count()) / 1000;
     };
     const report to(std::string(has_disk ? "disk" : "memory") + ", " + std::to_string(clients) + " clients");
     to.line("rate", "commits/s",
@@ -393,25 +393,25 @@ void measure_group(const options& how, bool has_disk, std::size_t clients) {
 } // namespace
 
 int main(int count, char** words) try {
-    const std::optional<options> how = read_options(std::span(words, static_cast<std::size_t>(count)));
-    if (!how) {
+    const std::optional<options> settings = read_options(std::span(words, static_cast<std::size_t>(count)));
+    if (!settings) {
         std::fprintf(
             stderr,
             "usage: phoenix_bench_raft [--only core|memory|disk|idle] [--clients N] [--seconds S] [--cpu N] "
             "[--far-cpu N]\n");
         return 2;
     }
-    bench::pin_to(how->cpu);
-    if (how->only.empty() || how->only == "core") {
-        measure_core(*how);
+    bench::pin_to(settings->cpu);
+    if (settings->only.empty() || settings->only == "core") {
+        measure_core(*settings);
     }
-    if (how->only.empty() || how->only == "idle") {
-        measure_idle(*how);
+    if (settings->only.empty() || settings->only == "idle") {
+        measure_idle(*settings);
     }
     for (const std::string_view kind : {"memory", "disk"}) {
         for (const std::size_t clients : {1, 16, 64, 256, 1024}) {
-            if ((how->only.empty() || how->only == kind) && (how->clients == 0 || how->clients == clients)) {
-                measure_group(*how, kind == "disk", clients);
+            if ((settings->only.empty() || settings->only == kind) && (settings->clients == 0 || settings->clients == clients)) {
+                measure_group(*settings, kind == "disk", clients);
             }
         }
     }

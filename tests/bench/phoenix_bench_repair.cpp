@@ -55,8 +55,8 @@ struct side {
     std::uint64_t writes = 0;
 };
 
-void copy(const side& from, side& to, std::size_t place) {
-    const replication::stored_object& object = from.objects.at(place);
+void copy(const side& from, side& to, std::size_t index) {
+    const replication::stored_object& object = from.objects.at(index);
     crdt::byte_writer state;
     object.write_state(state);
     (void)to.objects.join_state(object.type().id(), object.key(), state.bytes());
@@ -97,9 +97,9 @@ cost find_differences(replication::state_index& ours, replication::state_index& 
 std::vector<bench::set_id> ids_of(const side& from) {
     std::vector<bench::set_id> ids;
     const crdt::keyed_hash hash({});
-    for (std::size_t place = 0; place < from.objects.places(); ++place) {
-        const std::array<std::uint64_t, 2> parts{from.index.name(place).value(),
-                                                 from.index.state(place).value()};
+    for (std::size_t index = 0; index < from.objects.indices(); ++index) {
+        const std::array<std::uint64_t, 2> parts{from.index.name(index).value(),
+                                                 from.index.state(index).value()};
         const crdt::hash128 first = hash(std::as_bytes(std::span(parts)));
         ids.push_back({first.high, first.low, parts[0], parts[1]});
     }
@@ -124,10 +124,10 @@ cost find_by_ranges(const side& ours, const side& theirs) {
 }
 
 void measure(side& ours, side& theirs, std::size_t keys, std::size_t differing) {
-    const std::size_t places = ours.objects.places();
+    const std::size_t indices = ours.objects.indices();
     for (std::size_t number = 0; number < differing; ++number) {
         if (number % 2 == 0) {
-            ours.write("new " + std::to_string(places + number));
+            ours.write("new " + std::to_string(indices + number));
         } else {
             ours.write(std::to_string(number * 7919 % keys));
         }
@@ -149,9 +149,9 @@ void measure(side& ours, side& theirs, std::size_t keys, std::size_t differing) 
     to.line("round trips, the tree alone", "", by_tree.round_trips, rival.data(), by_ranges.round_trips);
     to.line("CPU of both sides, the tree alone", "us", by_tree.cpu_us, rival.data(), by_ranges.cpu_us);
 
-    for (std::size_t place = 0; place < ours.objects.places(); ++place) {
-        if (ours.index.state(place) != theirs.index.state_of(ours.index.name(place))) {
-            copy(ours, theirs, place);
+    for (std::size_t index = 0; index < ours.objects.indices(); ++index) {
+        if (ours.index.state(index) != theirs.index.state_of(ours.index.name(index))) {
+            copy(ours, theirs, index);
         }
     }
 }
@@ -160,7 +160,7 @@ void measure(side& ours, side& theirs, std::size_t keys, std::size_t differing) 
 class linked_pair {
 public:
     linked_pair(object_store& first, object_store& second)
-        : machines_{replication::delta_machine(first, how()), replication::delta_machine(second, how())} {}
+        : machines_{replication::replicator(first, options()), replication::replicator(second, options())} {}
 
     /// Links the nodes until both have everything. Returns the number of bytes that they have sent.
     double synchronize() {
@@ -197,14 +197,14 @@ public:
 
 private:
     /// Returns options with a delta buffer too small to hold all the changes that a disconnected node misses.
-    [[nodiscard]] static replication::delta_options how() {
+    [[nodiscard]] static replication::delta_options options() {
         replication::delta_options made;
         made.frames.frame_bytes_max = 128 * 1024;
         made.buffer_bytes_max = made.frames.frame_bytes_max;
         return made;
     }
 
-    std::array<replication::delta_machine, 2> machines_;
+    std::array<replication::replicator, 2> machines_;
     net::monotonic_time now_{std::chrono::seconds(1)};
     std::uint64_t links_ = 0;
 };

@@ -36,24 +36,24 @@ namespace {
 using namespace phoenix;
 using namespace std::chrono_literals;
 namespace raft = replication::raft;
-namespace state = replication::state;
-using replication::level;
-using state::policy;
+namespace agents = replication::agents;
+using replication::consistency_level;
+using agents::policy;
 
 const std::string key = "bench.value/7";
 const std::string text = "twelve bytes";
 const std::span<const std::byte> text_bytes = std::as_bytes(std::span(text));
 
 struct in_memory {
-    state::field<std::string> local{policy::local.with_factor(1)};
-    state::field<state::counter> count{policy::crdt.with_factor(1)};
-    state::field<std::string> shared{policy::crdt.with_factor(1)};
-    state::field<std::string> cached{policy::cache.with_factor(1)};
-    state::field<std::string> agreed{policy::consensus.with_factor(1)};
+    agents::field<std::string> local{policy::local.with_factor(1)};
+    agents::field<agents::counter> count{policy::crdt.with_factor(1)};
+    agents::field<std::string> shared{policy::crdt.with_factor(1)};
+    agents::field<std::string> cached{policy::cache.with_factor(1)};
+    agents::field<std::string> agreed{policy::consensus.with_factor(1)};
 };
 
 struct on_disk {
-    state::field<state::counter> count{policy::persistent.with_factor(1)};
+    agents::field<agents::counter> count{policy::persistent.with_factor(1)};
 };
 
 class text_machine final : public raft::state_machine {
@@ -70,14 +70,14 @@ class text_machine final : public raft::state_machine {
 };
 
 [[nodiscard]] replication::node_options alone(std::string directory) {
-    replication::node_options how;
-    how.id = 1;
-    how.cluster = "bench";
-    how.secret = "the secret of a benchmark without links";
-    how.members = {1};
-    how.directory = std::move(directory);
-    how.life.loading.links_max_beside_open = 10ms;
-    return how;
+    replication::node_options options;
+    options.id = 1;
+    options.cluster = "bench";
+    options.secret = "the secret of a benchmark without links";
+    options.members = {1};
+    options.directory = std::move(directory);
+    options.life.loading.links_max_beside_open = 10ms;
+    return options;
 }
 
 /// Both sides of the comparison.
@@ -90,8 +90,8 @@ struct sides {
         bare.add(groups);
     }
 
-    [[nodiscard]] static state::schema kinds(bool has_disk) {
-        state::schema made;
+    [[nodiscard]] static agents::schema kinds(bool has_disk) {
+        agents::schema made;
         made.add<in_memory>("bench");
         return has_disk ? made.add<on_disk>("disk") : made;
     }
@@ -105,9 +105,9 @@ struct sides {
 
     const bench::scratch_folder folder;
     replication::state_node fields;
-    state::agent<in_memory> memory;
+    agents::agent<in_memory> memory;
     boost::unordered_flat_map<std::string, std::string> map;
-    state::cache_service cache;
+    agents::cache_service cache;
     text_machine machine;
     raft::raft_service groups;
     raft::group group;
@@ -126,11 +126,11 @@ constexpr auto increment = [](auto counter) {
 
 // --- The work. Each function does `count` operations.
 
-template <state::field<std::string> in_memory::* Member>
+template <agents::field<std::string> in_memory::* Member>
 net::task<> set_field(sides* all, int count) {
-    state::field<std::string>& target = all->memory.*Member;
+    agents::field<std::string>& target = all->memory.*Member;
     while (count-- > 0) {
-        const state::update_result done = co_await target.set(text);
+        const agents::update_result done = co_await target.set(text);
         expect(static_cast<bool>(done));
     }
 }
@@ -144,7 +144,7 @@ net::task<> insert_into_map(sides* all, int count) {
 
 net::task<> increment_field(sides* all, int count) {
     while (count-- > 0) {
-        const state::update_result done = co_await all->memory.count.update(increment);
+        const agents::update_result done = co_await all->memory.count.update(increment);
         expect(static_cast<bool>(done));
     }
 }
@@ -182,7 +182,7 @@ net::task<> find_in_cache(sides* all, int count) {
 net::task<> put_into_cache(sides* all, int count) {
     while (count-- > 0) {
         std::vector<std::byte> value(text_bytes.begin(), text_bytes.end());
-        const state::update_result done = co_await all->cache.put(key, std::move(value), 0s, 5s);
+        const agents::update_result done = co_await all->cache.put(key, std::move(value), 0s, 5s);
         expect(static_cast<bool>(done));
     }
 }
@@ -195,8 +195,8 @@ net::task<> commit(sides* all, int count) {
     }
 }
 
-net::task<> increment_field_durably(state::agent<on_disk>* agent) {
-    const state::update_result done = co_await agent->count.update(increment);
+net::task<> increment_field_durably(agents::agent<on_disk>* agent) {
+    const agents::update_result done = co_await agent->count.update(increment);
     expect(static_cast<bool>(done));
 }
 
@@ -215,7 +215,7 @@ net::task<> write_together(net::scope& children, net::task<> (*write)(Handle*), 
 }
 
 net::task<> journal_fields(sides* all, int count) {
-    return net::with_scope(&write_together<state::agent<on_disk>>, &increment_field_durably,
+    return net::with_scope(&write_together<agents::agent<on_disk>>, &increment_field_durably,
                            all->fields.open<on_disk>("7"), count);
 }
 

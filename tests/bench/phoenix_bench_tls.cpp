@@ -432,28 +432,28 @@ struct trial {
     int server_cpu;
 };
 
-void measure(const std::string& name, const trial& how) {
-    const auto measured = std::span(variants).first(variants.size() - (how.what.is_echoed ? 0 : 1));
+void measure(const std::string& name, const trial& options) {
+    const auto measured = std::span(variants).first(variants.size() - (options.what.is_echoed ? 0 : 1));
     std::deque<time_slices> times;
     // An exception in a thread ends the program, since the other threads would wait for their turns forever.
     std::vector<std::jthread> threads;
     for (const variant& each : measured) {
         const std::array<int, 2> ends = connected_sockets();
         // A new thread inherits the CPU.
-        pin_thread(how.server_cpu);
-        threads.emplace_back(each.serve, side{how.what, how.credentials, ends[1], nullptr});
-        pin_thread(how.client_cpu);
+        pin_thread(options.server_cpu);
+        threads.emplace_back(each.serve, side{options.what, options.credentials, ends[1], nullptr});
+        pin_thread(options.client_cpu);
         threads.emplace_back(
-            each.send, side{how.what, how.credentials, ends[0], &times.emplace_back(how.what, how.time)});
+            each.send, side{options.what, options.credentials, ends[0], &times.emplace_back(options.what, options.time)});
     }
     for (std::size_t at = 0; at < times.size(); ++at) {
         times[at].precede(times[(at + 1) % times.size()]);
     }
     times.front().give_turn();
     threads.clear();
-    const double units = how.what.is_echoed ? 1 : static_cast<double>(how.what.message_bytes) / 1e6;
+    const double units = options.what.is_echoed ? 1 : static_cast<double>(options.what.message_bytes) / 1e6;
     for (std::size_t at = 0; at < times.size(); ++at) {
-        print_line(name, measured[at].label, how.what.unit, times[at].messages_per_second() * units);
+        print_line(name, measured[at].label, options.what.unit, times[at].messages_per_second() * units);
     }
 }
 

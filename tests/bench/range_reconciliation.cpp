@@ -24,7 +24,7 @@ enum class mode : std::uint8_t { skip, fingerprint, list };
 /// bytes of the bound are omitted.
 class range_reconciliation::writer {
 public:
-    void range(const set_id& end, mode how) {
+    void range(const set_id& end, mode kind) {
         // In the Negentropy protocol, each bound begins with a timestamp. Here they are all equal, so one byte will do.
         put_byte(0);
         std::size_t length = 0;
@@ -38,7 +38,7 @@ public:
         }
         put_byte(static_cast<std::uint8_t>(end == infinity ? 0xff : length));
         out.insert(out.end(), bytes.begin(), bytes.begin() + static_cast<std::ptrdiff_t>(length));
-        put_byte(static_cast<std::uint8_t>(how));
+        put_byte(static_cast<std::uint8_t>(kind));
     }
 
     template <class Value>
@@ -164,12 +164,12 @@ range_reconciliation::message range_reconciliation::answer(const message& receiv
         }
     };
     while (!in.is_at_end()) {
-        const auto [end, how] = in.range();
+        const auto [end, options] = in.range();
         const std::size_t to = position(end);
-        if (how == mode::fingerprint && in.take<std::array<std::uint64_t, 2>>() != fingerprint(from, to)) {
+        if (options == mode::fingerprint && in.take<std::array<std::uint64_t, 2>>() != fingerprint(from, to)) {
             describe_skipped();
             describe(from, to, end, out);
-        } else if (how == mode::list) {
+        } else if (options == mode::list) {
             std::vector<set_id> theirs(in.byte());
             std::ranges::generate(theirs, [&] { return in.take<set_id>(); });
             if (is_initiator_) {

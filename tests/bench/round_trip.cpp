@@ -98,12 +98,12 @@ std::uint16_t wait_for_port(const std::atomic<std::uint16_t>& port) {
     return port;
 }
 
-percentiles raw_round_trip(const latency_options& how, net::nanoseconds interval, std::size_t count) {
+percentiles raw_round_trip(const latency_options& options, net::nanoseconds interval, std::size_t count) {
     far_process<std::atomic<std::uint16_t>> far([&](const std::atomic<std::uint16_t>& port) {
-        const net::cpu_pin pinned(how.far_cpu);
+        const net::cpu_pin pinned(options.far_cpu);
         echo(port);
     });
-    const net::cpu_pin pinned(how.cpu);
+    const net::cpu_pin pinned(options.cpu);
     const owned_fd door(checked(::socket(AF_INET, SOCK_STREAM, 0), "socket"));
     const net::endpoint any_port = net::endpoint::loopback_v4(0);
     checked(::bind(door.get(), any_port.data(), any_port.size()), "bind");

@@ -45,7 +45,7 @@ struct percentiles {
 
 /// Returns the round trips of `count` messages of 64 bytes between blocking sockets on the two CPUs, with a pause of
 /// `interval` before each. Forks, so call it while no net::loop exists.
-[[nodiscard]] percentiles raw_round_trip(const latency_options& how, net::nanoseconds interval,
+[[nodiscard]] percentiles raw_round_trip(const latency_options& options, net::nanoseconds interval,
                                          std::size_t count);
 
 } // namespace phoenix::bench

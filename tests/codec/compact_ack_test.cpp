@@ -1,4 +1,4 @@
-// A `compact_report` restores every report exactly, and refuses everything that a `report` refuses.
+// A `compact_ack` restores every report exactly, and refuses everything that a `report` refuses.
 #include <phoenix/codec/compact_ack.hpp>
 #include <phoenix/codec/error.hpp>
 
@@ -12,14 +12,14 @@
 
 namespace phoenix::codec {
 
-BOOST_AUTO_TEST_SUITE(compact_report_test)
+BOOST_AUTO_TEST_SUITE(compact_ack_test)
 
 namespace {
 
 /// Returns the message with which a new connection refuses these bytes; empty if it accepts them.
 std::string why_refused(const std::vector<unsigned char>& payload, const limits& bounds = {}) {
     try {
-        static_cast<void>(report_expander().expand(std::as_bytes(std::span(payload)), bounds));
+        static_cast<void>(ack_expander().expand(std::as_bytes(std::span(payload)), bounds));
         return {};
     } catch (const std::system_error& e) {
         return e.what();
@@ -30,13 +30,13 @@ std::string why_refused(const std::vector<unsigned char>& payload, const limits&
 
 BOOST_AUTO_TEST_CASE(random_reports_are_restored_even_after_all_slots_are_taken) {
     testing::random_frames from(1);
-    report_compactor compactor;
-    report_expander expander;
+    ack_compactor compactor;
+    ack_expander expander;
     for (std::uint64_t round = 0; round < 100; ++round) {
         report sent = testing::some<report>(from);
         if (round == 50) {
             sent.peers = {{.about = {1, 1}}};
-            for (std::uint64_t node = 1; node <= report_slots_max; ++node) {
+            for (std::uint64_t node = 1; node <= ack_slots_max; ++node) {
                 sent.peers[0].has.push_back({{node, 7}, node});
             }
         }
@@ -51,13 +51,13 @@ BOOST_AUTO_TEST_CASE(random_reports_are_restored_even_after_all_slots_are_taken)
 BOOST_AUTO_TEST_CASE(a_relayed_row_with_known_identities_and_times_takes_four_bytes) {
     constexpr std::uint64_t now_us = 1'700'000'000'000'000;
     report sent{.peers = {{.about = {1, now_us}, .has = {{{2, now_us}, 5}}, .joined_us = now_us}}};
-    report_compactor compactor;
+    ack_compactor compactor;
     const frame first = compactor.compact(sent, {});
     sent.peers[0].has[0].number = 6;
     const frame second = compactor.compact(sent, {});
     BOOST_TEST(second.payload().size() == 1U + 4U);
     // Without the first frame, the second is refused rather than misread.
-    BOOST_CHECK_THROW(static_cast<void>(report_expander().expand(second.payload(), {})), std::system_error);
+    BOOST_CHECK_THROW(static_cast<void>(ack_expander().expand(second.payload(), {})), std::system_error);
 }
 
 BOOST_AUTO_TEST_CASE(an_invalid_compact_report_is_refused) {
@@ -70,21 +70,21 @@ BOOST_AUTO_TEST_CASE(an_invalid_compact_report_is_refused) {
     BOOST_TEST(why_refused({32, 1, 5, 6, 8, 2, 9}) == "");
     refuses("more bytes", {32, 1, 5, 6, 8, 2});
     refuses("the end of the payload", {32, 1, 5, 6, 8, 2, 9, 0});
-    refuses("compact_report.has", {32, 1, 5, 6, 8, 2, 0});
-    refuses("compact_report.has", {32, 1, 5, 6, 16, 2, 9, 2, 9});
+    refuses("compact_ack.has", {32, 1, 5, 6, 8, 2, 0});
+    refuses("compact_ack.has", {32, 1, 5, 6, 16, 2, 9, 2, 9});
     refuses("a slot below 1", {32, 1, 5, 6, 8, 4, 9});
     refuses("the new slot 0", {32, 3, 5, 6, 0});
     refuses("ascending identities", {64, 1, 5, 6, 0, 2, 0});
-    refuses("compact_report.times", {32, 1, 5, 6, 3});
-    refuses("compact_report.neighbours", {32, 1, 5, 6, 4, 2, 8, 7});
-    refuses("compact_report.phase", {3});
+    refuses("compact_ack.times", {32, 1, 5, 6, 3});
+    refuses("compact_ack.neighbours", {32, 1, 5, 6, 4, 2, 8, 7});
+    refuses("compact_ack.phase", {3});
     refuses("32 bits", {16, 1, 255, 255, 255, 255, 16});
     refuses("64 bits", {255, 255, 255, 255, 255, 255, 255, 255, 255, 2});
     // Counts are checked before memory is taken.
-    refuses("compact_report.about", {224, 255, 255, 255, 255, 127});
-    refuses("compact_report.has", {32, 1, 5, 6, 248, 255, 255, 255, 255, 127});
-    refuses("compact_report.neighbours", {32, 1, 5, 6, 4, 255, 255, 255, 255, 255, 127});
-    refuses("compact_report.has", {64, 1, 5, 6, 8, 2, 9, 3, 6, 6, 8, 2, 9}, {.vector_entries_max = 1});
+    refuses("compact_ack.about", {224, 255, 255, 255, 255, 127});
+    refuses("compact_ack.has", {32, 1, 5, 6, 248, 255, 255, 255, 255, 127});
+    refuses("compact_ack.neighbours", {32, 1, 5, 6, 4, 255, 255, 255, 255, 255, 127});
+    refuses("compact_ack.has", {64, 1, 5, 6, 8, 2, 9, 3, 6, 6, 8, 2, 9}, {.vector_entries_max = 1});
 }
 
 BOOST_AUTO_TEST_SUITE_END()

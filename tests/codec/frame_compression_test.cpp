@@ -17,7 +17,7 @@
 
 namespace phoenix::codec {
 
-BOOST_AUTO_TEST_SUITE(packing_test)
+BOOST_AUTO_TEST_SUITE(frame_compression_test)
 
 namespace {
 
@@ -62,7 +62,7 @@ constexpr std::uint32_t window = 64 * 1024;
 
 /// Returns a block of random size that contains random bytes, a single repeated byte, or JSON.
 [[nodiscard]] std::vector<std::byte> some_block(random_source& from) {
-    const std::size_t size = 1 + from.below(from.coin() ? 400 : packed_bytes_max);
+    const std::size_t size = 1 + from.below(from.coin() ? 400 : compressed_block_max);
     if (from.below(3) == 0) {
         return from.bytes(size);
     }
@@ -84,7 +84,7 @@ constexpr std::uint32_t window = 64 * 1024;
 [[nodiscard]] std::string refusal_of(errc expected, std::span<const std::byte> stream) {
     return refusal(expected, [&] {
         frame_reader reader(limits{});
-        unpacker inner(limits{}, window);
+        frame_decompressor inner(limits{}, window);
         reader.feed(stream, [&](const received_frame& received) {
             inner.unpack(received);
             while (inner.next()) {
@@ -100,7 +100,7 @@ BOOST_AUTO_TEST_CASE(every_stream_of_blocks_is_restored) {
     for (const compression method : methods()) {
         for (std::size_t left = case_count(20); left > 0; --left) {
             // The receiver may have a larger window than the sender uses.
-            const auto ours = static_cast<std::uint32_t>(packing_window_min << from.below(9));
+            const auto ours = static_cast<std::uint32_t>(compression_window_min << from.below(9));
             const auto theirs = static_cast<std::uint32_t>(ours << from.below(3));
             const auto out = make_compressor(method, ours);
             const auto in = make_decompressor(method, theirs);
@@ -130,7 +130,7 @@ BOOST_AUTO_TEST_CASE(small_blocks_compress_better_if_they_share_a_window) {
             alone += compressed(*make_compressor(method, window), value).size();
             shared += compressed(*stream, value).size();
         }
-        BOOST_TEST_MESSAGE(to_text(method) << ": " << raw << " bytes, compressed one by one " << alone
+        BOOST_TEST_MESSAGE(to_string(method) << ": " << raw << " bytes, compressed one by one " << alone
                                            << ", as a stream " << shared);
         if (method != compression::snappy) {
             BOOST_TEST(2 * shared < raw);
@@ -152,11 +152,11 @@ BOOST_AUTO_TEST_CASE(frames_are_restored_no_matter_how_the_stream_is_cut_into_pa
             }
             const auto with = make_compressor(method, window);
             frame_reader outer(limits{});
-            unpacker inner(limits{}, window);
+            frame_decompressor inner(limits{}, window);
             std::vector<frame> arrived;
             for (std::size_t at = 0; at < stream.size();) {
                 const std::size_t size =
-                    std::min(stream.size() - at, 8 * (1 + from.below(packed_bytes_max / 8)));
+                    std::min(stream.size() - at, 8 * (1 + from.below(compressed_block_max / 8)));
                 const frame packed = pack(*with, method, std::span(stream).subspan(at, size));
                 at += size;
                 outer.feed(packed.bytes(), [&](const received_frame& received) {
@@ -189,10 +189,10 @@ BOOST_AUTO_TEST_CASE(lengths_compress_better_than_end_positions) {
              {fill().finish({.origin = {1, 1}, .first = 1, .last = 1}), fill().finish(1, 1)}) {
             const frame plain = pack(*make_compressor(method, window), method, sent.bytes());
             const frame packed = pack(*make_compressor(method, window), method, compressible(sent).bytes());
-            BOOST_TEST_MESSAGE(to_text(method)
+            BOOST_TEST_MESSAGE(to_string(method)
                                << ": " << packed.bytes().size() << " of " << plain.bytes().size());
-            BOOST_TEST(packed.bytes().size() < plain.bytes().size() * 3 / 4, to_text(method));
-            unpacker inner(limits{}, window);
+            BOOST_TEST(packed.bytes().size() < plain.bytes().size() * 3 / 4, to_string(method));
+            frame_decompressor inner(limits{}, window);
             inner.unpack(packed);
             BOOST_TEST(std::ranges::equal(inner.next().value().bytes(), sent.bytes()));
         }
@@ -207,7 +207,7 @@ BOOST_AUTO_TEST_CASE(a_damaged_batch_is_unpacked_as_it_was_sent) {
     }
     const frame whole = entries.finish({.origin = {1, 1}, .first = 1, .last = 1});
     const auto with = make_compressor(compression::zlib, window);
-    unpacker inner(limits{}, window);
+    frame_decompressor inner(limits{}, window);
     // Overwrite offsets with small numbers, so that the batch's columns overlap each other or the FlatBuffers table.
     for (std::size_t at = 0; at < 160; at += 4) {
         for (std::size_t number = 0; number < 256; number += 4) {
@@ -228,14 +228,14 @@ BOOST_AUTO_TEST_CASE(packing_does_not_hide_a_bit_that_flipped_in_the_memory_of_a
     entries.add(7, bytes_of("basket"), bytes_of(std::string(1000, 'x')));
     const frame sent = entries.finish({.origin = {1, 1}, .first = 1, .last = 1});
     const_cast<std::byte&>(sent.payload()[500]) ^= std::byte{1};
-    unpacker inner(limits{}, window);
+    frame_decompressor inner(limits{}, window);
     inner.unpack(
         pack(*make_compressor(compression::zlib, window), compression::zlib, compressible(sent).bytes()));
     (void)refusal(errc::bad_checksum, [&] { (void)inner.next(); });
 }
 
 BOOST_AUTO_TEST_CASE(a_change_of_method_begins_a_new_stream) {
-    unpacker inner(limits{}, window);
+    frame_decompressor inner(limits{}, window);
     std::uint64_t token = 0;
     for (int round = 0; round < 3; ++round) {
         for (const compression method : methods()) {
@@ -251,14 +251,14 @@ BOOST_AUTO_TEST_CASE(a_change_of_method_begins_a_new_stream) {
 
 BOOST_AUTO_TEST_CASE(trap_decompression_bomb) {
     // The frame contains a large block of zeros, but its header announces only 8 uncompressed bytes.
-    const std::vector<std::byte> zeros(packed_bytes_max);
+    const std::vector<std::byte> zeros(compressed_block_max);
     for (const compression method : methods()) {
         const frame bomb = pack(*make_compressor(method, window), method, zeros);
         const auto small = with_header(bomb, [](frame_header& header) { header.raw_length = 8; });
         (void)take_largest_allocation();
         (void)refusal_of(errc::bad_compression, small);
         // The largest allocation is the decompressor's window, whose size does not depend on the block.
-        BOOST_TEST(take_largest_allocation() <= window + 2 * packed_bytes_max);
+        BOOST_TEST(take_largest_allocation() <= window + 2 * compressed_block_max);
 
         // Impossible sizes and compression ratios are refused before any payload arrives.
         const auto header_refusal = [&](errc expected, void (*change)(frame_header&)) {
@@ -271,13 +271,13 @@ BOOST_AUTO_TEST_CASE(trap_decompression_bomb) {
         BOOST_TEST(says(header_refusal(errc::limit_exceeded,
                                        [](frame_header& header) {
                                            header.length = 60'000;
-                                           header.raw_length = packed_bytes_max + 8;
+                                           header.raw_length = compressed_block_max + 8;
                                        }),
-                        "raw_length of at most 65536 for 60000 bytes of " + std::string(to_text(method))));
+                        "raw_length of at most 65536 for 60000 bytes of " + std::string(to_string(method))));
         BOOST_TEST(says(header_refusal(errc::limit_exceeded,
                                        [](frame_header& header) {
                                            header.length = 3;
-                                           header.raw_length = packed_bytes_max;
+                                           header.raw_length = compressed_block_max;
                                        }),
                         "for 3 bytes of"));
         BOOST_TEST(
@@ -291,13 +291,13 @@ BOOST_AUTO_TEST_CASE(a_window_above_the_limit_is_refused) {
     if (!is_supported(compression::zstd)) {
         return;
     }
-    const auto wide = make_compressor(compression::zstd, packing_window_max);
-    const auto narrow = make_decompressor(compression::zstd, packing_window_min);
+    const auto wide = make_compressor(compression::zstd, compression_window_max);
+    const auto narrow = make_decompressor(compression::zstd, compression_window_min);
     const std::vector<std::byte> packed = compressed(*wide, from.bytes(100));
     (void)take_largest_allocation();
     BOOST_TEST(says(refusal(errc::bad_compression, [&] { (void)narrow->decompress(packed, 100); }),
                     "expected 100 bytes compressed with zstd, found"));
-    BOOST_TEST(take_largest_allocation() < packing_window_min);
+    BOOST_TEST(take_largest_allocation() < compression_window_min);
 }
 
 BOOST_AUTO_TEST_CASE(a_reference_beyond_the_window_is_refused) {
@@ -329,7 +329,7 @@ BOOST_AUTO_TEST_CASE(damaged_blocks_are_refused_or_have_the_announced_length) {
                 packed.resize(from.below(packed.size()));
                 break;
             case 1:
-                length = 1 + from.below(packed_bytes_max);
+                length = 1 + from.below(compressed_block_max);
                 break;
             case 2:
                 packed.push_back(std::byte{0});

@@ -153,7 +153,7 @@ BOOST_AUTO_TEST_CASE(a_frame_with_a_changed_bit_is_not_delivered) {
             } catch (const std::system_error& e) {
                 BOOST_TEST((e.code().category() == category()));
             }
-            BOOST_REQUIRE_MESSAGE(got.frames.empty(), "bit " << bit << " of " << to_text(sent.kind()));
+            BOOST_REQUIRE_MESSAGE(got.frames.empty(), "bit " << bit << " of " << to_string(sent.kind()));
             stream[bit / 8] ^= flip;
         }
     }

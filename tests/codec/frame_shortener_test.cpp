@@ -31,7 +31,7 @@ struct connection {
         return sent;
     }
 
-    std::string_view kind_of(const frame& original) { return to_text(send(original).kind()); }
+    std::string_view kind_of(const frame& original) { return to_string(send(original).kind()); }
 
     frame_shortener out{sender, receiver, limits().frame_bytes_max};
     frame_expander in{sender, receiver, {}};
@@ -71,7 +71,7 @@ BOOST_AUTO_TEST_CASE(only_consecutive_batches_of_the_sender_are_shortened) {
 BOOST_AUTO_TEST_CASE(a_report_gets_the_shortest_form_that_can_express_it) {
     connection link;
     BOOST_TEST(link.kind_of(acknowledgement(receiver)) == "short_report");
-    BOOST_TEST(link.kind_of(acknowledgement({9, 9})) == "compact_report");
+    BOOST_TEST(link.kind_of(acknowledgement({9, 9})) == "compact_ack");
 }
 
 BOOST_AUTO_TEST_CASE(a_report_whose_compact_form_could_exceed_the_limit_keeps_its_form) {

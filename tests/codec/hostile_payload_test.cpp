@@ -41,7 +41,7 @@ void expect_refused_or_valid(frame_kind kind, std::span<const std::byte> payload
     const std::optional<frame> first = decoded_again(kind, payload);
     if (first) {
         const frame second = read_again(kind, first->payload(), roomy, roomy);
-        BOOST_TEST(std::ranges::equal(first->bytes(), second.bytes()), to_text(kind));
+        BOOST_TEST(std::ranges::equal(first->bytes(), second.bytes()), to_string(kind));
     }
 }
 
@@ -52,7 +52,7 @@ BOOST_AUTO_TEST_CASE(a_decoded_message_is_encoded_to_the_same_bytes) {
     for (std::size_t left = case_count(500); left > 0; --left) {
         const frame sent = some_frame(from);
         BOOST_TEST(std::ranges::equal(read_again(sent.kind(), sent.payload(), {}, {}).bytes(), sent.bytes()),
-                   to_text(sent.kind()));
+                   to_string(sent.kind()));
     }
 }
 
@@ -86,7 +86,7 @@ BOOST_AUTO_TEST_CASE(every_payload_with_a_wrong_kind_is_refused_or_decodes_to_a_
         const frame sent = some_frame(from);
         for (int number = 0; number < 32; ++number) {
             const auto kind = static_cast<frame_kind>(number);
-            if (!to_text(kind).empty()) {
+            if (!to_string(kind).empty()) {
                 expect_refused_or_valid(kind, sent.payload());
             }
         }
@@ -108,9 +108,9 @@ BOOST_AUTO_TEST_CASE(every_payload_with_random_changes_is_refused_or_decodes_to_
 BOOST_AUTO_TEST_CASE(an_empty_payload_is_refused) {
     for (int number = 0; number < 32; ++number) {
         const auto kind = static_cast<frame_kind>(number);
-        if (!to_text(kind).empty()) {
+        if (!to_string(kind).empty()) {
             BOOST_TEST(says(refusal(errc::malformed_message, [&] { (void)read_again(kind, {}, {}, {}); }),
-                            std::string(to_text(kind)) + ": expected a valid FlatBuffer"));
+                            std::string(to_string(kind)) + ": expected a valid FlatBuffer"));
         }
     }
 }

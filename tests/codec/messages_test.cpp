@@ -56,7 +56,7 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<sync_request>(from);
     expect_same_after_decoding<clock_readings>(from);
     expect_same_after_decoding<batch_prune>(from);
-    expect_same_after_decoding<agreed_list>(from);
+    expect_same_after_decoding<raft_member_list>(from);
     expect_same_after_decoding<list_status>(from);
     expect_same_after_decoding<list_request>(from);
     expect_same_after_decoding<transfer_request>(from);
@@ -65,7 +65,7 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<transfer_end>(from);
     expect_same_after_decoding<transfer_cancel>(from);
     expect_same_after_decoding<batch_ack>(from);
-    expect_same_after_decoding<report_request>(from);
+    expect_same_after_decoding<ack_request>(from);
     expect_same_after_decoding<barrier>(from);
     expect_same_after_decoding<watermark>(from);
     expect_same_after_decoding<batch_trace>(from);
@@ -232,8 +232,8 @@ BOOST_AUTO_TEST_CASE(fields_that_a_later_version_has_appended_are_ignored) {
 
 BOOST_AUTO_TEST_CASE(a_node_that_decompresses_frames_must_accept_a_window) {
     BOOST_TEST(says(
-        encoding_refusal(errc::malformed_message, welcome{.compressions = 2, .packing_window_bytes = 4095}),
-        "welcome.packing_window_bytes: expected 4096 or more, found 4095"));
+        encoding_refusal(errc::malformed_message, welcome{.compressions = 2, .compression_window_bytes = 4095}),
+        "welcome.compression_window_bytes: expected 4096 or more, found 4095"));
 }
 
 BOOST_AUTO_TEST_CASE(uncovered_batches_belong_to_their_row_and_are_sorted_and_few) {
@@ -273,12 +273,12 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::packed) == 135);
     int named = 0;
     for (int number = 0; number < 256; ++number) {
-        named += to_text(static_cast<frame_kind>(number)).empty() ? 0 : 1;
+        named += to_string(static_cast<frame_kind>(number)).empty() ? 0 : 1;
     }
     BOOST_TEST(static_cast<int>(frame_kind::raft_snapshot_ack) == 140);
     BOOST_TEST(static_cast<int>(frame_kind::packed_batch) == 141);
     BOOST_TEST(static_cast<int>(frame_kind::packed_objects) == 142);
-    BOOST_TEST(static_cast<int>(frame_kind::report_request) == 143);
+    BOOST_TEST(static_cast<int>(frame_kind::ack_request) == 143);
     BOOST_TEST(static_cast<int>(frame_kind::barrier) == 144);
     BOOST_TEST(static_cast<int>(frame_kind::watermark) == 145);
     BOOST_TEST(static_cast<int>(frame_kind::batch_trace) == 148);
@@ -286,13 +286,13 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::causal_state) == 153);
     BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 156);
     BOOST_TEST(static_cast<int>(frame_kind::clock_readings) == 158);
-    BOOST_TEST(static_cast<int>(frame_kind::agreed_list) == 160);
+    BOOST_TEST(static_cast<int>(frame_kind::raft_member_list) == 160);
     BOOST_TEST(static_cast<int>(frame_kind::list_request) == 162);
     BOOST_TEST(static_cast<int>(frame_kind::presence_owners) == 166);
     BOOST_TEST(static_cast<int>(frame_kind::presence_page) == 169);
     BOOST_TEST(static_cast<int>(frame_kind::placement_copies) == 170);
     BOOST_TEST(static_cast<int>(frame_kind::placement_reply) == 173);
-    BOOST_TEST(static_cast<int>(frame_kind::compact_report) == 176);
+    BOOST_TEST(static_cast<int>(frame_kind::compact_ack) == 176);
     BOOST_TEST(static_cast<int>(frame_kind::batch_prune) == 177);
     BOOST_TEST(static_cast<int>(frame_kind::cache_request) == 178);
     BOOST_TEST(static_cast<int>(frame_kind::cache_promise) == 181);
@@ -336,7 +336,7 @@ BOOST_AUTO_TEST_CASE(a_cache_revocation_fits_every_frame_and_cannot_overtake_a_r
 
 BOOST_AUTO_TEST_CASE(an_envelope_carries_whole_frames_in_their_lane) {
     const channel_address address{1, 2, 3, 4};
-    const frame inner = encode(report_request{});
+    const frame inner = encode(ack_request{});
     const frame wrapped = encode_envelope(address, std::vector{inner, inner});
     BOOST_TEST((wrapped.on() == lane::bulk && wrapped.has_correct_checksum()));
     const placement_envelope opened = read_envelope(wrapped.payload());

@@ -161,7 +161,7 @@ inline welcome some(random_frames& from) {
     const auto repeated = std::ranges::unique(made.type_ids);
     made.type_ids.erase(repeated.begin(), repeated.end());
     made.compressions = static_cast<std::uint32_t>(from.number());
-    made.packing_window_bytes = static_cast<std::uint32_t>(4096 + from.below(1 << 20));
+    made.compression_window_bytes = static_cast<std::uint32_t>(4096 + from.below(1 << 20));
     return made;
 }
 
@@ -182,9 +182,9 @@ inline pong some(random_frames& from) {
 
 template <>
 inline report some(random_frames& from) {
-    std::map<identity, peer_report> peers;
+    std::map<identity, peer_ack> peers;
     for (std::size_t left = from.below(5); left > 0; --left) {
-        peer_report each{.about = from.some_identity(),
+        peer_ack each{.about = from.some_identity(),
                          .has = from.some_vector(),
                          .tells_neighbours = from.coin(),
                          .neighbours = {}};
@@ -249,8 +249,8 @@ inline barrier some(random_frames& from) {
 }
 
 template <>
-inline agreed_list some(random_frames& from) {
-    agreed_list made{from.number(), from.number(), from.number()};
+inline raft_member_list some(random_frames& from) {
+    raft_member_list made{from.number(), from.number(), from.number()};
     for (std::uint64_t node = 1 + from.below(10); node < 8; node += 1 + from.below(3)) {
         made.rows.push_back(some_list_row(from, node));
     }
@@ -528,7 +528,7 @@ inline batch_ack some(random_frames& from) {
 }
 
 template <>
-inline report_request some(random_frames& /*from*/) {
+inline ack_request some(random_frames& /*from*/) {
     return {};
 }
 
@@ -760,7 +760,7 @@ inline raft_snapshot_ack some(random_frames& from) {
     case 26:
         return encode(some<raft_snapshot_ack>(from));
     case 27:
-        return encode(some<report_request>(from));
+        return encode(some<ack_request>(from));
     case 28:
         return encode(some<barrier>(from));
     case 29:
@@ -784,7 +784,7 @@ inline raft_snapshot_ack some(random_frames& from) {
     case 38:
         return encode(some<placement_reply>(from));
     case 39:
-        return encode(some<agreed_list>(from));
+        return encode(some<raft_member_list>(from));
     case 40:
         return encode(some<list_status>(from));
     case 41:

@@ -47,8 +47,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<clock_readings>(payload, reading), writing);
     case frame_kind::sync_request:
         return encode(decode<sync_request>(payload, reading), writing);
-    case frame_kind::agreed_list:
-        return encode(decode<agreed_list>(payload, reading), writing);
+    case frame_kind::raft_member_list:
+        return encode(decode<raft_member_list>(payload, reading), writing);
     case frame_kind::list_status:
         return encode(decode<list_status>(payload, reading), writing);
     case frame_kind::list_request:
@@ -129,8 +129,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<transfer_end>(payload, reading), writing);
     case frame_kind::transfer_cancel:
         return encode(decode<transfer_cancel>(payload, reading), writing);
-    case frame_kind::report_request:
-        return encode(decode<report_request>(payload, reading), writing);
+    case frame_kind::ack_request:
+        return encode(decode<ack_request>(payload, reading), writing);
     case frame_kind::batch_prune:
         return encode(decode<batch_prune>(payload, reading), writing);
     case frame_kind::batch_ack:
@@ -168,7 +168,7 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
     case frame_kind::packed_objects:
     case frame_kind::short_batch:
     case frame_kind::short_report:
-    case frame_kind::compact_report:
+    case frame_kind::compact_ack:
         break;
     }
     return frame::of(kind, lane::control, payload, writing);

@@ -235,7 +235,7 @@ BOOST_AUTO_TEST_CASE(a_report_is_shortened_only_if_it_is_a_plain_acknowledgement
     BOOST_TEST(!is_shortened([](report& each) { each.peers[0].about = {9, 9}; }));
     BOOST_TEST(!is_shortened([](report& each) { each.peers[0].tells_neighbours = true; }));
     BOOST_TEST(!is_shortened([](report& each) { each.peers[0].joined_us = 1; }));
-    BOOST_TEST(!is_shortened([](report& each) { each.peers[0].settled_us = 1; }));
+    BOOST_TEST(!is_shortened([](report& each) { each.peers[0].stable_us = 1; }));
     BOOST_TEST(!is_shortened([](report& each) { ++each.peers[0].has[0].origin.incarnation; }));
 }
 

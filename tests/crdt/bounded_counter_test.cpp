@@ -226,7 +226,7 @@ void agrees_with_a_ledger() {
             for (const auto& [replica, held] : expected.rights) {
                 agrees = agrees && mine.rights(replica) == held;
             }
-            return agrees ? std::nullopt : std::optional(to_text(explain(mine)));
+            return agrees ? std::nullopt : std::optional(to_string(explain(mine)));
         });
 }
 
@@ -463,7 +463,7 @@ BOOST_AUTO_TEST_CASE(explains_who_holds_the_rights) {
     (void)mine.increment(alice, 9);
     (void)mine.transfer(alice, bob, 3);
     (void)mine.decrement(bob, 1);
-    BOOST_TEST(to_text(explain(mine)) == "stands 1.10 = 6 (rights: minted 9, received 0, gave 3, spent 0)\n"
+    BOOST_TEST(to_string(explain(mine)) == "stands 1.10 = 6 (rights: minted 9, received 0, gave 3, spent 0)\n"
                                          "stands 2.10 = 2 (rights: minted 0, received 3, gave 0, spent 1)\n");
 }
 

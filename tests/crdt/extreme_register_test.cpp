@@ -49,7 +49,7 @@ void agrees_with_the_best(Best best) {
             std::vector<int> values;
             history.for_each_seen(seen, [&](const auto& each) { values.push_back(each.what); });
             const auto expected = values.empty() ? std::nullopt : std::optional(best(values));
-            return mine.value() == expected ? std::nullopt : std::optional(to_text(explain(mine)));
+            return mine.value() == expected ? std::nullopt : std::optional(to_string(explain(mine)));
         });
 }
 
@@ -132,9 +132,9 @@ BOOST_AUTO_TEST_CASE(operations_are_equivalent_to_mutators) {
 
 BOOST_AUTO_TEST_CASE(explains_its_value) {
     highest mine;
-    BOOST_TEST(to_text(explain(mine)).empty());
+    BOOST_TEST(to_string(explain(mine)).empty());
     (void)mine.set(alice, 3);
-    BOOST_TEST(to_text(explain(mine)) == "stands 3 (the best value that was set)\n");
+    BOOST_TEST(to_string(explain(mine)) == "stands 3 (the best value that was set)\n");
 }
 
 BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {

@@ -112,7 +112,7 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(matches_the_reference_model, each, both) {
                 expected = expected || last->what;
             }
             return (state.is_enabled() == each::winner) == expected ? std::nullopt
-                                                                    : std::optional(to_text(explain(state)));
+                                                                    : std::optional(to_string(explain(state)));
         });
 }
 
@@ -293,21 +293,21 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(operations_are_equivalent_to_mutators, each, both)
 
 BOOST_AUTO_TEST_CASE(explains_its_value) {
     enable_wins_flag flag;
-    BOOST_TEST(to_text(explain(flag)) == "stands disabled (no enable is in effect)\n");
+    BOOST_TEST(to_string(explain(flag)) == "stands disabled (no enable is in effect)\n");
     enable_wins_flag other;
     (void)other.enable(alice);
     (void)flag.enable(bob);
     flag.join(other);
-    BOOST_TEST(to_text(explain(flag)) == "stands enabled by 1.10:1 2.10:1\n");
+    BOOST_TEST(to_string(explain(flag)) == "stands enabled by 1.10:1 2.10:1\n");
     (void)flag.disable(alice);
-    BOOST_TEST(to_text(explain(flag)) == "stands disabled (no enable is in effect)\n"
+    BOOST_TEST(to_string(explain(flag)) == "stands disabled (no enable is in effect)\n"
                                          "gone: 1.10:1 (writes removed or superseded: 1)\n"
                                          "gone: 2.10:1 (writes removed or superseded: 1)\n");
 
     disable_wins_flag gate;
-    BOOST_TEST(to_text(explain(gate)) == "stands enabled (no disable is in effect)\n");
+    BOOST_TEST(to_string(explain(gate)) == "stands enabled (no disable is in effect)\n");
     (void)gate.disable(alice);
-    BOOST_TEST(to_text(explain(gate)) == "stands disabled by 1.10:1\n");
+    BOOST_TEST(to_string(explain(gate)) == "stands disabled by 1.10:1\n");
 }
 
 BOOST_AUTO_TEST_CASE_TEMPLATE(a_map_key_exists_only_while_its_flag_differs_from_the_default, each, both) {
@@ -340,10 +340,10 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(hostile_bytes_are_refused, each, both) {
     (void)each::win(flag, alice);
     const auto good = encode(flag);
     // The last three bytes: the number of dots (1), then the dot's replica index (0) and counter (1).
-    for (const auto& [place, value, expected] : std::vector<std::tuple<std::size_t, int, std::string>>{
+    for (const auto& [index, value, expected] : std::vector<std::tuple<std::size_t, int, std::string>>{
              {1, 2, "context has seen"}, {2, 1, "context has seen"}, {3, 9, "dots"}}) {
         auto bytes = good;
-        bytes[bytes.size() - place] = static_cast<std::byte>(value);
+        bytes[bytes.size() - index] = static_cast<std::byte>(value);
         BOOST_CHECK_EXCEPTION(
             (void)decode<typename each::flag>(bytes), decode_error,
             [&](const decode_error& e) { return std::string(e.what()).find(expected) != std::string::npos; });

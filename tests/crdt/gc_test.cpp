@@ -12,7 +12,7 @@
 
 namespace phoenix::crdt {
 
-BOOST_AUTO_TEST_SUITE(forgetting_test)
+BOOST_AUTO_TEST_SUITE(gc_test)
 
 namespace {
 

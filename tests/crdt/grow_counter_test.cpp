@@ -62,7 +62,7 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
             for (const auto& [replica, share] : shares) {
                 agrees = agrees && mine.total(replica) == share;
             }
-            return agrees ? std::nullopt : std::optional(to_text(explain(mine)));
+            return agrees ? std::nullopt : std::optional(to_string(explain(mine)));
         });
 }
 
@@ -193,7 +193,7 @@ BOOST_AUTO_TEST_CASE(explains_the_total_of_each_replica) {
     grow_counter mine;
     (void)mine.increment(bob, 2);
     (void)mine.increment(alice, 5);
-    BOOST_TEST(to_text(explain(mine)) ==
+    BOOST_TEST(to_string(explain(mine)) ==
                "stands 1.10 = 5 (the replica's total)\nstands 2.10 = 2 (the replica's total)\n");
 }
 

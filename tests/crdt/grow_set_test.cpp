@@ -62,7 +62,7 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
             for (std::uint64_t element = 0; element < 30; ++element) {
                 agrees = agrees && set.contains(element) == expected.contains(element);
             }
-            return agrees ? std::nullopt : std::optional(to_text(explain(set)));
+            return agrees ? std::nullopt : std::optional(to_string(explain(set)));
         });
 }
 
@@ -106,7 +106,7 @@ BOOST_AUTO_TEST_CASE(trap_canonical_bytes) {
     }
     BOOST_TEST((up == down));
     BOOST_TEST(encode(up) == encode(down));
-    BOOST_TEST(to_text(explain(up)) == to_text(explain(down)));
+    BOOST_TEST(to_string(explain(up)) == to_string(explain(down)));
 }
 
 BOOST_AUTO_TEST_CASE(trap_digest_changes_when_a_merge_changes_the_state) {
@@ -153,7 +153,7 @@ BOOST_AUTO_TEST_CASE(explains_its_elements) {
     words mine;
     (void)mine.add(alice, "tea");
     (void)mine.add(alice, "milk");
-    BOOST_TEST(to_text(explain(mine)) == "stands \"milk\" (added)\nstands \"tea\" (added)\n");
+    BOOST_TEST(to_string(explain(mine)) == "stands \"milk\" (added)\nstands \"tea\" (added)\n");
 }
 
 BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {

@@ -29,9 +29,9 @@ void agrees_with_a_map(Hash&& hash) {
                 BOOST_TEST_REQUIRE(expected.emplace(key, key).second);
                 return key;
             };
-            const std::uint64_t place =
+            const std::uint64_t position =
                 index.find_or_insert(hash(key), [&](std::uint64_t each) { return each == key; }, add);
-            BOOST_TEST_REQUIRE(place == key);
+            BOOST_TEST_REQUIRE(position == key);
         } else if (adds && !expected.contains(key)) {
             index.make_room();
             index.insert(hash(key), key);

@@ -37,7 +37,7 @@ BOOST_AUTO_TEST_CASE(timestamps_can_be_serialized_and_printed) {
     const timestamp when{1'700'000'000'000'123, 4};
     BOOST_TEST((decode<timestamp>(encode(when)) == when));
     BOOST_TEST(encode(when).size() == 10U);
-    BOOST_TEST(to_text(when) == "1700000000.000123+4");
+    BOOST_TEST(to_string(when) == "1700000000.000123+4");
     const timestamp last{last_wall, last_logical};
     BOOST_TEST((decode<timestamp>(encode(last)) == last));
     BOOST_TEST(says(refusal_of<timestamp>({1, 5, 255, 255, 255, 255, 127}), "at byte 2: expected a number"));

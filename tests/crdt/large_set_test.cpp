@@ -64,7 +64,7 @@ void agrees_with_a_plain_set() {
     constexpr std::uint64_t range = 3000;
     or_set<Element> mine;
     or_set<Element> by_deltas;
-    or_set<Element> by_news;
+    or_set<Element> by_delta;
     std::set<Element> expected;
     for (int round = 0; round < 12; ++round) {
         std::vector<or_set<Element>> deltas;
@@ -86,17 +86,17 @@ void agrees_with_a_plain_set() {
             expected.clear();
         }
         deliver(by_deltas, deltas, random);
-        const or_set<Element> missing = mine.delta_since(by_news.digest());
+        const or_set<Element> missing = mine.delta_since(by_delta.digest());
         BOOST_TEST_CONTEXT("PHOENIX_TEST_SEED=" << seed << ", round " << round) {
-            // The digest contains hashes, so `missing` may repeat removals that `by_news` already has.
-            BOOST_TEST(by_news.delta_and_merge(missing).leq(missing));
+            // The digest contains hashes, so `missing` may repeat removals that `by_delta` already has.
+            BOOST_TEST(by_delta.delta_and_merge(missing).leq(missing));
             BOOST_TEST(holds_just(mine, expected, range));
             BOOST_TEST(holds_just(by_deltas, expected, range));
-            BOOST_TEST(holds_just(by_news, expected, range));
-            BOOST_TEST((by_deltas == mine && by_news == mine));
+            BOOST_TEST(holds_just(by_delta, expected, range));
+            BOOST_TEST((by_deltas == mine && by_delta == mine));
             BOOST_TEST((or_set<Element>(mine) == mine));
             const auto bytes = encode(mine);
-            BOOST_TEST((encode(by_deltas) == bytes && encode(by_news) == bytes));
+            BOOST_TEST((encode(by_deltas) == bytes && encode(by_delta) == bytes));
             or_set<Element> read = decode<or_set<Element>>(bytes);
             BOOST_TEST(holds_just(read, expected, range));
             BOOST_TEST((read == mine));

@@ -346,7 +346,7 @@ BOOST_AUTO_TEST_CASE(trap_canonical_bytes) {
     BOOST_TEST((up == down));
     BOOST_TEST(encode(up) == encode(down));
     BOOST_TEST(encode(up.digest()) == encode(down.digest()));
-    BOOST_TEST(to_text(explain(up)) == to_text(explain(down)));
+    BOOST_TEST(to_string(explain(up)) == to_string(explain(down)));
 }
 
 BOOST_AUTO_TEST_CASE(trap_digest_changes_when_a_merge_changes_the_state) {
@@ -403,7 +403,7 @@ BOOST_AUTO_TEST_CASE(explains_when_and_by_whom_each_key_was_changed) {
     prices map;
     (void)map.put(alice, "tea", 3, at(0));
     (void)map.remove(bob, "milk", at(1));
-    BOOST_TEST(to_text(explain(map)) == "gone \"milk\" (removed at 1700000000.000001+0 by 2.10)\n"
+    BOOST_TEST(to_string(explain(map)) == "gone \"milk\" (removed at 1700000000.000001+0 by 2.10)\n"
                                         "stands \"tea\" = 3 (last put at 1700000000.000000+0 by 1.10)\n");
 }
 

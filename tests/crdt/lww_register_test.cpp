@@ -88,7 +88,7 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
             const bool agrees =
                 mine.value() == expected && (!expected || (mine.stamp()->time == std::get<0>(last) &&
                                                            mine.stamp()->by == std::get<1>(last)));
-            return agrees ? std::nullopt : std::optional(to_text(explain(mine)));
+            return agrees ? std::nullopt : std::optional(to_string(explain(mine)));
         });
 }
 
@@ -237,9 +237,9 @@ BOOST_AUTO_TEST_CASE(operations_are_equivalent_to_mutators) {
 
 BOOST_AUTO_TEST_CASE(explains_when_and_by_whom_the_value_was_set) {
     text mine;
-    BOOST_TEST(to_text(explain(mine)).empty());
+    BOOST_TEST(to_string(explain(mine)).empty());
     (void)mine.set(alice, "tea", {noon, 2});
-    BOOST_TEST(to_text(explain(mine)) == "stands \"tea\" (last set at 1700000000.000000+2 by 1.10)\n");
+    BOOST_TEST(to_string(explain(mine)) == "stands \"tea\" (last set at 1700000000.000000+2 by 1.10)\n");
 }
 
 BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {

@@ -98,7 +98,7 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
             for (const auto& [by, value] : state.siblings()) {
                 found.emplace_back(by.replica, value);
             }
-            return found == expected ? std::nullopt : std::optional(to_text(explain(state)));
+            return found == expected ? std::nullopt : std::optional(to_string(explain(state)));
         });
 }
 
@@ -272,12 +272,12 @@ BOOST_AUTO_TEST_CASE(operations_are_equivalent_to_mutators) {
 
 BOOST_AUTO_TEST_CASE(explains_its_values) {
     conflict c;
-    BOOST_TEST(to_text(explain(c.first)) == "stands \"a\" by 1.10:1\n");
+    BOOST_TEST(to_string(explain(c.first)) == "stands \"a\" by 1.10:1\n");
     c.second.join(c.by_alice);
-    BOOST_TEST(to_text(explain(c.second)) == "stands \"a\" by 1.10:1 (one of 2 concurrent writes)\n"
+    BOOST_TEST(to_string(explain(c.second)) == "stands \"a\" by 1.10:1 (one of 2 concurrent writes)\n"
                                              "stands \"b\" by 2.10:1 (one of 2 concurrent writes)\n");
     (void)c.second.clear(carol);
-    BOOST_TEST(to_text(explain(c.second)) == "gone: 1.10:1 (writes removed or superseded: 1)\n"
+    BOOST_TEST(to_string(explain(c.second)) == "gone: 1.10:1 (writes removed or superseded: 1)\n"
                                              "gone: 2.10:1 (writes removed or superseded: 1)\n");
 }
 
@@ -332,10 +332,10 @@ BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {
     (void)reg.set(alice, 7);
     const auto good = encode(reg);
     // The last four bytes: the number of siblings (1), then the sibling's replica index (0), counter (1) and value.
-    for (const auto& [place, value, expected] : std::vector<std::tuple<std::size_t, int, std::string>>{
+    for (const auto& [index, value, expected] : std::vector<std::tuple<std::size_t, int, std::string>>{
              {2, 2, "context has seen"}, {3, 1, "context has seen"}, {4, 9, "dots with values"}}) {
         auto bytes = good;
-        bytes[bytes.size() - place] = static_cast<std::byte>(value);
+        bytes[bytes.size() - index] = static_cast<std::byte>(value);
         BOOST_CHECK_EXCEPTION(
             (void)decode<mv_register<std::uint8_t>>(bytes), decode_error,
             [&](const decode_error& e) { return std::string(e.what()).find(expected) != std::string::npos; });

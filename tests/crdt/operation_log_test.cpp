@@ -86,7 +86,7 @@ laws::subject<Log> subject_of(Draw draw) {
                 },
             .show =
                 [](const Log& log) {
-                    return "\n" + to_text(crdt::explain(log));
+                    return "\n" + to_string(crdt::explain(log));
                 }};
 }
 
@@ -201,7 +201,7 @@ BOOST_AUTO_TEST_CASE(the_set_matches_the_reference_model) {
                 }
             }
             const bool agrees = state.compacted.value() == expected && state.plain.value() == expected;
-            return agrees ? std::nullopt : std::optional(to_text(explain(state.compacted)));
+            return agrees ? std::nullopt : std::optional(to_string(explain(state.compacted)));
         });
 }
 
@@ -218,7 +218,7 @@ BOOST_AUTO_TEST_CASE(the_register_matches_the_reference_model) {
             }
             const auto found = state.value();
             const bool agrees = std::multiset<std::uint64_t>(found.begin(), found.end()) == expected;
-            return agrees ? std::nullopt : std::optional(to_text(explain(state)));
+            return agrees ? std::nullopt : std::optional(to_string(explain(state)));
         });
 }
 
@@ -243,7 +243,7 @@ BOOST_AUTO_TEST_CASE(the_counter_matches_the_reference_model) {
                         up != nullptr ? up->amount : -std::get<decrement>(history.events[i].what).amount;
                 }
             }
-            return state.value() == expected ? std::nullopt : std::optional(to_text(explain(state)));
+            return state.value() == expected ? std::nullopt : std::optional(to_string(explain(state)));
         });
 }
 
@@ -356,7 +356,7 @@ BOOST_AUTO_TEST_CASE(a_counter_folds_only_the_operations_before_the_first_gap) {
     BOOST_TEST(theirs.value() == 0);
     BOOST_TEST((theirs == mine));
     BOOST_TEST(mine.folded_prefixes().at(alice).value == 6);
-    BOOST_TEST(to_text(explain(mine)) == "stands 6 by 1.10:1 1.10:3 (folded)\n"
+    BOOST_TEST(to_string(explain(mine)) == "stands 6 by 1.10:1 1.10:3 (folded)\n"
                                          "stands +4 by 1.10:4 (operations seen before it: 3)\n"
                                          "stands -10 by 1.10:5 (operations seen before it: 4)\n");
 }
@@ -437,7 +437,7 @@ BOOST_AUTO_TEST_CASE(explains_live_and_removed_entries) {
     (void)mine.apply(bob, word::remove{"tea"});
     (void)mine.apply(bob, word::add{"rum"});
     (void)testing::compact(mine, first_of({{alice, 2}}));
-    BOOST_TEST(to_text(explain(mine)) == "stands \"milk\" by 1.10:2 (stable)\n"
+    BOOST_TEST(to_string(explain(mine)) == "stands \"milk\" by 1.10:2 (stable)\n"
                                          "stands \"rum\" by 2.10:2 (operations seen before it: 3)\n"
                                          "gone: 1.10:1 (writes removed or superseded: 1)\n"
                                          "gone: 2.10:1 (writes removed or superseded: 1)\n");

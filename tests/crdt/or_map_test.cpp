@@ -460,7 +460,7 @@ BOOST_AUTO_TEST_CASE(operations_can_change_values_at_every_level_of_nesting) {
 BOOST_AUTO_TEST_CASE(explanations_contain_the_path_of_keys_and_fields) {
     pages map;
     (void)map.update(alice, 7, [](auto&& all) { all.at(&page::tags).add("news"); });
-    BOOST_TEST(to_text(explain(map)) == "stands 7/tags = \"news\" by 1.10:1\n");
+    BOOST_TEST(to_string(explain(map)) == "stands 7/tags = \"news\" by 1.10:1\n");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -114,7 +114,7 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
                 for (std::uint64_t element = 0; element < range; ++element) {
                     agrees = agrees && set.contains(element) == expected.contains(element);
                 }
-                return agrees ? std::nullopt : std::optional(to_text(explain(set)));
+                return agrees ? std::nullopt : std::optional(to_string(explain(set)));
             });
     }
 }
@@ -426,9 +426,9 @@ BOOST_AUTO_TEST_CASE(nan_is_refused_as_an_element) {
     auto bytes = encode(one);
     const auto number = encode(1.5);
     const auto not_one = encode(nan);
-    const auto place = std::search(bytes.begin(), bytes.end(), number.begin(), number.end());
-    BOOST_REQUIRE((place != bytes.end() && number.size() == not_one.size()));
-    std::copy(not_one.begin(), not_one.end(), place);
+    const auto index = std::search(bytes.begin(), bytes.end(), number.begin(), number.end());
+    BOOST_REQUIRE((index != bytes.end() && number.size() == not_one.size()));
+    std::copy(not_one.begin(), not_one.end(), index);
     BOOST_CHECK_THROW((void)decode<or_set<double>>(bytes), decode_error);
 }
 
@@ -483,7 +483,7 @@ BOOST_AUTO_TEST_CASE(explains_live_and_removed_entries) {
     (void)set.add(alice, "tea");
     (void)set.add(alice, "milk");
     (void)set.remove(bob, "milk");
-    BOOST_TEST(to_text(explain(set)) ==
+    BOOST_TEST(to_string(explain(set)) ==
                "stands \"tea\" by 1.10:1\ngone: 1.10:2 (writes removed or superseded: 1)\n");
     BOOST_TEST(to_json(explain(set)).find(R"({"where":"","outcome":"stands","value":"\"tea\"","why":"")") ==
                0U);

@@ -66,7 +66,7 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
                 agrees = agrees && mine.added(replica) == static_cast<std::uint64_t>(share.first) &&
                          mine.taken(replica) == static_cast<std::uint64_t>(share.second);
             }
-            return agrees ? std::nullopt : std::optional(to_text(explain(mine)));
+            return agrees ? std::nullopt : std::optional(to_string(explain(mine)));
         });
 }
 
@@ -196,7 +196,7 @@ BOOST_AUTO_TEST_CASE(explains_how_much_each_replica_added_and_subtracted) {
     pn_counter mine;
     (void)mine.increment(alice, 5);
     (void)mine.decrement(alice, 7);
-    BOOST_TEST(to_text(explain(mine)) == "stands 1.10 = -2 (added 5, took 7)\n");
+    BOOST_TEST(to_string(explain(mine)) == "stands 1.10 = -2 (added 5, took 7)\n");
 }
 
 BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {

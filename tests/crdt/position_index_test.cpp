@@ -11,15 +11,15 @@
 #include <vector>
 
 namespace phoenix::crdt {
-BOOST_AUTO_TEST_SUITE(place_index_test)
+BOOST_AUTO_TEST_SUITE(position_index_test)
 
 namespace {
 
 using detail::hash_group;
 
 template <class Hash>
-bool finds(const detail::place_index& index, Hash&& hash, std::uint32_t place) {
-    return index.find(hash(place), [&](std::uint32_t each) { return each == place; }) == place;
+bool finds(const detail::position_index& index, Hash&& hash, std::uint32_t position) {
+    return index.find(hash(position), [&](std::uint32_t each) { return each == position; }) == position;
 }
 
 /// Inserts and erases random places. The range from which they are drawn grows slowly.
@@ -27,7 +27,7 @@ template <class Hash>
 void finds_exactly_the_inserted_places(Hash&& hash) {
     const std::uint64_t seed = testing::random_seed();
     laws::random_source random(seed);
-    detail::place_index index(0);
+    detail::position_index index(0);
     std::vector<bool> expected;
     for (int step = 0; step < 10'000; ++step) {
         // 400 places fill 40 groups to the highest load.
@@ -35,13 +35,13 @@ void finds_exactly_the_inserted_places(Hash&& hash) {
             expected.push_back(false);
             index.make_room(expected.size());
         }
-        const auto place = static_cast<std::uint32_t>(random.below(expected.size()));
-        if (!expected[place]) {
-            index.insert(hash(place), place);
-            expected[place] = true;
+        const auto position = static_cast<std::uint32_t>(random.below(expected.size()));
+        if (!expected[position]) {
+            index.insert(hash(position), position);
+            expected[position] = true;
         } else if (random.below(8) == 0) {
-            index.erase(hash(place), place);
-            expected[place] = false;
+            index.erase(hash(position), position);
+            expected[position] = false;
         }
         const auto sought = static_cast<std::uint32_t>(random.below(expected.size()));
         BOOST_TEST_REQUIRE(finds(index, hash, sought) == expected[sought],
@@ -52,34 +52,34 @@ void finds_exactly_the_inserted_places(Hash&& hash) {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(finds_exactly_the_places_that_are_present) {
-    finds_exactly_the_inserted_places([](std::uint64_t place) { return detail::mix(place); });
+    finds_exactly_the_inserted_places([](std::uint64_t position) { return detail::mix(position); });
 }
 
 BOOST_AUTO_TEST_CASE(distinguishes_places_with_equal_hashes) {
-    finds_exactly_the_inserted_places([](std::uint64_t place) { return detail::mix(place % 5); });
+    finds_exactly_the_inserted_places([](std::uint64_t position) { return detail::mix(position % 5); });
 }
 
 BOOST_AUTO_TEST_CASE(probing_wraps_around_at_the_end) {
     // Every hash maps to the last group.
-    finds_exactly_the_inserted_places([](std::uint64_t place) { return ~std::uint64_t(0) - (place << 32); });
+    finds_exactly_the_inserted_places([](std::uint64_t position) { return ~std::uint64_t(0) - (position << 32); });
 }
 
 BOOST_AUTO_TEST_CASE(a_search_ends_although_every_group_has_overflow) {
     // Places 0 to 12 hash to the first of two groups. A group has 12 slots, so place 12 overflows.
-    const auto first_group = [](std::uint64_t place) {
-        return place << 32;
+    const auto first_group = [](std::uint64_t position) {
+        return position << 32;
     };
-    const auto second_group = [](std::uint64_t place) {
-        return ~(place << 32);
+    const auto second_group = [](std::uint64_t position) {
+        return ~(position << 32);
     };
-    detail::place_index index(20);
-    for (std::uint32_t place = 0; place <= 12; ++place) {
-        index.insert(first_group(place), place);
+    detail::position_index index(20);
+    for (std::uint32_t position = 0; position <= 12; ++position) {
+        index.insert(first_group(position), position);
     }
     // Places 0 to 11 move to the second group, and the last of them overflows.
-    for (std::uint32_t place = 0; place < 12; ++place) {
-        index.erase(first_group(place), place);
-        index.insert(second_group(place), place);
+    for (std::uint32_t position = 0; position < 12; ++position) {
+        index.erase(first_group(position), position);
+        index.insert(second_group(position), position);
     }
     BOOST_TEST(finds(index, first_group, 12));
     BOOST_TEST(finds(index, second_group, 11));

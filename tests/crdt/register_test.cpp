@@ -201,7 +201,7 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
                                                      : state.value() != nullptr &&
                                                            *state.value() == std::get<3>(expected.back()) &&
                                                            state.written_at() == std::get<0>(expected.back());
-            return found == expected && reads_last ? std::nullopt : std::optional(to_text(explain(state)));
+            return found == expected && reads_last ? std::nullopt : std::optional(to_string(explain(state)));
         });
 }
 
@@ -446,19 +446,19 @@ BOOST_AUTO_TEST_CASE(operations_are_equivalent_to_mutators) {
 BOOST_AUTO_TEST_CASE(explains_which_value_wins_and_why) {
     text one;
     (void)one.set(alice, "a", {1'500'000, 2});
-    BOOST_TEST(to_text(explain(one)) ==
-               "stands \"a\" by 1.10:1 (at " + to_text(timestamp{1'500'000, 2}) + ")\n");
-    const std::string five = to_text(timestamp{5, 0});
-    const std::string six = to_text(timestamp{6, 0});
-    BOOST_TEST(to_text(explain(conflict({6, 0}, {5, 0}).first)) ==
+    BOOST_TEST(to_string(explain(one)) ==
+               "stands \"a\" by 1.10:1 (at " + to_string(timestamp{1'500'000, 2}) + ")\n");
+    const std::string five = to_string(timestamp{5, 0});
+    const std::string six = to_string(timestamp{6, 0});
+    BOOST_TEST(to_string(explain(conflict({6, 0}, {5, 0}).first)) ==
                "stands \"a\" by 1.10:1 (at " + six + ", the last of 2 concurrent writes)\n" +
                    "loses \"b\" by 2.10:1 (at " + five + ", earlier than the winner 1.10:1)\n");
     conflict same({5, 0}, {5, 0});
-    BOOST_TEST(to_text(explain(same.first)) ==
+    BOOST_TEST(to_string(explain(same.first)) ==
                "loses \"a\" by 1.10:1 (at " + five + ", at the same time as the winner 2.10:1)\n" +
                    "stands \"b\" by 2.10:1 (at " + five + ", the last of 2 concurrent writes)\n");
     (void)same.first.clear(carol);
-    BOOST_TEST(to_text(explain(same.first)) == "gone: 1.10:1 (writes removed or superseded: 1)\n"
+    BOOST_TEST(to_string(explain(same.first)) == "gone: 1.10:1 (writes removed or superseded: 1)\n"
                                                "gone: 2.10:1 (writes removed or superseded: 1)\n");
 }
 
@@ -522,10 +522,10 @@ BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {
     const auto good = encode(small);
     // The last six bytes: the number of siblings (1), then the sibling's replica index (0), counter (1), wall time,
     // logical time and value.
-    for (const auto& [place, value, expected] : std::vector<std::tuple<std::size_t, int, std::string>>{
+    for (const auto& [index, value, expected] : std::vector<std::tuple<std::size_t, int, std::string>>{
              {4, 2, "context has seen"}, {5, 1, "context has seen"}, {6, 9, "dots with values"}}) {
         auto bytes = good;
-        bytes[bytes.size() - place] = static_cast<std::byte>(value);
+        bytes[bytes.size() - index] = static_cast<std::byte>(value);
         BOOST_CHECK_EXCEPTION((void)decode<reg>(bytes), decode_error, [&](const decode_error& e) {
             return std::string(e.what()).find(expected) != std::string::npos;
         });

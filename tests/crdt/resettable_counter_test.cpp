@@ -80,7 +80,7 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
                 }
                 expected += counts ? history.events[i].what.amount : 0;
             }
-            return state.value() == expected ? std::nullopt : std::optional(to_text(explain(state)));
+            return state.value() == expected ? std::nullopt : std::optional(to_string(explain(state)));
         });
 }
 
@@ -219,7 +219,7 @@ BOOST_AUTO_TEST_CASE(explains_increments_and_resets) {
     (void)counter.increment(alice, 5);
     (void)counter.reset(bob);
     (void)counter.increment(alice, 2);
-    const std::string text = to_text(explain(counter));
+    const std::string text = to_string(explain(counter));
     BOOST_TEST(text.find("stands +2 -0 by 1.10:2") != std::string::npos, text);
     BOOST_TEST(text.find("a reset (replicas whose totals it has seen: 1)") != std::string::npos, text);
 }

@@ -151,7 +151,7 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
                     std::ranges::all_of(std::views::iota(std::uint64_t(0), range), [&](std::uint64_t each) {
                         return state.contains(each) == expected.contains(each);
                     });
-                return agrees ? std::nullopt : std::optional(to_text(explain(state)));
+                return agrees ? std::nullopt : std::optional(to_string(explain(state)));
             });
     }
 }
@@ -561,7 +561,7 @@ BOOST_AUTO_TEST_CASE(explains_present_hidden_and_removed_elements) {
     (void)other.remove(bob, "ale");
     set.join(other);
     (void)set.add(alice, "milk");
-    BOOST_TEST(to_text(explain(set)) == "gone \"ale\" by 2.10:2 (a removal stands)\n"
+    BOOST_TEST(to_string(explain(set)) == "gone \"ale\" by 2.10:2 (a removal stands)\n"
                                         "stands \"milk\" by 1.10:3\n"
                                         "loses \"tea\" by 1.10:1 (a concurrent removal wins)\n"
                                         "gone \"tea\" by 2.10:1 (a removal stands)\n"

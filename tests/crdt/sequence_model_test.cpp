@@ -74,13 +74,13 @@ struct plain_fugue {
 
     plain_fugue insert(const replica_id& here, std::size_t index, char value) {
         const dot left = index == 0 ? dot{} : visible()[index - 1];
-        hook place{left, false};
+        hook position{left, false};
         const bool has_right_children = std::ranges::any_of(
             nodes, [&](const auto& each) { return each.second.first == hook{left, false}; });
         if (has_right_children) {
             const auto list = everything();
             const auto after = left.counter == 0 ? list.begin() : std::ranges::find(list, left) + 1;
-            place = {*after, true};
+            position = {*after, true};
         }
         dot mine{here, 1};
         for (const auto& [id, node] : nodes) {
@@ -89,7 +89,7 @@ struct plain_fugue {
             }
         }
         plain_fugue delta;
-        delta.nodes[mine] = {place, value};
+        delta.nodes[mine] = {position, value};
         join(delta);
         return delta;
     }
@@ -123,7 +123,7 @@ std::string disagreement(const replica& each) {
     std::uint64_t before = 0;
     for (const dot& id : each.model.everything()) {
         if (each.real.index_of({id, sequence_position::neighbour::next}) != before) {
-            return "wrong index of " + to_text(id);
+            return "wrong index of " + to_string(id);
         }
         before += each.model.erased.contains(id) ? 0 : 1;
     }

@@ -53,7 +53,7 @@ laws::subject<page> edits(std::uint64_t longest) {
                 },
             .show =
                 [](const page& text) {
-                    return "\n" + to_text(crdt::explain(text));
+                    return "\n" + to_string(crdt::explain(text));
                 }};
 }
 
@@ -270,7 +270,7 @@ BOOST_AUTO_TEST_CASE(an_element_stays_hidden_until_its_parent_arrives) {
     BOOST_TEST(!theirs.complete());
     BOOST_TEST(!theirs.is_bottom());
     BOOST_TEST((!theirs.index_of(mine.position_at(1))));
-    const auto text = to_text(explain(theirs));
+    const auto text = to_string(explain(theirs));
     BOOST_TEST(text.find("loses \"-\" by 3.10:1 (waits for 2.10:2)") != std::string::npos, text);
     theirs.join(second);
     BOOST_TEST(theirs.text().empty());
@@ -306,7 +306,7 @@ BOOST_AUTO_TEST_CASE(consecutively_typed_text_is_stored_and_serialized_as_one_un
     }
     BOOST_TEST(nothing.passage_count() == 1U);
     BOOST_TEST(encode(nothing).size() < 30U);
-    BOOST_TEST(to_text(explain(nothing)) ==
+    BOOST_TEST(to_string(explain(nothing)) ==
                "gone: 1.10:1 1.10:10000 (writes removed or superseded: 10000)\n");
     typed.join(nothing);
     BOOST_TEST(typed.passage_count() == 1U);
@@ -438,22 +438,22 @@ BOOST_AUTO_TEST_CASE(explains_live_and_removed_entries) {
     (void)text.insert(alice, 0, U"t\u00e9a");
     (void)text.insert(bob, 3, U'!');
     (void)text.erase(bob, 0);
-    BOOST_TEST(to_text(explain(text)) == "stands \"\u00e9a\" by 1.10:2 1.10:3\n"
+    BOOST_TEST(to_string(explain(text)) == "stands \"\u00e9a\" by 1.10:2 1.10:3\n"
                                          "stands \"!\" by 2.10:1\n"
                                          "gone: 1.10:1 (writes removed or superseded: 1)\n");
     sequence<int> numbers;
     (void)numbers.insert(alice, 0, {7, 8});
-    BOOST_TEST(to_text(explain(numbers)) == "stands 7, 8 by 1.10:1 1.10:2\n");
+    BOOST_TEST(to_string(explain(numbers)) == "stands 7, 8 by 1.10:1 1.10:2\n");
 }
 
 BOOST_AUTO_TEST_CASE(an_explanation_shows_non_text_bytes_as_numbers) {
     sequence<char> text;
     (void)text.insert({1, 10}, 0, std::string_view("\xff"));
-    BOOST_TEST(to_text(explain(text)).find("0xff") != std::string::npos);
+    BOOST_TEST(to_string(explain(text)).find("0xff") != std::string::npos);
     sequence<std::uint8_t> numbers;
     const std::array<std::uint8_t, 2> bytes{10, 255};
     (void)numbers.insert({1, 10}, 0, bytes);
-    BOOST_TEST(to_text(explain(numbers)).find("10, 255") != std::string::npos);
+    BOOST_TEST(to_string(explain(numbers)).find("10, 255") != std::string::npos);
     BOOST_TEST(value_text(0.1F) == "0.1");
     BOOST_TEST(value_text('\x90') == "144");
 }

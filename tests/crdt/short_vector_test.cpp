@@ -31,12 +31,12 @@ BOOST_AUTO_TEST_CASE(has_the_same_elements_as_a_standard_vector_after_random_cha
         numbers found;
         std::vector<std::uint64_t> expected;
         for (int step = 0; step < 30; ++step) {
-            const std::size_t place = random.below(expected.size() + 1);
-            const auto offset = static_cast<std::ptrdiff_t>(place);
+            const std::size_t index = random.below(expected.size() + 1);
+            const auto offset = static_cast<std::ptrdiff_t>(index);
             switch (random.below(5)) {
             case 0:
                 found.truncate(found.begin() + offset);
-                expected.resize(place);
+                expected.resize(index);
                 break;
             case 1:
                 found.grow_to(found.size() + 2);

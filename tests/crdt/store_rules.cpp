@@ -22,18 +22,18 @@ std::string list_of(const Numbers& numbers) {
     return text;
 }
 
-bool starts_with(const place& where, const place& prefix) {
+bool starts_with(const position& where, const position& prefix) {
     return where.size() >= prefix.size() && std::equal(prefix.begin(), prefix.end(), where.begin());
 }
 
-bool something_at(const reading& found, const place& prefix) {
+bool something_at(const reading& found, const position& prefix) {
     const auto first = found.lower_bound(prefix);
     return first != found.end() && starts_with(first->first, prefix);
 }
 
-std::map<place, words> words_by_leaf(const placed_calls& history, const placed_calls::seen_set& seen) {
-    std::map<place, words> all;
-    const auto note = [&](const place& leaf, std::size_t event, kind what) {
+std::map<position, words> words_by_leaf(const placed_calls& history, const placed_calls::seen_set& seen) {
+    std::map<position, words> all;
+    const auto note = [&](const position& leaf, std::size_t event, kind what) {
         words& said = all[leaf];
         word made{what, history.events[event].what.value, history.events[event].by, {}};
         for (std::size_t i = 0; i < said.events.size(); ++i) {
@@ -49,7 +49,7 @@ std::map<place, words> words_by_leaf(const placed_calls& history, const placed_c
         if (seen[i] && (call.what == kind::say || call.what == kind::unsay)) {
             note(call.where, i, call.what);
         }
-        for (const place& leaf : call.taken) {
+        for (const position& leaf : call.taken) {
             if (seen[i]) {
                 note(leaf, i, kind::reset);
             }
@@ -70,15 +70,15 @@ reading expected_reading(const shape& root, const placed_calls& history, const p
 
 /// Returns the leaves (innermost stores) cleared by `call`, which is a reset or a removal. `seen` marks the calls that
 /// the calling replica knows. The call affects only keys that are present. The fields of a record are always present.
-std::set<place> leaves_taken(const placed_call& call, const shape& root, const placed_calls& history,
+std::set<position> leaves_taken(const placed_call& call, const shape& root, const placed_calls& history,
                              const placed_calls::seen_set& seen) {
     const reading there = expected_reading(root, history, seen);
-    std::set<place> taken;
+    std::set<position> taken;
     for (const auto& [leaf, said] : words_by_leaf(history, seen)) {
         bool reached = starts_with(leaf, call.where);
         for (std::size_t depth = call.where.size() + (call.what == kind::remove ? 0 : 1);
              reached && depth <= leaf.size(); ++depth) {
-            const place prefix(leaf.begin(), leaf.begin() + static_cast<std::ptrdiff_t>(depth));
+            const position prefix(leaf.begin(), leaf.begin() + static_cast<std::ptrdiff_t>(depth));
             reached = root.at(leaf, depth - 1).keys == 0 || something_at(there, prefix);
         }
         if (reached) {
@@ -114,7 +114,7 @@ placed_call any_call(laws::random_source& random, const shape& root, const place
     return made;
 }
 
-std::string to_text(const reading& what) {
+std::string to_string(const reading& what) {
     std::string text;
     for (const auto& [leaf, value] : what) {
         text += list_of(leaf) + ": " + value + "\n";
@@ -232,7 +232,7 @@ std::string counts_what_no_reset_saw(const words& said) {
     return up.empty() && down.empty() ? "" : std::to_string(sum);
 }
 
-const shape& shape::at(const place& where, std::size_t depth) const {
+const shape& shape::at(const position& where, std::size_t depth) const {
     const shape* found = this;
     for (std::size_t i = 0; i < depth; ++i) {
         found = &found->below[found->keys > 0 ? 0 : where[i]];
@@ -254,7 +254,7 @@ void agrees_with_the_rules(const shape& root, const any_state& bottom) {
             const reading found = state.of(bottom).read();
             return found == expected
                        ? std::nullopt
-                       : std::optional("expected\n" + to_text(expected) + "found\n" + to_text(found));
+                       : std::optional("expected\n" + to_string(expected) + "found\n" + to_string(found));
         });
 }
 

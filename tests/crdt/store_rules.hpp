@@ -14,10 +14,10 @@
 
 namespace phoenix::crdt::testing {
 
-using place = std::vector<std::uint64_t>;
+using position = std::vector<std::uint64_t>;
 
 /// The content of each non-empty leaf, as text.
-using reading = std::map<place, std::string>;
+using reading = std::map<position, std::string>;
 
 struct placed_call {
     /// `say` and `unsay` stand for the two operations of a leaf, such as add and remove, or write and clear. `reset`
@@ -25,10 +25,10 @@ struct placed_call {
     enum class kind : std::uint8_t { say, unsay, reset, remove };
 
     kind what;
-    place where;
+    position where;
     std::uint64_t value;
     /// The leaves that a reset or a removal cleared.
-    std::set<place> taken;
+    std::set<position> taken;
 };
 
 using placed_calls = causal_history<placed_call>;
@@ -88,10 +88,10 @@ struct shape {
     std::uint64_t keys = 0;
     std::vector<shape> below;
 
-    [[nodiscard]] const shape& at(const place& where, std::size_t depth) const;
+    [[nodiscard]] const shape& at(const position& where, std::size_t depth) const;
 };
 
-/// A type-erased state. Callers identify its nested stores by their `place`.
+/// A type-erased state. Callers identify its nested stores by their `index`.
 class any_state {
 public:
     virtual ~any_state() = default;

@@ -88,7 +88,7 @@ BOOST_AUTO_TEST_CASE(matches_the_reference_model) {
             }
             agrees = agrees && set.size() == size &&
                      std::ranges::all_of(set, [&](std::uint64_t each) { return set.contains(each); });
-            return agrees ? std::nullopt : std::optional(to_text(explain(set)));
+            return agrees ? std::nullopt : std::optional(to_string(explain(set)));
         });
 }
 
@@ -186,7 +186,7 @@ BOOST_AUTO_TEST_CASE(trap_canonical_bytes) {
     }
     BOOST_TEST((up == down));
     BOOST_TEST(encode(up) == encode(down));
-    BOOST_TEST(to_text(explain(up)) == to_text(explain(down)));
+    BOOST_TEST(to_string(explain(up)) == to_string(explain(down)));
 }
 
 BOOST_AUTO_TEST_CASE(trap_digest_changes_when_a_merge_changes_the_state) {
@@ -226,7 +226,7 @@ BOOST_AUTO_TEST_CASE(explains_live_and_removed_entries) {
     (void)mine.add(alice, "tea");
     (void)mine.add(alice, "milk");
     (void)mine.remove(alice, "milk");
-    BOOST_TEST(to_text(explain(mine)) == "stands \"tea\" (added)\ngone \"milk\" (removed for good)\n");
+    BOOST_TEST(to_string(explain(mine)) == "stands \"tea\" (added)\ngone \"milk\" (removed for good)\n");
 }
 
 BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {

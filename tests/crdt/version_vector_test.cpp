@@ -279,7 +279,7 @@ BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(explains_each_entry) {
-    BOOST_TEST(to_text(explain(vector_of({{alice, 3}}))) == "stands 1.10 = 3 (events seen)\n");
+    BOOST_TEST(to_string(explain(vector_of({{alice, 3}}))) == "stands 1.10 = 3 (events seen)\n");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

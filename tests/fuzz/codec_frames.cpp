@@ -42,7 +42,7 @@ struct tally {
 
     ~tally() {
         for (std::size_t number = 0; number < taken.size(); ++number) {
-            const auto name = to_text(static_cast<frame_kind>(number));
+            const auto name = to_string(static_cast<frame_kind>(number));
             if (!name.empty()) {
                 std::fprintf(stderr, "%-18.*s %12llu accepted %12llu refused\n",
                              static_cast<int>(name.size()), name.data(),

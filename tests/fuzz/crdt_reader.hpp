@@ -82,7 +82,7 @@ void read_state(bytes from) {
         }
         expect(whole == *found);
     }
-    (void)to_text(explain(*found));
+    (void)to_string(explain(*found));
 }
 
 /// Joins two states that may contradict each other. The join may throw, but must leave a valid state.

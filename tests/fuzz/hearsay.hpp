@@ -35,7 +35,7 @@ public:
         part_ = {};
     }
 
-    /// Records a received frame of a transfer. `told` lists the batches that the peer has claimed to have so far.
+    /// Records a received frame of a transfer. `callback` lists the batches that the peer has claimed to have so far.
     /// `is_believed` is true if the machine lacked some of these batches. In that case, the machine assumes that the
     /// missing batches contain the frame's data.
     void in_transfer(const codec::frame& frame, const crdt::version_vector& told, bool is_believed) {

@@ -40,7 +40,7 @@ struct tally {
 
     ~tally() {
         for (std::size_t number = 1; number < unpacked.size(); ++number) {
-            const auto name = to_text(static_cast<compression>(number));
+            const auto name = to_string(static_cast<compression>(number));
             std::fprintf(stderr, "%-8.*s %12llu unpacked %12llu refused\n", static_cast<int>(name.size()),
                          name.data(), static_cast<unsigned long long>(unpacked[number]),
                          static_cast<unsigned long long>(refused[number]));
@@ -50,7 +50,7 @@ struct tally {
 
 tally counted;
 
-void unpack(unpacker& inner, const received_frame& received) {
+void unpack(frame_decompressor& inner, const received_frame& received) {
     const auto method = static_cast<std::size_t>(received.header().compression);
     try {
         inner.unpack(received);
@@ -111,7 +111,7 @@ void append_changed(bytes& out, frame_header header, std::span<const std::uint8_
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     frame_reader outer(reading);
-    unpacker inner(reading, window);
+    frame_decompressor inner(reading, window);
     try {
         outer.feed(std::as_bytes(std::span(data, size)), [&](const received_frame& received) {
             if (received.kind() == frame_kind::packed) {

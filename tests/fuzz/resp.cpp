@@ -87,7 +87,7 @@ struct no_cluster final : cluster {
 struct running_clock final : expiry_clock {
     [[nodiscard]] unix_milliseconds now() const override { return time; }
 
-    [[nodiscard]] unix_milliseconds settled_until() const override { return time; }
+    [[nodiscard]] unix_milliseconds stable_time() const override { return time; }
 
     [[nodiscard]] unix_milliseconds wall_time() const override { return time; }
 
@@ -190,16 +190,16 @@ struct peer {
 
     void expect_sound() {
         std::size_t visible = 0;
-        for (std::size_t place = 0; place < objects.places(); ++place) {
+        for (std::size_t index = 0; index < objects.indices(); ++index) {
             const auto& value =
-                static_cast<const replication::typed_object<redis_value>&>(objects.at(place)).state();
+                static_cast<const replication::typed_object<redis_value>&>(objects.at(index)).state();
             expect(crdt::decode<redis_value>(crdt::encode(value)) == value);
             const auto digest = crdt::decode<redis_value::digest_type>(crdt::encode(value.digest()));
             expect(value.delta_since(digest).is_bottom());
             visible += value.visible() != redis_value::type::none && value.deadline() > clock.time ? 1U : 0U;
             // The store has neither sent nor received changes, so its pending changes must equal the whole state.
             crdt::byte_writer pending;
-            objects.at(place).write_pending(pending);
+            objects.at(index).write_pending(pending);
             expect(crdt::decode<redis_value>(pending.bytes()) == value);
         }
         expect(visible == keys.size());

@@ -69,7 +69,7 @@ struct tally {
 
     ~tally() {
         for (std::size_t number = 0; number < taken.size(); ++number) {
-            const auto name = codec::to_text(static_cast<frame_kind>(number));
+            const auto name = codec::to_string(static_cast<frame_kind>(number));
             if (taken[number] + refused[number] > 0) {
                 std::fprintf(stderr, "%s %-18.*s %12llu accepted %12llu refused\n", title,
                              static_cast<int>(name.size()), name.data(),
@@ -99,16 +99,16 @@ std::vector<codec::frame> frames_of(std::span<const std::byte> stream) {
 }
 
 handshake_options greeting_of(const crdt::replica_id& self) {
-    handshake_options how;
-    how.self = self;
-    how.cluster = "fuzz";
-    how.secret = "a secret of some length";
+    handshake_options options;
+    options.self = self;
+    options.cluster = "fuzz";
+    options.secret = "a secret of some length";
     // right_proof() makes the proofs of links whose frames are not authenticated.
-    how.security.frames = frame_authentication::off;
-    how.types = {{"counter", 1}, {"set", 2}};
-    how.frames = bounds;
-    how.window_bytes = bounds.frame_bytes_max;
-    return how;
+    options.security.frames = frame_authentication::off;
+    options.types = {{"counter", 1}, {"set", 2}};
+    options.frames = bounds;
+    options.window_bytes = bounds.frame_bytes_max;
+    return options;
 }
 
 handshake::moment moment_of(std::byte seed) {
@@ -122,12 +122,12 @@ std::uint64_t known_incarnation(std::uint64_t node) {
     return node == stranger_id.node ? stranger_id.incarnation : 0;
 }
 
-codec::frame right_proof(const handshake_options& how, handshake::side which, const codec::frame& dialers,
+codec::frame right_proof(const handshake_options& options, handshake::side which, const codec::frame& dialers,
                          const codec::frame& acceptors) {
     using namespace std::string_view_literals;
     const auto label = which == handshake::side::dialer ? "phoenix dialer\0"sv : "phoenix acceptor\0"sv;
     const digest256 both = sha256({sha256({dialers.payload()}), sha256({acceptors.payload()})});
-    return codec::encode(codec::proof{hmac_sha256(how.secret, label, both)});
+    return codec::encode(codec::proof{hmac_sha256(options.secret, label, both)});
 }
 
 void meet_handshake(std::span<const std::uint8_t> choices, const std::vector<codec::frame>& frames) {
@@ -195,15 +195,15 @@ const type_registry& types() {
 }
 
 delta_options small() {
-    delta_options how;
-    how.frames = bounds;
-    how.buffer_bytes_max = 32 * 1024;
-    how.buffer_batches_max = 16;
-    how.window_bytes = 16 * 1024;
-    how.transfer_window_bytes = 4 * 1024;
-    how.reports.nodes_max = 8;
-    how.reports.origins_max = 32;
-    return how;
+    delta_options options;
+    options.frames = bounds;
+    options.buffer_bytes_max = 32 * 1024;
+    options.buffer_batches_max = 16;
+    options.window_bytes = 16 * 1024;
+    options.transfer_window_bytes = 4 * 1024;
+    options.acks.nodes_max = 8;
+    options.acks.origins_max = 32;
+    return options;
 }
 
 struct node {
@@ -225,7 +225,7 @@ struct node {
     }
 
     object_store objects;
-    delta_machine machine;
+    replicator machine;
 };
 
 [[nodiscard]] bool is_honest(std::uint64_t node) {
@@ -285,7 +285,7 @@ bool speaks_for_others(const codec::frame& frame) {
         }
         case frame_kind::report: {
             const auto message = codec::decode<codec::report>(frame.payload(), bounds);
-            return std::ranges::any_of(message.peers, [&](const codec::peer_report& each) {
+            return std::ranges::any_of(message.peers, [&](const codec::peer_ack& each) {
                 return is_honest(each.about.node) || names_honest(each.has);
             });
         }
@@ -341,14 +341,14 @@ struct cluster {
         }
     }
 
-    void link_stranger() {
+    void link_unauthenticated() {
         if (!stranger) {
             stranger = link_id{++links};
             victim.machine.link_up(now, *stranger, {.replica = stranger_id});
         }
     }
 
-    void unlink_stranger() {
+    void unlink_unauthenticated() {
         if (stranger) {
             victim.machine.link_down(now, *stranger);
             stranger.reset();
@@ -365,7 +365,7 @@ struct cluster {
                 // The victim must never close the link to the honest node.
                 expect(failed.link != honest_link);
                 if (failed.link == stranger) {
-                    unlink_stranger();
+                    unlink_unauthenticated();
                 }
             }
             protocol_output answered;
@@ -407,7 +407,7 @@ struct cluster {
             ++in_machines.taken[number];
         } catch (const std::system_error&) {
             ++in_machines.refused[number];
-            unlink_stranger();
+            unlink_unauthenticated();
             if (kind == frame_kind::batch && victim.objects.changes() > changes) {
                 said_aside.in_broken(frame);
             }
@@ -418,19 +418,19 @@ struct cluster {
     }
 
     void expect_bounded() const {
-        const delta_options how = small();
-        const delta_machine& machine = victim.machine;
+        const delta_options options = small();
+        const replicator& machine = victim.machine;
         // The newest batch stays in the buffer, however large it is.
-        expect(machine.log().bytes() <= how.buffer_bytes_max + 2 * bounds.object_bytes_max);
-        expect(machine.log().batches() <= how.buffer_batches_max);
-        expect(machine.reports().peers().all().size() <= how.reports.nodes_max);
-        expect(machine.joined().size() <= how.reports.origins_max);
-        for (const auto& [id, peer] : machine.reports().peers().all()) {
-            expect(peer.has.entries().size() <= how.reports.origins_max);
+        expect(machine.log().bytes() <= options.buffer_bytes_max + 2 * bounds.object_bytes_max);
+        expect(machine.log().batches() <= options.buffer_batches_max);
+        expect(machine.acks().peers().all().size() <= options.acks.nodes_max);
+        expect(machine.joined().size() <= options.acks.origins_max);
+        for (const auto& [id, peer] : machine.acks().peers().all()) {
+            expect(peer.has.entries().size() <= options.acks.origins_max);
             expect(peer.neighbours.size() <= bounds.neighbours_max);
         }
         for (const auto& [id, link] : machine.links()) {
-            expect(link.sender.window().bytes() <= how.window_bytes + 2 * bounds.object_bytes_max);
+            expect(link.sender.window().bytes() <= options.window_bytes + 2 * bounds.object_bytes_max);
             expect(link.receiver.held_bytes() <= 2 * bounds.object_bytes_max);
         }
     }
@@ -438,8 +438,8 @@ struct cluster {
     template <class T>
     void expect_equal() const {
         for (const node* each : {&victim, &honest}) {
-            for (std::size_t place = 0; place < each->objects.places(); ++place) {
-                const stored_object& object = each->objects.at(place);
+            for (std::size_t index = 0; index < each->objects.indices(); ++index) {
+                const stored_object& object = each->objects.at(index);
                 if (&object.type() == &types().at<T>()) {
                     expect_equal<T>(object.key());
                 }
@@ -468,7 +468,7 @@ void meet_machine(std::span<const std::uint8_t> choices, const std::vector<codec
         (void)all.victim.machine.close_batch(all.now);
     }
     const unsigned honest_from = choices[2] % 8;
-    all.link_stranger();
+    all.link_unauthenticated();
     for (std::size_t at = 0; at < frames.size(); ++at) {
         if (at == honest_from) {
             all.link_honest();
@@ -492,9 +492,9 @@ void meet_machine(std::span<const std::uint8_t> choices, const std::vector<codec
         }
         all.exchange();
         all.expect_bounded();
-        all.link_stranger();
+        all.link_unauthenticated();
     }
-    all.unlink_stranger();
+    all.unlink_unauthenticated();
     all.link_honest();
     all.victim.write("last of the victim", "tea");
     all.honest.write("last of the honest", "tea");
@@ -564,13 +564,13 @@ codec::frame likely_frame(std::minstd_rand& random) {
 }
 
 codec::frame likely_greeting(std::minstd_rand& random) {
-    const handshake_options how = greeting_of(stranger_id);
+    const handshake_options options = greeting_of(stranger_id);
     switch (random() % 4) {
     case 0:
     case 1: {
         codec::hello mine;
         mine.wire_max = static_cast<std::uint16_t>(codec::wire_version_max + random() % 2);
-        mine.cluster = how.cluster;
+        mine.cluster = options.cluster;
         mine.self = {stranger_id.node, stranger_id.incarnation + random() % 3 - 1};
         mine.wall_us = wall_us + random() % 2 * 29'000'000;
         mine.nonce.fill(static_cast<std::byte>(random()));
@@ -580,10 +580,10 @@ codec::frame likely_greeting(std::minstd_rand& random) {
         return codec::encode(codec::proof{});
     default: {
         codec::welcome mine;
-        mine.software = how.software;
+        mine.software = options.software;
         mine.frame_bytes_max = bounds.frame_bytes_max;
-        mine.window_bytes = how.window_bytes;
-        mine.types = how.types;
+        mine.window_bytes = options.window_bytes;
+        mine.types = options.types;
         mine.entries_max = bounds.entries_max;
         mine.key_bytes_max = bounds.key_bytes_max;
         mine.object_bytes_max = bounds.object_bytes_max;

@@ -52,7 +52,7 @@ public:
 
     void receive(unsigned choice, std::span<const std::byte> rest) {
         constexpr std::array kinds{frame_kind::short_batch, frame_kind::short_report,
-                                   frame_kind::compact_report, frame_kind::short_envelope};
+                                   frame_kind::compact_ack, frame_kind::short_envelope};
         const frame_kind kind = kinds[choice / 2 % kinds.size()];
         std::vector<std::byte> payload;
         if (kind == frame_kind::short_batch) {

@@ -52,7 +52,7 @@ public:
     }
 
 private:
-    using place = std::pair<monotonic_time, std::uint64_t>;
+    using position = std::pair<monotonic_time, std::uint64_t>;
 
     class one_timer : public timer {
     public:
@@ -60,7 +60,7 @@ private:
 
         std::size_t number = 0;
         script* owner = nullptr;
-        place where{};
+        position where{};
 
     private:
         static void fire(timer& self) noexcept {
@@ -88,7 +88,7 @@ private:
         const monotonic_time deadline = now_ + nanoseconds(next() % 64 - 16);
         queue_.arm(chosen, deadline);
         // If a timer is armed during expire() and its deadline has passed, the queue uses the current time instead.
-        chosen.where = place(is_expiring_ ? std::max(deadline, now_) : deadline, armed_++);
+        chosen.where = position(is_expiring_ ? std::max(deadline, now_) : deadline, armed_++);
         expected_.emplace(chosen.where, chosen.number);
     }
 
@@ -121,7 +121,7 @@ private:
     std::span<const std::uint8_t> bytes_;
     timer_queue queue_;
     std::array<one_timer, timer_count> timers_;
-    std::map<place, std::size_t> expected_;
+    std::map<position, std::size_t> expected_;
     monotonic_time now_{};
     std::uint64_t armed_ = 0;
     std::uint64_t armed_before_ = 0;

@@ -46,7 +46,7 @@ std::size_t allocation_count::stop() noexcept {
     return count_;
 }
 
-std::string allocation_count::first_place() const {
+std::string allocation_count::first_index() const {
     std::string text = std::to_string(count_) + " allocations, the first one at:";
     char** const names = ::backtrace_symbols(caller_, callers_);
     for (int i = 0; names != nullptr && i < callers_; ++i) {

@@ -3,7 +3,7 @@
 //   allocation_count taken;
 //   ... the work ...
 //   const std::size_t count = taken.stop();
-//   BOOST_TEST(count == 0u, taken.first_place());
+//   BOOST_TEST(count == 0u, taken.first_index());
 //
 // The test binary replaces malloc() and related functions, so `operator new` is counted too. Nothing is counted under
 // the address and thread sanitizers, which have their own heaps.
@@ -28,7 +28,7 @@ public:
     std::size_t stop() noexcept;
 
     /// Returns the call stack of the first allocation, one call per line. Use addr2line if function names are missing.
-    [[nodiscard]] std::string first_place() const;
+    [[nodiscard]] std::string first_index() const;
 
 private:
     static constexpr int most_callers = 24;

@@ -208,7 +208,7 @@ task<> own_posts(stream_pair&, int count) {
     }
 }
 
-task<> count_allocations(work steady, std::size_t& count, std::string& place) {
+task<> count_allocations(work steady, std::size_t& count, std::string& index) {
     loop& here = co_await this_loop();
     stream_pair ends(here);
     co_await steady(ends, steady_count / 10);
@@ -216,7 +216,7 @@ task<> count_allocations(work steady, std::size_t& count, std::string& place) {
     allocation_count taken;
     co_await steady(ends, steady_count);
     count = taken.stop();
-    place = taken.first_place();
+    index = taken.first_index();
 }
 
 task<> use_file(file& kept, int count) {
@@ -230,25 +230,25 @@ task<> use_file(file& kept, int count) {
     co_await kept.sync_data();
 }
 
-task<> count_file_allocations(std::size_t& count, std::string& place) {
+task<> count_file_allocations(std::size_t& count, std::string& index) {
     const temporary_folder directory;
-    file_options how;
-    how.access = file_access::read_write;
-    how.creation = file_creation::must_be_new;
-    file kept = co_await file::open(directory / "kept", how);
+    file_options options;
+    options.access = file_access::read_write;
+    options.creation = file_creation::must_be_new;
+    file kept = co_await file::open(directory / "kept", options);
     co_await use_file(kept, steady_count / 100);
     allocation_count taken;
     co_await use_file(kept, steady_count / 20);
     count = taken.stop();
-    place = taken.first_place();
+    index = taken.first_index();
 }
 
 void check(driver_kind driver, work steady, std::size_t most = 0) {
     loop l(options_on(driver));
     std::size_t count = 0;
-    std::string place;
-    l.run(count_allocations(steady, count, place));
-    BOOST_TEST(count <= most, place);
+    std::string index;
+    l.run(count_allocations(steady, count, index));
+    BOOST_TEST(count <= most, index);
 }
 
 /// Like check(), but on a loop that is driven by an asio::io_context.
@@ -256,10 +256,10 @@ void check_hosted(work steady) {
     asio::io_context context;
     loop l(make_asio_driver(context));
     std::size_t count = 1;
-    std::string place;
-    l.spawn(count_allocations(steady, count, place));
+    std::string index;
+    l.spawn(count_allocations(steady, count, index));
     context.run();
-    BOOST_TEST(count == 0u, place);
+    BOOST_TEST(count == 0u, index);
 }
 
 task<> wait_for(event& gate) {
@@ -285,7 +285,7 @@ BOOST_AUTO_TEST_CASE(all_ways_to_allocate_memory_are_counted) {
     std::free(kept);
     const std::size_t count = taken.stop();
     BOOST_TEST(count == 5u);
-    BOOST_TEST(taken.first_place().find("malloc") != std::string::npos, taken.first_place());
+    BOOST_TEST(taken.first_index().find("malloc") != std::string::npos, taken.first_index());
 }
 
 ON_EACH_DRIVER(a_hundred_thousand_sends_and_receives_allocate_nothing) {
@@ -303,9 +303,9 @@ ON_EACH_DRIVER(round_trips_allocate_nothing) {
 ON_EACH_DRIVER(files_allocate_nothing) {
     loop l(options_on(driver));
     std::size_t count = 1;
-    std::string place;
-    l.run(count_file_allocations(count, place));
-    BOOST_TEST(count == 0U, place);
+    std::string index;
+    l.run(count_file_allocations(count, index));
+    BOOST_TEST(count == 0U, index);
 }
 
 ON_EACH_DRIVER(a_hundred_thousand_timers_allocate_nothing) {
@@ -350,7 +350,7 @@ BOOST_AUTO_TEST_CASE(a_loop_in_an_asio_context_allocates_nothing) {
 ON_EACH_DRIVER(posts_from_another_thread_allocate_nothing) {
     loop l(options_on(driver));
     std::size_t count = 0;
-    std::string place;
+    std::string index;
     event done;
     std::thread other([&] {
         int calls = 0;
@@ -364,7 +364,7 @@ ON_EACH_DRIVER(posts_from_another_thread_allocate_nothing) {
             allocation_count taken;
             post_many(steady_count);
             count = taken.stop();
-            place = taken.first_place();
+            index = taken.first_index();
         }
         std::atomic<bool> is_done = false;
         l.post([&] {
@@ -378,7 +378,7 @@ ON_EACH_DRIVER(posts_from_another_thread_allocate_nothing) {
     });
     l.run(wait_for(done));
     other.join();
-    BOOST_TEST(count == 0u, place);
+    BOOST_TEST(count == 0u, index);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -43,13 +43,13 @@ task<std::unique_ptr<int>> owned_later(int n) {
     co_return std::make_unique<int>(n);
 }
 
-task<> wait_for_ever(std::error_code& how, set_on_exit frame) {
+task<> wait_for_ever(std::error_code& reason, set_on_exit frame) {
     const set_on_exit held = std::move(frame);
     event never;
     try {
         co_await never.wait();
     } catch (const std::system_error& e) {
-        how = e.code();
+        reason = e.code();
         throw;
     }
 }
@@ -109,12 +109,12 @@ task<> too_long_to_count() {
 
 task<> too_late() {
     loop& here = co_await this_loop();
-    std::error_code how;
+    std::error_code reason;
     bool gone = false;
     const monotonic_time start = here.now();
-    const std::error_code code = co_await error_of(within(wait_for_ever(how, set_on_exit(gone)), 2ms));
+    const std::error_code code = co_await error_of(within(wait_for_ever(reason, set_on_exit(gone)), 2ms));
     BOOST_TEST((code == errc::timed_out));
-    BOOST_TEST((how == errc::canceled));
+    BOOST_TEST((reason == errc::canceled));
     BOOST_TEST(gone);
     BOOST_TEST((here.now() - start >= 2ms));
 }
@@ -205,10 +205,10 @@ task<> stopped_from_outside() {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(an_awaiter_that_is_never_awaited_destroys_its_task) {
-    std::error_code how;
+    std::error_code reason;
     bool gone = false;
     {
-        const auto unused = with_deadline(wait_for_ever(how, set_on_exit(gone)), 1s);
+        const auto unused = with_deadline(wait_for_ever(reason, set_on_exit(gone)), 1s);
         BOOST_TEST(!gone);
     }
     BOOST_TEST(gone);

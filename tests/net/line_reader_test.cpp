@@ -40,13 +40,13 @@ struct reader_options {
     nanoseconds patience = 1h;
 };
 
-task<> read_lines(sim::node& self, reader_options how, reading& got) {
+task<> read_lines(sim::node& self, reader_options options, reading& got) {
     listener door(self.here(), endpoint::any_v4(port));
     stream peer = co_await door.accept();
-    line_reader lines(peer, how.bytes_max);
+    line_reader lines(peer, options.bytes_max);
     while (!got.has_ended) {
         try {
-            const auto line = co_await with_deadline(lines.next(), how.patience);
+            const auto line = co_await with_deadline(lines.next(), options.patience);
             got.has_ended = !line;
             if (line) {
                 got.lines.emplace_back(*line);
@@ -72,12 +72,12 @@ task<> send_parts(endpoint to, std::vector<std::string> parts) {
     }
 }
 
-reading read_parts(std::vector<std::string> parts, const reader_options& how = {}) {
+reading read_parts(std::vector<std::string> parts, const reader_options& options = {}) {
     reading got;
     sim::plan plan;
     plan.short_rate = 0;
     sim::world all(1, plan);
-    sim::node& reader = all.add_node([&](sim::node& self) { return read_lines(self, how, got); });
+    sim::node& reader = all.add_node([&](sim::node& self) { return read_lines(self, options, got); });
     all.add_node().here().spawn(send_parts(reader.address().with_port(port), std::move(parts)));
     BOOST_TEST_REQUIRE(all.run_until([&] { return got.has_ended; }, 10min));
     return got;

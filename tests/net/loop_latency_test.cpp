@@ -63,7 +63,7 @@ task<> wait_for(event* set) {
 }
 
 task<std::string> cpus_of_task() {
-    co_return cpu_set::of_this_thread().to_text();
+    co_return cpu_set::of_this_thread().to_string();
 }
 
 [[nodiscard]] std::set<pid_t> all_threads() {
@@ -104,11 +104,11 @@ ON_EACH_DRIVER(a_polling_loop_notices_sockets_posted_calls_and_a_stop) {
 }
 
 ON_EACH_DRIVER(a_loop_is_pinned_only_while_it_runs) {
-    const std::string before = cpu_set::of_this_thread().to_text();
+    const std::string before = cpu_set::of_this_thread().to_string();
     loop_options options = options_on(driver);
     options.cpu = static_cast<unsigned>(::sched_getcpu());
     BOOST_TEST(loop(options).run(cpus_of_task()) == std::to_string(*options.cpu));
-    BOOST_TEST(cpu_set::of_this_thread().to_text() == before);
+    BOOST_TEST(cpu_set::of_this_thread().to_string() == before);
 }
 
 ON_EACH_DRIVER(the_threads_of_a_pinned_loop_are_not_pinned) {
@@ -131,7 +131,7 @@ ON_EACH_DRIVER(a_cpu_that_the_machine_lacks_is_refused) {
     loop l(options);
     const std::string expected =
         "loop_options.cpu is 1023, expected a CPU that this process may use, such as one of " +
-        cpu_set::of_this_thread().to_text();
+        cpu_set::of_this_thread().to_string();
     BOOST_CHECK_EXCEPTION(l.run(cpus_of_task()), std::system_error, [&](const std::system_error& e) {
         return std::string(e.what()).starts_with(expected);
     });

@@ -127,13 +127,13 @@ task<> stop_after(const bool& has_ended) {
 }
 
 task<> note_sleep(trace& seen, nanoseconds duration) {
-    std::string how = "slept";
+    std::string manner = "slept";
     try {
         co_await sleep_for(duration);
     } catch (const std::system_error&) {
-        how = "stopped";
+        manner = "stopped";
     }
-    seen.push_back(how);
+    seen.push_back(manner);
 }
 
 /// Makes the library start worker threads: one for a DNS lookup and, unless io_uring is used, one for opening a file.

@@ -31,9 +31,9 @@ struct side {
 };
 
 stream_options impatient(std::chrono::milliseconds patience = 500ms) {
-    stream_options how;
-    how.user_timeout = patience;
-    return how;
+    stream_options options;
+    options.user_timeout = patience;
+    return options;
 }
 
 task<> read_to_end(stream& peer, side& own) {
@@ -79,28 +79,28 @@ task<> end_soon_and_read(endpoint to, side& own) {
     co_await read_to_end(peer, own);
 }
 
-task<> dial_and_read(endpoint to, stream_options how, side& own) {
-    stream peer = co_await connect(to, how);
+task<> dial_and_read(endpoint to, stream_options options, side& own) {
+    stream peer = co_await connect(to, options);
     co_await read_to_end(peer, own);
 }
 
-task<> say_and_read(endpoint to, stream_options how, side& own) {
-    stream peer = co_await connect(to, how);
+task<> say_and_read(endpoint to, stream_options options, side& own) {
+    stream peer = co_await connect(to, options);
     co_await sleep_for(10ms);
     co_await peer.write("is anybody there?");
     co_await read_to_end(peer, own);
 }
 
-task<> say_and_stay(endpoint to, stream_options how, side& own) {
-    stream peer = co_await connect(to, how);
+task<> say_and_stay(endpoint to, stream_options options, side& own) {
+    stream peer = co_await connect(to, options);
     co_await sleep_for(10ms);
     co_await peer.write("is anybody there?");
     co_await read_to_end(peer, own);
     co_await sleep_for(24h);
 }
 
-task<> say_and_reset_late(endpoint to, stream_options how, side& own) {
-    stream peer = co_await connect(to, how);
+task<> say_and_reset_late(endpoint to, stream_options options, side& own) {
+    stream peer = co_await connect(to, options);
     co_await sleep_for(10ms);
     co_await peer.write("is anybody there?");
     co_await read_to_end(peer, own);
@@ -126,8 +126,8 @@ task<> accept_and_write(sim::node& self, side& own) {
     co_await say_again_and_again(peer, own);
 }
 
-task<> dial_and_write(endpoint to, stream_options how, side& own) {
-    stream peer = co_await connect(to, how);
+task<> dial_and_write(endpoint to, stream_options options, side& own) {
+    stream peer = co_await connect(to, options);
     co_await say_again_and_again(peer, own);
 }
 
@@ -155,8 +155,8 @@ task<> write_and_reset(endpoint to, std::size_t bytes, nanoseconds after) {
     peer.reset();
 }
 
-task<> write_until_refused(endpoint to, stream_options how, side& own) {
-    stream peer = co_await connect(to, how);
+task<> write_until_refused(endpoint to, stream_options options, side& own) {
+    stream peer = co_await connect(to, options);
     const std::string text(1'000, 'x');
     try {
         for (;;) {
@@ -179,8 +179,8 @@ task<> answer_late_and_end(sim::node& self, side& own) {
     co_await sleep_for(24h);
 }
 
-task<> say_and_read_late(endpoint to, stream_options how, side& own) {
-    stream peer = co_await connect(to, how);
+task<> say_and_read_late(endpoint to, stream_options options, side& own) {
+    stream peer = co_await connect(to, options);
     co_await sleep_for(10ms);
     co_await peer.write("is anybody there?");
     co_await sleep_for(5s);
@@ -206,16 +206,16 @@ task<> write_on(endpoint to) {
 }
 
 sim::plan steady() {
-    sim::plan how;
-    how.jitter = 0ns;
-    how.tail_rate = 0;
-    return how;
+    sim::plan options;
+    options.jitter = 0ns;
+    options.tail_rate = 0;
+    return options;
 }
 
 /// A world of two nodes: `server` accepts one connection and reads from it, and `client` has no program.
 struct two {
-    explicit two(const sim::plan& how = steady(), endpoint at = endpoint::any_v4(port))
-        : all(1, how),
+    explicit two(const sim::plan& options = steady(), endpoint at = endpoint::any_v4(port))
+        : all(1, options),
           server(all.add_node([this, at](sim::node& self) { return accept_and_read(self, at, reader); })),
           client(all.add_node()) {
         all.run_for(1ms);
@@ -233,10 +233,10 @@ struct two {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(connecting_times_out_if_the_answer_is_lost) {
-    sim::plan how = steady();
-    how.latency = 1s;
-    how.connect_timeout = 10s;
-    two here(how);
+    sim::plan options = steady();
+    options.latency = 1s;
+    options.connect_timeout = 10s;
+    two here(options);
     here.client.here().spawn(dial(here.to(), here.dialler));
     here.all.run_for(1500ms);
     here.all.cut(here.server, here.client);
@@ -247,9 +247,9 @@ BOOST_AUTO_TEST_CASE(connecting_times_out_if_the_answer_is_lost) {
 }
 
 BOOST_AUTO_TEST_CASE(killing_a_writer_ends_its_connection_like_a_normal_close) {
-    sim::plan how = steady();
-    how.connection_bytes = 1'000;
-    two here(how);
+    sim::plan options = steady();
+    options.connection_bytes = 1'000;
+    two here(options);
     here.client.here().spawn(write_on(here.to()));
     here.all.run_for(10ms);
     here.all.kill(here.client);
@@ -348,9 +348,9 @@ BOOST_AUTO_TEST_CASE(a_connection_that_timed_out_does_not_end_cleanly_later) {
 BOOST_AUTO_TEST_CASE(a_reader_is_not_disconnected_for_missing_acknowledgements) {
     side writer;
     side reader;
-    sim::plan how = steady();
-    how.connection_bytes = 100;
-    sim::world all(1, how);
+    sim::plan options = steady();
+    options.connection_bytes = 100;
+    sim::world all(1, options);
     sim::node& server = all.add_node([&writer](sim::node& self) { return accept_and_write(self, writer); });
     sim::node& client = all.add_node();
     all.run_for(1ms);
@@ -367,9 +367,9 @@ BOOST_AUTO_TEST_CASE(a_reader_is_not_disconnected_for_missing_acknowledgements) 
 
 BOOST_AUTO_TEST_CASE(a_reset_is_never_reported_as_a_clean_end) {
     for (std::uint64_t seed = 1; seed <= 300; ++seed) {
-        sim::plan how = steady();
-        how.late_rate = 500'000;
-        sim::world all(seed, how);
+        sim::plan options = steady();
+        options.late_rate = 500'000;
+        sim::world all(seed, options);
         side reader;
         sim::node& server =
             all.add_node([&reader](sim::node& self) { return write_then_read(self, reader); });
@@ -410,11 +410,11 @@ BOOST_AUTO_TEST_CASE(a_machine_resets_a_forgotten_connection_when_it_can_reach_t
 }
 
 BOOST_AUTO_TEST_CASE(keepalive_detects_a_dead_peer) {
-    stream_options how;
-    how.keepalive = keepalive_options{.idle = 10s, .interval = 2s, .count = 3};
-    const auto ended_after = [&how](nanoseconds time, auto befalls) {
+    stream_options options;
+    options.keepalive = keepalive_options{.idle = 10s, .interval = 2s, .count = 3};
+    const auto ended_after = [&options](nanoseconds time, auto befalls) {
         two here;
-        here.client.here().spawn(dial_and_read(here.to(), how, here.dialler));
+        here.client.here().spawn(dial_and_read(here.to(), options, here.dialler));
         here.all.run_for(5ms);
         befalls(here);
         here.all.run_for(time);
@@ -439,7 +439,7 @@ BOOST_AUTO_TEST_CASE(keepalive_detects_a_dead_peer) {
                     here.all.heal(here.client, here.server);
                 }).has_value());
     // As described in tcp(7), a user timeout overrides the number of keepalive probes.
-    how.user_timeout = 13s;
+    options.user_timeout = 13s;
     BOOST_TEST(!ended_after(13'900ms, silence).has_value());
     BOOST_TEST((ended_after(14s, silence) == make_error(ETIMEDOUT)));
 }
@@ -463,9 +463,9 @@ BOOST_AUTO_TEST_CASE(sending_on_a_connection_that_the_peer_has_given_up_causes_a
 }
 
 BOOST_AUTO_TEST_CASE(a_reset_drops_unsent_data) {
-    sim::plan how = steady();
-    how.bytes_per_second = 1'000;
-    two here(how);
+    sim::plan options = steady();
+    options.bytes_per_second = 1'000;
+    two here(options);
     here.client.here().spawn(write_and_reset(here.to(), 10'000, 500ms));
     here.all.run_for(600ms);
     BOOST_TEST(here.reader.bytes > 400U);
@@ -474,11 +474,11 @@ BOOST_AUTO_TEST_CASE(a_reset_drops_unsent_data) {
 }
 
 BOOST_AUTO_TEST_CASE(a_peer_that_does_not_read_is_disconnected_after_the_user_timeout) {
-    sim::plan how = steady();
-    how.connection_bytes = 1'000;
+    sim::plan options = steady();
+    options.connection_bytes = 1'000;
     stream_options patience = impatient(1s);
     const auto ended_after = [&](nanoseconds time, nanoseconds pause) {
-        two here(how);
+        two here(options);
         here.client.here().spawn(write_until_refused(here.to(), patience, here.dialler));
         here.all.run_for(5ms);
         here.all.pause(here.server, pause);
@@ -493,9 +493,9 @@ BOOST_AUTO_TEST_CASE(a_peer_that_does_not_read_is_disconnected_after_the_user_ti
 }
 
 BOOST_AUTO_TEST_CASE(connecting_is_retried_if_the_accepting_machine_restarts) {
-    sim::plan how = steady();
-    how.latency = 100ms;
-    two here(how);
+    sim::plan options = steady();
+    options.latency = 100ms;
+    two here(options);
     here.client.here().spawn(dial(here.to(), here.dialler));
     here.all.run_for(150ms);
     here.all.cut(here.server, here.client);
@@ -508,10 +508,10 @@ BOOST_AUTO_TEST_CASE(connecting_is_retried_if_the_accepting_machine_restarts) {
 }
 
 BOOST_AUTO_TEST_CASE(a_loss_of_power_drops_unsent_data) {
-    sim::plan how = steady();
-    how.bytes_per_second = 1'000;
-    const auto read_after = [&how](bool loses_power) {
-        two here(how);
+    sim::plan options = steady();
+    options.bytes_per_second = 1'000;
+    const auto read_after = [&options](bool loses_power) {
+        two here(options);
         here.client.here().spawn(write_once(here.to(), 10'000));
         here.all.run_for(500ms);
         if (loses_power) {
@@ -559,18 +559,18 @@ BOOST_AUTO_TEST_CASE(a_connection_that_timed_out_cannot_be_reset_any_more) {
 }
 
 BOOST_AUTO_TEST_CASE(new_messages_do_not_delay_earlier_ones) {
-    sim::plan how = steady();
-    how.latency = 250ms;
-    two here(how);
+    sim::plan options = steady();
+    options.latency = 250ms;
+    two here(options);
     here.client.here().spawn(dial_and_write(here.to(), {}, here.dialler));
     here.all.run_for(800ms);
     BOOST_TEST(here.reader.bytes > 0U);
 }
 
 BOOST_AUTO_TEST_CASE(data_sent_before_a_reset_arrives_before_it) {
-    sim::plan how = steady();
-    how.latency = 100ms;
-    two here(how);
+    sim::plan options = steady();
+    options.latency = 100ms;
+    two here(options);
     here.client.here().spawn(write_and_reset(here.to(), 10, 50ms));
     here.all.run_for(320ms);
     BOOST_TEST(here.reader.bytes == 10U);
@@ -580,10 +580,10 @@ BOOST_AUTO_TEST_CASE(data_sent_before_a_reset_arrives_before_it) {
 }
 
 BOOST_AUTO_TEST_CASE(data_on_a_slow_link_still_arrives_after_the_sender_has_closed) {
-    sim::plan how = steady();
-    how.connection_bytes = 10'000;
-    how.bytes_per_second = 10'000;
-    two here(how);
+    sim::plan options = steady();
+    options.connection_bytes = 10'000;
+    options.bytes_per_second = 10'000;
+    two here(options);
     here.client.here().spawn(write_in_pieces(here.to(), 10));
     here.all.run_for(5s);
     BOOST_TEST(here.reader.bytes == 10'000U);

@@ -146,7 +146,7 @@ BOOST_AUTO_TEST_CASE(data_beyond_the_durable_size_reads_as_zeros) {
         descriptor file = durable(its, "/a", "first");
         BOOST_TEST_REQUIRE(write(its, file, 5, std::string(1000, 'x')) == 1000);
         // The failing synchronization may write the data to the disk, but not the new size of the file.
-        its.behave(with([](disk_plan& how) { how.sync_error_rate = always; }));
+        its.behave(with([](disk_plan& options) { options.sync_error_rate = always; }));
         BOOST_TEST_REQUIRE(sync(its, file) == -EIO);
         its.lose_power();
         const std::string left = content(its, file);
@@ -233,7 +233,7 @@ BOOST_AUTO_TEST_CASE(trap_fsync_failure_of_a_disk) {
         disk its(seed);
         descriptor file = durable(its, "/a", sectors(1, 'o'));
         BOOST_TEST_REQUIRE(write(its, file, 0, sectors(1, 'n')) == 512);
-        its.behave(with([](disk_plan& how) { how.sync_error_rate = always; }));
+        its.behave(with([](disk_plan& options) { options.sync_error_rate = always; }));
         BOOST_TEST(sync(its, file) == -EIO);
         BOOST_TEST(its.counted().sync_errors == 1U);
         its.behave({});
@@ -256,7 +256,7 @@ BOOST_AUTO_TEST_CASE(data_dropped_by_a_failed_synchronization_never_reappears) {
         disk its(seed);
         descriptor file = durable(its, "/a", "old");
         BOOST_TEST_REQUIRE(write(its, file, 0, "new") == 3);
-        its.behave(with([](disk_plan& how) { how.sync_error_rate = always; }));
+        its.behave(with([](disk_plan& options) { options.sync_error_rate = always; }));
         BOOST_TEST(sync(its, file) == -EIO);
         BOOST_TEST_REQUIRE(write(its, file, 0, "end") == 3);
         its.lose_power();
@@ -289,7 +289,7 @@ BOOST_AUTO_TEST_CASE(data_rewritten_after_a_failed_synchronization_can_become_du
         disk its(seed);
         descriptor file = durable(its, "/a", sectors(4, 'o'));
         BOOST_TEST_REQUIRE(write(its, file, 0, sectors(4, 'n')) == 2048);
-        its.behave(with([](disk_plan& how) { how.sync_error_rate = always; }));
+        its.behave(with([](disk_plan& options) { options.sync_error_rate = always; }));
         BOOST_TEST(sync(its, file) == -EIO);
         its.behave({});
         BOOST_TEST_REQUIRE(write(its, file, 0, sectors(4, 'n')) == 2048);
@@ -341,7 +341,7 @@ BOOST_AUTO_TEST_CASE(synchronizing_a_directory_does_not_cover_later_names_or_oth
 BOOST_AUTO_TEST_CASE(names_may_be_lost_after_a_failed_synchronization) {
     std::uint64_t lost = 0;
     for (std::uint64_t seed = 1; seed <= 50; ++seed) {
-        disk its(seed, with([](disk_plan& how) { how.sync_error_rate = always; }));
+        disk its(seed, with([](disk_plan& options) { options.sync_error_rate = always; }));
         BOOST_TEST_REQUIRE(its.make_directory("/a") == 0);
         descriptor root;
         BOOST_TEST_REQUIRE(its.open_directory("/", root) == 0);
@@ -453,7 +453,7 @@ BOOST_AUTO_TEST_CASE(durable_files_survive_any_sequence_of_moves) {
 BOOST_AUTO_TEST_CASE(unreachable_files_take_no_space_after_a_loss_of_power) {
     std::uint64_t lost = 0;
     for (std::uint64_t seed = 1; seed <= 50; ++seed) {
-        disk its(seed, with([](disk_plan& how) { how.capacity_bytes = 10 * sector_bytes; }));
+        disk its(seed, with([](disk_plan& options) { options.capacity_bytes = 10 * sector_bytes; }));
         BOOST_TEST_REQUIRE(its.make_directory("/d") == 0);
         BOOST_TEST_REQUIRE(write(its, open(its, "/d/a"), 0, sectors(9, 'a')) == 9 * 512);
         // This makes the entries of "/d" durable, but not the entry for "/d" in the root directory.

@@ -24,15 +24,15 @@ using descriptor = sim::disk::descriptor;
 constexpr std::uint32_t always = 1'000'000;
 
 inline file_options writable(file_creation creation = file_creation::if_missing) {
-    file_options how;
-    how.access = file_access::read_write;
-    how.creation = creation;
-    return how;
+    file_options options;
+    options.access = file_access::read_write;
+    options.creation = creation;
+    return options;
 }
 
-inline descriptor open(disk& on, std::string_view path, const file_options& how = writable()) {
+inline descriptor open(disk& on, std::string_view path, const file_options& options = writable()) {
     descriptor opened;
-    BOOST_TEST_REQUIRE(on.open(path, how, opened) == 0);
+    BOOST_TEST_REQUIRE(on.open(path, options, opened) == 0);
     return opened;
 }
 
@@ -82,9 +82,9 @@ inline std::string sectors(std::size_t count, char letter) {
 }
 
 inline disk_plan with(const std::function<void(disk_plan&)>& change) {
-    disk_plan how;
-    change(how);
-    return how;
+    disk_plan options;
+    change(options);
+    return options;
 }
 
 } // namespace phoenix::net::sim_disk_steps

@@ -29,7 +29,7 @@ using namespace sim_disk_steps;
 BOOST_AUTO_TEST_CASE(a_sector_may_be_corrupted_when_it_is_read) {
     disk its(1);
     descriptor file = durable(its, "/a", sectors(8, 'a'));
-    its.behave(with([](disk_plan& how) { how.corrupt_rate = always; }));
+    its.behave(with([](disk_plan& options) { options.corrupt_rate = always; }));
     const std::string rotten = content(its, file);
     BOOST_TEST(its.counted().corruptions == 1U);
     its.behave({});
@@ -46,7 +46,7 @@ BOOST_AUTO_TEST_CASE(a_write_may_be_misdirected) {
         disk its(seed);
         descriptor meant = durable(its, "/a", sectors(8, 'a'));
         descriptor other = durable(its, "/b", sectors(8, 'b'));
-        its.behave(with([](disk_plan& how) { how.misdirect_rate = always; }));
+        its.behave(with([](disk_plan& options) { options.misdirect_rate = always; }));
         BOOST_TEST(write(its, meant, 1024, sectors(1, 'x')) == 512);
         if (its.counted().misdirections == 0) {
             BOOST_TEST(content(its, meant).substr(1024, 512) == sectors(1, 'x'));
@@ -71,7 +71,7 @@ BOOST_AUTO_TEST_CASE(a_misdirected_write_still_extends_the_intended_file) {
         disk its(seed);
         descriptor meant = durable(its, "/a", sectors(1, 'a'));
         durable(its, "/b", sectors(8, 'b'));
-        its.behave(with([](disk_plan& how) { how.misdirect_rate = always; }));
+        its.behave(with([](disk_plan& options) { options.misdirect_rate = always; }));
         BOOST_TEST(write(its, meant, 512, sectors(1, 'x')) == 512);
         if (its.counted().misdirections == 1) {
             ++elsewhere;
@@ -82,7 +82,7 @@ BOOST_AUTO_TEST_CASE(a_misdirected_write_still_extends_the_intended_file) {
 }
 
 BOOST_AUTO_TEST_CASE(a_write_that_is_too_large_fills_the_disk_and_the_next_one_fails) {
-    disk its(1, with([](disk_plan& how) { how.capacity_bytes = 10 * sector_bytes; }));
+    disk its(1, with([](disk_plan& options) { options.capacity_bytes = 10 * sector_bytes; }));
     descriptor file = durable(its, "/a", sectors(4, 'a'));
     descriptor other = durable(its, "/b", sectors(4, 'b'));
     BOOST_TEST(write(its, file, 4 * sector_bytes, sectors(3, 'c')) == 2 * 512);
@@ -99,7 +99,7 @@ BOOST_AUTO_TEST_CASE(a_write_that_is_too_large_fills_the_disk_and_the_next_one_f
 }
 
 BOOST_AUTO_TEST_CASE(a_preallocation_that_is_too_large_takes_all_free_space) {
-    disk its(1, with([](disk_plan& how) { how.capacity_bytes = 10 * sector_bytes; }));
+    disk its(1, with([](disk_plan& options) { options.capacity_bytes = 10 * sector_bytes; }));
     descriptor other = durable(its, "/b", "b");
     descriptor file = durable(its, "/a", "a");
     BOOST_TEST(its.preallocate(file, 0, 100 * sector_bytes) == -ENOSPC);
@@ -130,7 +130,7 @@ BOOST_AUTO_TEST_CASE(file_sizes_are_limited) {
 }
 
 BOOST_AUTO_TEST_CASE(a_removed_file_frees_its_space_when_it_is_closed) {
-    disk its(1, with([](disk_plan& how) { how.capacity_bytes = 4 * sector_bytes; }));
+    disk its(1, with([](disk_plan& options) { options.capacity_bytes = 4 * sector_bytes; }));
     {
         descriptor kept = durable(its, "/a", sectors(4, 'a'));
         BOOST_TEST_REQUIRE(its.remove("/a") == 0);
@@ -143,7 +143,7 @@ BOOST_AUTO_TEST_CASE(a_removed_file_frees_its_space_when_it_is_closed) {
 
 BOOST_AUTO_TEST_CASE(the_space_of_removed_files_is_available_when_needed) {
     const std::uint64_t all = 4 * sector_bytes;
-    disk its(1, with([](disk_plan& how) { how.capacity_bytes = all; }));
+    disk its(1, with([](disk_plan& options) { options.capacity_bytes = all; }));
     descriptor kept = durable(its, "/kept", "");
     const auto fill_and_remove = [&its] {
         static_cast<void>(durable(its, "/a", sectors(4, 'a')));
@@ -160,7 +160,7 @@ BOOST_AUTO_TEST_CASE(the_space_of_removed_files_is_available_when_needed) {
 }
 
 BOOST_AUTO_TEST_CASE(preallocated_space_is_counted_once) {
-    disk its(1, with([](disk_plan& how) { how.capacity_bytes = 10 * sector_bytes; }));
+    disk its(1, with([](disk_plan& options) { options.capacity_bytes = 10 * sector_bytes; }));
     descriptor file = durable(its, "/a", sectors(8, 'a'));
     BOOST_TEST(its.preallocate(file, 0, sector_bytes) == 0);
     BOOST_TEST(content(its, file) == sectors(8, 'a'));
@@ -227,11 +227,11 @@ BOOST_AUTO_TEST_CASE(directory_operations_may_fail_and_new_names_need_space) {
 BOOST_AUTO_TEST_CASE(reads_and_writes_may_fail) {
     disk its(3);
     descriptor file = durable(its, "/a", sectors(8, 'a'));
-    its.behave(with([](disk_plan& how) { how.read_error_rate = always; }));
+    its.behave(with([](disk_plan& options) { options.read_error_rate = always; }));
     std::array<std::byte, 8> bytes{};
     BOOST_TEST(its.read(file, 0, bytes) == -EIO);
     BOOST_TEST(its.counted().read_errors == 1U);
-    its.behave(with([](disk_plan& how) { how.write_error_rate = always; }));
+    its.behave(with([](disk_plan& options) { options.write_error_rate = always; }));
     BOOST_TEST(write(its, file, 0, sectors(8, 'b')) == -EIO);
     BOOST_TEST(its.resize(file, 0) == -EIO);
     BOOST_TEST(its.counted().write_errors == 2U);
@@ -266,11 +266,11 @@ BOOST_AUTO_TEST_CASE(invalid_disk_plans_are_refused) {
         return "";
     };
     BOOST_TEST(words([](disk_plan&) {}).empty());
-    BOOST_TEST(words([](disk_plan& how) { how.sync = nanoseconds(-1); }).find("sim::disk_plan.sync") !=
+    BOOST_TEST(words([](disk_plan& options) { options.sync = nanoseconds(-1); }).find("sim::disk_plan.sync") !=
                std::string::npos);
-    BOOST_TEST(words([](disk_plan& how) { how.stall_rate = 1'000'001; }).find("stall_rate") !=
+    BOOST_TEST(words([](disk_plan& options) { options.stall_rate = 1'000'001; }).find("stall_rate") !=
                std::string::npos);
-    BOOST_TEST(words([](disk_plan& how) { how.capacity_bytes = ~std::uint64_t(0); }).find("capacity_bytes") !=
+    BOOST_TEST(words([](disk_plan& options) { options.capacity_bytes = ~std::uint64_t(0); }).find("capacity_bytes") !=
                std::string::npos);
 }
 

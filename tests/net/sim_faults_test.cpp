@@ -34,9 +34,9 @@ task<> measure_sleep(const sim::world& all, nanoseconds time, nanoseconds& took)
 }
 
 sim::plan with(const std::function<void(sim::fault_plan&)>& change) {
-    sim::plan how;
-    change(how.faults);
-    return how;
+    sim::plan options;
+    change(options.faults);
+    return options;
 }
 
 } // namespace
@@ -93,9 +93,9 @@ BOOST_AUTO_TEST_CASE(overlapping_cuts_must_all_be_healed) {
 }
 
 BOOST_AUTO_TEST_CASE(a_long_cut_ends_connections) {
-    sim::plan how;
-    how.retransmit_timeout = 20s;
-    two here(how);
+    sim::plan options;
+    options.retransmit_timeout = 20s;
+    two here(options);
     here.all.cut(here.server, here.client);
     here.all.run_for(19s);
     BOOST_TEST(here.ending() == "none");
@@ -144,10 +144,10 @@ BOOST_AUTO_TEST_CASE(a_reset_is_reported_to_both_sides) {
 }
 
 BOOST_AUTO_TEST_CASE(a_silenced_connection_reports_no_error_until_the_kernel_times_out) {
-    sim::plan how;
-    how.retransmit_timeout = 60s;
+    sim::plan options;
+    options.retransmit_timeout = 60s;
     progress later;
-    two here(how);
+    two here(options);
     BOOST_TEST(here.all.silence_connection(here.server, here.client));
     BOOST_TEST(!here.all.silence_connection(here.server, here.client));
     BOOST_TEST(here.answers_in(59s) <= 1);
@@ -235,13 +235,13 @@ BOOST_AUTO_TEST_CASE(the_plan_limits_how_many_nodes_are_down_at_a_time) {
 }
 
 BOOST_AUTO_TEST_CASE(resolving_a_host_name_may_fail) {
-    sim::world all(1, with([](sim::fault_plan& how) { how.resolve_error_rate = 500'000; }));
+    sim::world all(1, with([](sim::fault_plan& options) { options.resolve_error_rate = 500'000; }));
     sim::node& node = all.add_node();
     all.name_host(node, "db.internal");
     // Numeric addresses and localhost need no name server, so resolving them always succeeds.
     const auto resolve_numbers = [](int& successes) -> task<> {
         for (int left = 100; left > 0; --left) {
-            const std::vector<endpoint> places = co_await resolve("10.0.0.1", 7000);
+            const std::vector<endpoint> indices = co_await resolve("10.0.0.1", 7000);
             const std::vector<endpoint> own = co_await resolve("localhost", 7000);
             ++successes;
         }
@@ -255,7 +255,7 @@ BOOST_AUTO_TEST_CASE(resolving_a_host_name_may_fail) {
     const auto resolve_often = [](int& successes, int& failures) -> task<> {
         for (int left = 100; left > 0; --left) {
             try {
-                const std::vector<endpoint> places = co_await resolve("db.internal", 7000);
+                const std::vector<endpoint> indices = co_await resolve("db.internal", 7000);
                 ++successes;
             } catch (const std::system_error& e) {
                 BOOST_TEST((e.code() == errc::resolve_try_again));
@@ -380,13 +380,13 @@ BOOST_AUTO_TEST_CASE(random_clock_jumps_do_not_accumulate_and_clocks_are_correct
 }
 
 BOOST_AUTO_TEST_CASE(the_plan_can_limit_the_bandwidth) {
-    sim::plan how;
-    how.bytes_per_second = 1000;
+    sim::plan options;
+    options.bytes_per_second = 1000;
     two here(with([](sim::fault_plan&) {}));
     const int fast = here.answers_in(1s);
     BOOST_TEST(fast > 300);
     progress told;
-    sim::world narrow(1, how);
+    sim::world narrow(1, options);
     const sim::node& server = narrow.add_node(&serve_echo);
     narrow.add_node().here().spawn(talk(server.address().with_port(port), told));
     narrow.run_for(10s);
@@ -411,13 +411,13 @@ BOOST_AUTO_TEST_CASE(random_faults_occur_until_calm_is_called) {
                              {&sim::fault_plan::power_losses, &sim::statistics::power_losses},
                              {&sim::fault_plan::pauses, &sim::statistics::pauses},
                              {&sim::fault_plan::slow_readers, &sim::statistics::slow_readers}}) {
-        sim::plan how;
-        how.faults.*each.rate = {.every = 200ms, .shortest = 1ms, .longest = 100ms};
+        sim::plan options;
+        options.faults.*each.rate = {.every = 200ms, .shortest = 1ms, .longest = 100ms};
         // A longer latency means fewer messages, so the test runs faster.
-        how.latency = 2ms;
+        options.latency = 2ms;
         std::deque<progress> told;
         progress later;
-        sim::world all(5, how);
+        sim::world all(5, options);
         sim::node& server = all.add_node(&serve_echo);
         const endpoint to = server.address().with_port(port);
         sim::node& client = all.add_node([&told, to](sim::node& self) {
@@ -481,10 +481,10 @@ BOOST_AUTO_TEST_CASE(faults_have_an_effect_with_their_default_durations) {
 BOOST_AUTO_TEST_CASE(connection_faults_choose_existing_connections) {
     // Only two of the eight nodes are connected, so a fault that chose nodes at random would mostly miss.
     const auto count = [](sim::fault_rate sim::fault_plan::* rate, std::uint64_t sim::statistics::* befell) {
-        sim::plan how;
-        (how.faults.*rate).every = 10ms;
+        sim::plan options;
+        (options.faults.*rate).every = 10ms;
         progress told;
-        sim::world all(1, how);
+        sim::world all(1, options);
         const endpoint to = all.add_node(&serve_echo).address().with_port(port);
         sim::node& client = all.add_node();
         for (int i = 0; i < 6; ++i) {
@@ -502,10 +502,10 @@ BOOST_AUTO_TEST_CASE(connection_faults_choose_existing_connections) {
 
 BOOST_AUTO_TEST_CASE(the_same_seed_gives_the_same_faults) {
     const auto trace_of = [](std::uint64_t seed) {
-        const sim::plan how = sim::plan::drawn_from(seed, 5s);
-        how.validate();
+        const sim::plan options = sim::plan::drawn_from(seed, 5s);
+        options.validate();
         progress told;
-        sim::world all(seed, how);
+        sim::world all(seed, options);
         sim::node& server = all.add_node(&serve_echo);
         const endpoint to = server.address().with_port(port);
         for (int i = 0; i < 2; ++i) {

@@ -38,10 +38,10 @@ using namespace std::chrono_literals;
 constexpr std::uint32_t always = 1'000'000;
 
 file_options writable() {
-    file_options how;
-    how.access = file_access::read_write;
-    how.creation = file_creation::if_missing;
-    return how;
+    file_options options;
+    options.access = file_access::read_write;
+    options.creation = file_creation::if_missing;
+    return options;
 }
 
 std::span<const std::byte> bytes_of(std::string_view text) {
@@ -85,17 +85,17 @@ task<> keep_failure(task<> work, std::optional<std::string>& ended) {
 }
 
 sim::plan with(const std::function<void(sim::disk_plan&)>& change) {
-    sim::plan how;
-    how.disk.jitter = 0ns;
-    how.disk.tail_rate = 0;
-    how.short_rate = 0;
-    change(how.disk);
-    return how;
+    sim::plan options;
+    options.disk.jitter = 0ns;
+    options.disk.tail_rate = 0;
+    options.short_rate = 0;
+    change(options.disk);
+    return options;
 }
 
 /// A world with one node. Its disk takes a constant time for each kind of operation.
 struct alone {
-    explicit alone(const sim::plan& how = with([](sim::disk_plan&) {})) : all(1, how), node(all.add_node()) {}
+    explicit alone(const sim::plan& options = with([](sim::disk_plan&) {})) : all(1, options), node(all.add_node()) {}
 
     std::string run(task<> work) {
         std::optional<std::string> ended;
@@ -169,7 +169,7 @@ task<> stand_still(alone& here) {
     BOOST_TEST((here.all.elapsed() - before >= 1s));
     const std::string found = co_await content_of(made);
     BOOST_TEST(found == "new");
-    here.behave([](sim::disk_plan& how) { how.stall_rate = always; });
+    here.behave([](sim::disk_plan& options) { options.stall_rate = always; });
     const nanoseconds begun = here.all.elapsed();
     // This write stalls the disk. The cancellation comes after the write has started, so the write still completes.
     co_await when_any(put(made, 0, "end"), sleep_for(1us));
@@ -193,7 +193,7 @@ task<> write_in_parts() {
 task<> fail_to_write(alone& here) {
     file made = co_await file::open("/a", writable());
     co_await put(made, 0, std::string(4096, 'a'));
-    here.behave([](sim::disk_plan& how) { how.write_error_rate = always; });
+    here.behave([](sim::disk_plan& options) { options.write_error_rate = always; });
     const std::string words = co_await words_of(put(made, 0, std::string(4096, 'b')));
     BOOST_TEST(words.find("write 4096 bytes at 0 of /a") != std::string::npos, words);
     BOOST_TEST(here.all.counted_on_disks().write_errors == 1U);
@@ -204,7 +204,7 @@ task<> fail_to_write(alone& here) {
     // Unlike a failed synchronization, a failed write does not make later writes fail.
     co_await put(made, 0, std::string(4096, 'c'));
     co_await made.sync_data();
-    here.behave([](sim::disk_plan& how) { how.read_error_rate = always; });
+    here.behave([](sim::disk_plan& options) { options.read_error_rate = always; });
     const std::error_code read = co_await code_of(read_and_drop(made));
     BOOST_TEST((read == make_error(EIO)));
 }
@@ -222,7 +222,7 @@ task<> fail_to_sync(alone& here) {
     file made = co_await file::open("/a", writable());
     file other = co_await file::open("/b", writable());
     co_await put(made, 0, "text");
-    here.behave([](sim::disk_plan& how) { how.sync_error_rate = always; });
+    here.behave([](sim::disk_plan& options) { options.sync_error_rate = always; });
     const std::error_code failed = co_await code_of(made.sync_data());
     BOOST_TEST((failed == make_error(EIO)));
     const std::error_code no_directory = co_await code_of(sync_directory("/"));
@@ -255,7 +255,7 @@ task<> sync_at_once(alone& here) {
     co_await made.sync_data();
     BOOST_TEST(here.all.counted_on_disks().syncs == 3U);
     // Both calls must fail, although Linux reports a failed fsync only once per descriptor.
-    here.behave([](sim::disk_plan& how) { how.sync_error_rate = always; });
+    here.behave([](sim::disk_plan& options) { options.sync_error_rate = always; });
     const auto failed = co_await when_all(code_of(made.sync_data()), code_of(made.sync_data()));
     BOOST_TEST((std::get<0>(failed) == make_error(EIO)));
     BOOST_TEST((std::get<1>(failed) == make_error(EIO)));
@@ -280,7 +280,7 @@ task<> stop_syncs(alone& here) {
 }
 
 task<> be_interrupted(alone& here) {
-    here.behave([](sim::disk_plan& how) { how.interrupt_rate = 500'000; });
+    here.behave([](sim::disk_plan& options) { options.interrupt_rate = 500'000; });
     for (int round = 0; round < 20; ++round) {
         file made = co_await file::open("/a", writable());
         co_await put(made, 0, "text");
@@ -381,9 +381,9 @@ BOOST_AUTO_TEST_CASE(a_stalled_disk_delays_writes) {
 }
 
 BOOST_AUTO_TEST_CASE(short_reads_and_writes_are_continued) {
-    sim::plan how = with([](sim::disk_plan&) {});
-    how.short_rate = always;
-    alone here(how);
+    sim::plan options = with([](sim::disk_plan&) {});
+    options.short_rate = always;
+    alone here(options);
     BOOST_TEST(here.run(write_in_parts()) == "");
     BOOST_TEST(here.all.counted_on_disks().writes > 3U);
     BOOST_TEST(here.all.counted_on_disks().reads > 3U);
@@ -405,7 +405,7 @@ BOOST_AUTO_TEST_CASE(changing_a_buffer_during_a_write_may_change_the_written_dat
 }
 
 BOOST_AUTO_TEST_CASE(a_full_disk_is_reported) {
-    alone here(with([](sim::disk_plan& how) { how.capacity_bytes = 1024; }));
+    alone here(with([](sim::disk_plan& options) { options.capacity_bytes = 1024; }));
     BOOST_TEST(here.run(fill(here)) == "");
 }
 
@@ -466,10 +466,10 @@ BOOST_AUTO_TEST_CASE(synchronized_records_survive_losses_of_power_and_kills) {
     std::uint64_t durable = 0;
     for (std::uint64_t seed = 1; seed <= 30; ++seed) {
         promises told;
-        sim::plan how;
-        how.faults.kills = {.every = 40ms, .shortest = 1ms, .longest = 5ms};
-        how.faults.power_losses = {.every = 20ms, .shortest = 1ms, .longest = 5ms};
-        sim::world all(seed, how);
+        sim::plan options;
+        options.faults.kills = {.every = 40ms, .shortest = 1ms, .longest = 5ms};
+        options.faults.power_losses = {.every = 20ms, .shortest = 1ms, .longest = 5ms};
+        sim::world all(seed, options);
         all.add_node([&told](sim::node& self) { return append(self, told); });
         all.run_for(200ms);
         all.calm();
@@ -492,7 +492,7 @@ BOOST_AUTO_TEST_CASE(a_task_that_waits_for_a_cancelled_operation_ends_if_its_pro
         std::optional<std::string> ended;
         here.node.here().spawn(keep_failure(stand_still(here), ended));
         // The task is stopped during a disk operation, so the task cannot end until that operation completes.
-        here.behave([](sim::disk_plan& how) { how.stall_rate = always; });
+        here.behave([](sim::disk_plan& options) { options.stall_rate = always; });
         here.all.run_for(30us);
         here.node.here().stop();
         here.all.run_for(1us);
@@ -505,19 +505,19 @@ BOOST_AUTO_TEST_CASE(a_task_that_waits_for_a_cancelled_operation_ends_if_its_pro
 BOOST_AUTO_TEST_CASE(the_same_seed_gives_the_same_disk_faults) {
     const auto run = [](std::uint64_t seed, sim::disk_statistics& counted) {
         std::uint64_t done = 0;
-        sim::plan how;
-        how.disk.stall_rate = 2'000;
-        how.disk.stall = 5ms;
-        how.disk.capacity_bytes = 60'000;
-        how.disk.interrupt_rate = 20'000;
-        how.disk.read_error_rate = 20'000;
-        how.disk.write_error_rate = 20'000;
-        how.disk.sync_error_rate = 20'000;
-        how.disk.corrupt_rate = 20'000;
-        how.disk.misdirect_rate = 20'000;
-        how.faults.kills = {.every = 50ms, .shortest = 1ms, .longest = 5ms};
-        how.faults.power_losses = {.every = 50ms, .shortest = 1ms, .longest = 5ms};
-        sim::world all(seed, how);
+        sim::plan options;
+        options.disk.stall_rate = 2'000;
+        options.disk.stall = 5ms;
+        options.disk.capacity_bytes = 60'000;
+        options.disk.interrupt_rate = 20'000;
+        options.disk.read_error_rate = 20'000;
+        options.disk.write_error_rate = 20'000;
+        options.disk.sync_error_rate = 20'000;
+        options.disk.corrupt_rate = 20'000;
+        options.disk.misdirect_rate = 20'000;
+        options.faults.kills = {.every = 50ms, .shortest = 1ms, .longest = 5ms};
+        options.faults.power_losses = {.every = 50ms, .shortest = 1ms, .longest = 5ms};
+        sim::world all(seed, options);
         for (int i = 0; i < 2; ++i) {
             all.add_node([&done](sim::node& self) { return work_on_files(self, done); });
         }
@@ -556,10 +556,10 @@ BOOST_AUTO_TEST_CASE(the_same_seed_gives_the_same_disk_faults) {
 BOOST_AUTO_TEST_CASE(the_trace_of_file_operations_does_not_depend_on_the_compiler) {
     // Update the expected hash after a change to phoenix::net or to the way simulated disks use random numbers.
     std::uint64_t done = 0;
-    sim::plan how;
-    how.disk.sync_error_rate = 20'000;
-    how.faults.power_losses = {.every = 50ms, .shortest = 1ms, .longest = 5ms};
-    sim::world all(7, how);
+    sim::plan options;
+    options.disk.sync_error_rate = 20'000;
+    options.faults.power_losses = {.every = 50ms, .shortest = 1ms, .longest = 5ms};
+    sim::world all(7, options);
     for (int i = 0; i < 2; ++i) {
         all.add_node([&done](sim::node& self) { return work_on_files(self, done); });
     }

@@ -66,9 +66,9 @@ private:
 
 /// Runs two clients and a server with many random faults. Returns the hash of all events.
 std::uint64_t trace_of(std::uint64_t seed, const sim::journal_sink& journal) {
-    const sim::plan how = sim::plan::drawn_from(seed, 5s);
+    const sim::plan options = sim::plan::drawn_from(seed, 5s);
     progress told;
-    sim::world all(seed, how, journal);
+    sim::world all(seed, options, journal);
     const endpoint to = all.add_node(&serve_echo).address().with_port(port);
     for (int i = 0; i < 2; ++i) {
         all.add_node([&told, to](sim::node&) { return talk(to, told); });
@@ -94,10 +94,10 @@ task<> look_up_in_vain() {
 }
 
 task<> write_in_vain(bool& failed) {
-    file_options how;
-    how.access = file_access::read_write;
-    how.creation = file_creation::if_missing;
-    file log = co_await file::open("/log", how);
+    file_options options;
+    options.access = file_access::read_write;
+    options.creation = file_creation::if_missing;
+    file log = co_await file::open("/log", options);
     try {
         co_await log.write_at(0, std::as_bytes(std::span("text")));
     } catch (const std::system_error&) {
@@ -106,10 +106,10 @@ task<> write_in_vain(bool& failed) {
 }
 
 task<> fill_and_sync() {
-    file_options how;
-    how.access = file_access::read_write;
-    how.creation = file_creation::if_missing;
-    file log = co_await file::open("/log", how);
+    file_options options;
+    options.access = file_access::read_write;
+    options.creation = file_creation::if_missing;
+    file log = co_await file::open("/log", options);
     const std::string text(2'000, 'x');
     try {
         co_await log.write_at(0, std::as_bytes(std::span(text)));
@@ -132,12 +132,12 @@ BOOST_AUTO_TEST_CASE(recording_a_journal_does_not_change_the_simulation) {
 
 BOOST_AUTO_TEST_CASE(all_kinds_of_events_are_recorded) {
     notebook notes;
-    sim::plan how;
-    how.faults.buggify_sites = 1'000'000;
-    how.faults.buggify_rate = 1'000'000;
-    how.faults.resolve_error_rate = 1'000'000;
-    how.retransmit_timeout = 10s;
-    two here(how, notes.sink());
+    sim::plan options;
+    options.faults.buggify_sites = 1'000'000;
+    options.faults.buggify_rate = 1'000'000;
+    options.faults.resolve_error_rate = 1'000'000;
+    options.retransmit_timeout = 10s;
+    two here(options, notes.sink());
     sim::world& all = here.all;
     BOOST_TEST(here.client.here().buggify("a site"));
     here.client.here().spawn(look_up_in_vain());
@@ -191,11 +191,11 @@ BOOST_AUTO_TEST_CASE(all_kinds_of_events_are_recorded) {
 
 BOOST_AUTO_TEST_CASE(partial_and_interrupted_file_operations_are_recorded) {
     notebook notes;
-    sim::plan how;
-    how.short_rate = 0;
-    how.disk.capacity_bytes = 512;
-    how.disk.sync = 1s;
-    sim::world all(1, how, notes.sink());
+    sim::plan options;
+    options.short_rate = 0;
+    options.disk.capacity_bytes = 512;
+    options.disk.sync = 1s;
+    sim::world all(1, options, notes.sink());
     sim::node& node = all.add_node([](sim::node&) { return fill_and_sync(); });
     all.run_for(500ms);
     all.kill(node);
@@ -205,11 +205,11 @@ BOOST_AUTO_TEST_CASE(partial_and_interrupted_file_operations_are_recorded) {
 
 BOOST_AUTO_TEST_CASE(each_sent_message_is_later_recorded_as_arrived_or_lost) {
     notebook notes;
-    sim::plan how;
-    how.latency = 2ms;
-    how.jitter = 0ns;
-    how.tail_rate = 0;
-    two here(how, notes.sink());
+    sim::plan options;
+    options.latency = 2ms;
+    options.jitter = 0ns;
+    options.tail_rate = 0;
+    two here(options, notes.sink());
     here.all.kill(here.server);
     here.all.run_for(1s);
 

@@ -28,9 +28,9 @@ using namespace std::chrono_literals;
 
 constexpr std::uint16_t port = 7000;
 
-task<> accept_for_ever(endpoint at, listener_options how, char letter, std::string& heard) {
+task<> accept_for_ever(endpoint at, listener_options options, char letter, std::string& heard) {
     loop& here = co_await this_loop();
-    listener door(here, at, how);
+    listener door(here, at, options);
     for (;;) {
         const stream peer = co_await door.accept();
         heard += letter;
@@ -56,10 +56,10 @@ std::string spread(std::uint64_t seed) {
     std::string heard;
     sim::world all(seed);
     sim::node& server = all.add_node();
-    listener_options how;
-    how.reuse_port = true;
+    listener_options options;
+    options.reuse_port = true;
     for (const char letter : {'a', 'b', 'c'}) {
-        server.here().spawn(accept_for_ever(endpoint::any_v4(port), how, letter, heard));
+        server.here().spawn(accept_for_ever(endpoint::any_v4(port), options, letter, heard));
     }
     all.run_for(1ms);
     all.add_node().here().spawn(dial_often(server.address().with_port(port), 30));

@@ -150,10 +150,10 @@ BOOST_AUTO_TEST_CASE(a_node_may_kill_itself) {
 }
 
 BOOST_AUTO_TEST_CASE(killing_a_node_while_it_unwinds_ends_it_immediately) {
-    sim::plan how;
-    how.connection_bytes = 1'000;
+    sim::plan options;
+    options.connection_bytes = 1'000;
     for (const auto end : {&sim::world::kill, &sim::world::lose_power}) {
-        two here(how);
+        two here(options);
         here.client.here().spawn(write_much(here.server.address().with_port(port)));
         here.all.run_for(10ms);
         here.all.cut(here.server, here.client);
@@ -170,10 +170,10 @@ BOOST_AUTO_TEST_CASE(killing_a_node_while_it_unwinds_ends_it_immediately) {
 }
 
 BOOST_AUTO_TEST_CASE(a_node_can_be_killed_while_it_cancels_a_delayed_operation) {
-    sim::plan how;
-    how.late_rate = 1'000'000;
+    sim::plan options;
+    options.late_rate = 1'000'000;
     for (std::uint64_t seed = 1; seed <= 20; ++seed) {
-        sim::world all(seed, how);
+        sim::world all(seed, options);
         const sim::node& server = all.add_node(&serve_echo);
         const endpoint to = server.address().with_port(port);
         sim::node& client = all.add_node([to](sim::node&) { return ask_and_give_up(to); });
@@ -198,9 +198,9 @@ BOOST_AUTO_TEST_CASE(exceptions_of_a_program_are_reported) {
 }
 
 BOOST_AUTO_TEST_CASE(a_program_that_throws_is_restarted_if_the_plan_says_so) {
-    sim::plan how;
-    how.restart_after = 10ms;
-    sim::world all(1, how);
+    sim::plan options;
+    options.restart_after = 10ms;
+    sim::world all(1, options);
     int rested = 0;
     const sim::node& node = all.add_node([&rested](sim::node& self) {
         self.here().spawn(counting_program::run(&rested, &rested));
@@ -215,9 +215,9 @@ BOOST_AUTO_TEST_CASE(a_program_that_throws_is_restarted_if_the_plan_says_so) {
 }
 
 BOOST_AUTO_TEST_CASE(a_machine_without_power_does_not_restart_its_program) {
-    sim::plan how;
-    how.restart_after = 10ms;
-    sim::world all(1, how);
+    sim::plan options;
+    options.restart_after = 10ms;
+    sim::world all(1, options);
     sim::node& node = all.add_node(&fail_soon);
     all.run_for(5ms);
     BOOST_TEST(!node.is_up());
@@ -263,9 +263,9 @@ BOOST_AUTO_TEST_CASE(a_process_ends_with_its_program) {
 }
 
 BOOST_AUTO_TEST_CASE(other_nodes_continue_while_a_process_sends_its_remaining_data) {
-    sim::plan how;
-    how.connection_bytes = 1'000;
-    sim::world all(1, how);
+    sim::plan options;
+    options.connection_bytes = 1'000;
+    sim::world all(1, options);
     const endpoint to = all.add_node(&accept_and_rest).address().with_port(port);
     sim::node& client = all.add_node([to](sim::node&) { return write_and_end(to); });
     all.run_for(100ms);
@@ -298,10 +298,10 @@ BOOST_AUTO_TEST_CASE(a_node_can_be_restarted_as_soon_as_its_program_has_ended) {
 
 BOOST_AUTO_TEST_CASE(a_node_killed_by_a_fault_while_it_stops_is_not_restarted) {
     for (std::uint64_t seed = 1; seed <= 50; ++seed) {
-        sim::plan how;
-        how.connection_bytes = 1'000;
-        how.faults.kills = {.every = 1s, .shortest = 1ms, .longest = 100ms};
-        sim::world all(seed, how);
+        sim::plan options;
+        options.connection_bytes = 1'000;
+        options.faults.kills = {.every = 1s, .shortest = 1ms, .longest = 100ms};
+        sim::world all(seed, options);
         const endpoint to = all.add_node(&accept_and_rest).address().with_port(port);
         sim::node& client = all.add_node();
         client.here().spawn(write_and_end(to));

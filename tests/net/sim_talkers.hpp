@@ -57,8 +57,8 @@ inline task<> talk(endpoint to, progress& told) {
 }
 
 struct two {
-    explicit two(const sim::plan& how = {}, sim::journal_sink journal = {})
-        : all(1, how, std::move(journal)), server(all.add_node(&serve_echo)), client(all.add_node()) {
+    explicit two(const sim::plan& options = {}, sim::journal_sink journal = {})
+        : all(1, options, std::move(journal)), server(all.add_node(&serve_echo)), client(all.add_node()) {
         client.here().spawn(talk(server.address().with_port(port), told));
         all.run_for(std::chrono::milliseconds(100));
         BOOST_TEST_REQUIRE(told.answers > 10);

@@ -100,10 +100,10 @@ task<> send_text(endpoint to, std::string text) {
 }
 
 task<> store_text(endpoint, std::string text) {
-    file_options how;
-    how.access = file_access::read_write;
-    how.creation = file_creation::if_missing;
-    file made = co_await file::open("/a", how);
+    file_options options;
+    options.access = file_access::read_write;
+    options.creation = file_creation::if_missing;
+    file made = co_await file::open("/a", options);
     co_await made.write_at(0, std::as_bytes(std::span(text)));
 }
 
@@ -114,9 +114,9 @@ task<> wake_at_ten(bool& woke) {
 
 task<> listen_and_wait() {
     loop& here = co_await this_loop();
-    listener_options how;
-    how.backlog = 1;
-    const listener door(here, endpoint::any_v4(port), how);
+    listener_options options;
+    options.backlog = 1;
+    const listener door(here, endpoint::any_v4(port), options);
     co_await sleep_for(24h);
 }
 
@@ -184,11 +184,11 @@ BOOST_AUTO_TEST_CASE(run_until_returns_as_soon_as_the_condition_holds) {
 }
 
 BOOST_AUTO_TEST_CASE(connecting_and_getting_an_answer_take_one_round_trip_each) {
-    sim::plan how;
-    how.latency = 5ms;
-    how.jitter = 0ns;
-    how.tail_rate = 0;
-    sim::world all(1, how);
+    sim::plan options;
+    options.latency = 5ms;
+    options.jitter = 0ns;
+    options.tail_rate = 0;
+    sim::world all(1, options);
     sim::node& server = all.add_node();
     server.here().spawn(serve_echo());
     int answers = 0;
@@ -263,11 +263,11 @@ BOOST_AUTO_TEST_CASE(connections_beyond_the_backlog_time_out) {
 }
 
 BOOST_AUTO_TEST_CASE(accept_returns_a_connection_even_if_its_client_has_given_up) {
-    sim::plan how;
-    how.latency = 100us;
-    how.jitter = 0ns;
-    how.tail_rate = 0;
-    sim::world all(1, how);
+    sim::plan options;
+    options.latency = 100us;
+    options.jitter = 0ns;
+    options.tail_rate = 0;
+    sim::world all(1, options);
     sim::node& server = all.add_node();
     std::optional<std::error_code> code;
     server.here().spawn(accept_and_read(code));
@@ -281,23 +281,23 @@ BOOST_AUTO_TEST_CASE(accept_returns_a_connection_even_if_its_client_has_given_up
 
 BOOST_AUTO_TEST_CASE(invalid_plans_are_refused) {
     const auto words = [](auto change) -> std::string {
-        sim::plan how;
-        change(how);
+        sim::plan options;
+        change(options);
         try {
-            const sim::world refused(1, how);
+            const sim::world refused(1, options);
         } catch (const std::system_error& e) {
             return e.what();
         }
         return "";
     };
     BOOST_TEST(words([](sim::plan&) {}).empty());
-    BOOST_TEST(words([](sim::plan& how) { how.latency = -1ns; }).find("sim::plan.latency") !=
+    BOOST_TEST(words([](sim::plan& options) { options.latency = -1ns; }).find("sim::plan.latency") !=
                std::string::npos);
-    BOOST_TEST(words([](sim::plan& how) { how.short_rate = 1'000'001; }).find("short_rate") !=
+    BOOST_TEST(words([](sim::plan& options) { options.short_rate = 1'000'001; }).find("short_rate") !=
                std::string::npos);
-    BOOST_TEST(words([](sim::plan& how) { how.connect_retry = 0ns; }).find("connect_retry") !=
+    BOOST_TEST(words([](sim::plan& options) { options.connect_retry = 0ns; }).find("connect_retry") !=
                std::string::npos);
-    BOOST_TEST(words([](sim::plan& how) { how.connection_bytes = 0; }).find("connection_bytes") !=
+    BOOST_TEST(words([](sim::plan& options) { options.connection_bytes = 0; }).find("connection_bytes") !=
                std::string::npos);
 }
 

@@ -154,7 +154,7 @@ BOOST_AUTO_TEST_CASE(random_operations_agree_with_a_multimap) {
         }
         // Equal keys of a multimap keep the order of insertion.
         std::multimap<monotonic_time, int> oracle;
-        std::vector<std::multimap<monotonic_time, int>::iterator> places(timers, oracle.end());
+        std::vector<std::multimap<monotonic_time, int>::iterator> indices(timers, oracle.end());
         std::int64_t now = 0;
         int mismatches = 0;
         for (int step = 0; step < 100'000; ++step) {
@@ -168,18 +168,18 @@ BOOST_AUTO_TEST_CASE(random_operations_agree_with_a_multimap) {
                 while (!oracle.empty() && oracle.begin()->first <= at(now)) {
                     const int name = oracle.begin()->second;
                     expected.push_back(name);
-                    places[static_cast<std::size_t>(name)] = oracle.end();
+                    indices[static_cast<std::size_t>(name)] = oracle.end();
                     oracle.erase(oracle.begin());
                 }
                 mismatches += fired != expected ? 1 : 0;
-            } else if (places[chosen] == oracle.end()) {
+            } else if (indices[chosen] == oracle.end()) {
                 const monotonic_time deadline = at(now + static_cast<std::int64_t>(random() % 200) - 20);
                 queue.arm(pool[chosen], deadline);
-                places[chosen] = oracle.emplace(deadline, static_cast<int>(chosen));
+                indices[chosen] = oracle.emplace(deadline, static_cast<int>(chosen));
             } else if (what < 8) {
                 queue.disarm(pool[chosen]);
-                oracle.erase(places[chosen]);
-                places[chosen] = oracle.end();
+                oracle.erase(indices[chosen]);
+                indices[chosen] = oracle.end();
             }
             mismatches += queue.size() != oracle.size() ? 1 : 0;
             mismatches +=
@@ -187,7 +187,7 @@ BOOST_AUTO_TEST_CASE(random_operations_agree_with_a_multimap) {
         }
         BOOST_TEST(mismatches == 0);
         for (noted_timer& each : pool) {
-            BOOST_TEST(each.is_armed() == (places[static_cast<std::size_t>(each.name)] != oracle.end()));
+            BOOST_TEST(each.is_armed() == (indices[static_cast<std::size_t>(each.name)] != oracle.end()));
             queue.disarm(each);
         }
     }

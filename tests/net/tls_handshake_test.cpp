@@ -379,11 +379,11 @@ BOOST_AUTO_TEST_CASE(an_authority_is_replaced_in_three_steps_without_a_refusal) 
 namespace {
 
 task<> store_text(std::string path, std::string text) {
-    file_options how;
-    how.access = file_access::read_write;
-    how.creation = file_creation::if_missing;
-    how.truncate = true;
-    file out = co_await file::open(path, how);
+    file_options options;
+    options.access = file_access::read_write;
+    options.creation = file_creation::if_missing;
+    options.truncate = true;
+    file out = co_await file::open(path, options);
     co_await out.write_at(0, text);
 }
 

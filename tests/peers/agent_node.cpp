@@ -24,18 +24,18 @@ namespace {
 
 using namespace phoenix;
 using namespace std::chrono_literals;
-namespace state = replication::state;
-using numbers = state::log<std::uint64_t>;
+namespace agents = replication::agents;
+using numbers = agents::log<std::uint64_t>;
 
 struct books {
-    state::field<numbers> disk{state::policy::audit_log};
-    state::field<numbers> replicated{
-        state::policy::audit_log.with_durability(state::durability_level::replicated).with_factor(2)};
-    state::field<std::string> owner{state::policy::crdt.with_conflicts(state::conflict_strategy::manual)};
+    agents::field<numbers> disk{agents::policy::audit_log};
+    agents::field<numbers> replicated{
+        agents::policy::audit_log.with_durability(agents::durability_level::replicated).with_factor(2)};
+    agents::field<std::string> owner{agents::policy::crdt.with_conflicts(agents::conflict_strategy::manual)};
 };
 
-net::task<> show(std::string name, state::field<numbers>* entries) {
-    const numbers all = co_await entries->read(replication::level::all, 30s);
+net::task<> show(std::string name, agents::field<numbers>* entries) {
+    const numbers all = co_await entries->read(replication::consistency_level::all, 30s);
     std::cout << "has " << name;
     for (const std::uint64_t each : all) {
         std::cout << ' ' << each;
@@ -43,12 +43,12 @@ net::task<> show(std::string name, state::field<numbers>* entries) {
     std::cout << std::endl;
 }
 
-net::task<> write(std::string name, state::field<numbers>* entries, std::uint64_t next) {
+net::task<> write(std::string name, agents::field<numbers>* entries, std::uint64_t next) {
     const auto append = [&next](auto all) {
         all.append(next);
     };
     for (;; ++next) {
-        const state::update_result result = co_await entries->update(append);
+        const agents::update_result result = co_await entries->update(append);
         if (result) {
             std::cout << "done " << name << ' ' << next << std::endl;
         }
@@ -75,25 +75,25 @@ void change_links(replication::node& self, bool are_up) {
     }
 }
 
-net::task<> answer(std::string command, replication::state_node* self, state::agent<books>* agent) {
+net::task<> answer(std::string command, replication::state_node* self, agents::agent<books>* agent) {
     if (command == "show") {
         co_await show("disk", &agent->disk);
         co_await show("replicated", &agent->replicated);
     } else if (command == "owner") {
-        const std::string name = co_await agent->owner.read(replication::level::all, 30s);
+        const std::string name = co_await agent->owner.read(replication::consistency_level::all, 30s);
         std::cout << name << std::endl;
     } else if (command == "claim") {
         std::string name;
         std::cin >> name;
-        const state::update_result result = co_await agent->owner.set(name);
-        std::cout << to_text(result) << std::endl;
+        const agents::update_result result = co_await agent->owner.set(name);
+        std::cout << to_string(result) << std::endl;
     } else {
         change_links(self->base(), command == "heal");
         std::cout << "done" << std::endl;
     }
 }
 
-net::task<> obey(replication::state_node* self, state::agent<books>* agent) {
+net::task<> obey(replication::state_node* self, agents::agent<books>* agent) {
     std::string command = co_await next_command();
     while (!command.empty() && !command.starts_with("write")) {
         co_await answer(command, self, agent);
@@ -115,18 +115,18 @@ int main(int count, char** words) {
         std::cerr << "usage: agent_node ID FOLDER PORT PORT PORT\n";
         return 2;
     }
-    replication::node_options how;
-    how.id = std::stoull(words[1]);
-    how.directory = words[2];
-    how.cluster = "books";
-    how.secret = "the secret of a test on loopback";
-    how.members = {1, 2, 3};
+    replication::node_options options;
+    options.id = std::stoull(words[1]);
+    options.directory = words[2];
+    options.cluster = "books";
+    options.secret = "the secret of a test on loopback";
+    options.members = {1, 2, 3};
     for (int at = 3; at < count; ++at) {
-        how.peers.push_back(std::string("127.0.0.1:") + words[at]);
+        options.peers.push_back(std::string("127.0.0.1:") + words[at]);
     }
-    how.listen = net::endpoint::parse(how.peers.at(how.id - 1));
+    options.listen = net::endpoint::parse(options.peers.at(options.id - 1));
     net::loop loop;
-    replication::state_node self(loop, state::schema().add<books>("books"), how);
-    state::agent<books> agent = self.open<books>("7");
+    replication::state_node self(loop, agents::schema().add<books>("books"), options);
+    agents::agent<books> agent = self.open<books>("7");
     loop.run(net::when_any(self.run(), obey(&self, &agent)));
 }

@@ -32,20 +32,20 @@ constexpr std::uint16_t port = 7801;
 
 /// A network in which every message takes exactly 100 us.
 sim::plan exact_network() {
-    sim::plan how;
-    how.latency = 100us;
-    how.jitter = 0us;
-    how.tail_rate = 0;
-    how.late_rate = 0;
-    how.short_rate = 0;
-    return how;
+    sim::plan options;
+    options.latency = 100us;
+    options.jitter = 0us;
+    options.tail_rate = 0;
+    options.late_rate = 0;
+    options.short_rate = 0;
+    return options;
 }
 
 /// A server and a client on two machines.
 class lab {
 public:
-    explicit lab(const sim::plan& how = exact_network(), std::string boot = "another machine")
-        : all_(1, how),
+    explicit lab(const sim::plan& options = exact_network(), std::string boot = "another machine")
+        : all_(1, options),
           server_(all_.add_node([this, boot](sim::node& self) { return serve(&self, &log_, boot); })),
           client_(all_.add_node()) {}
 
@@ -130,9 +130,9 @@ BOOST_AUTO_TEST_CASE(a_round_trip_takes_twice_the_latency_of_the_network) {
 }
 
 BOOST_AUTO_TEST_CASE(intervals_have_the_same_length_on_a_slow_network) {
-    sim::plan how = exact_network();
-    how.latency = 100ms;
-    lab here(how);
+    sim::plan options = exact_network();
+    options.latency = 100ms;
+    lab here(options);
     plan wanted = test_of("ping");
     wanted.seconds = 5;
     const result seen = here.measure(wanted);
@@ -175,9 +175,9 @@ BOOST_AUTO_TEST_CASE(a_closed_loop_sends_nothing_while_the_server_pauses) {
 }
 
 BOOST_AUTO_TEST_CASE(a_stream_reaches_the_bandwidth_of_the_network) {
-    sim::plan how = exact_network();
-    how.bytes_per_second = 10'000'000;
-    lab here(how);
+    sim::plan options = exact_network();
+    options.bytes_per_second = 10'000'000;
+    lab here(options);
     plan wanted = test_of("stream");
     wanted.bytes = 10'000;
     const result seen = here.measure(wanted);
@@ -246,9 +246,9 @@ BOOST_AUTO_TEST_CASE(a_new_node_receives_all_objects) {
 }
 
 BOOST_AUTO_TEST_CASE(the_rate_of_a_join_excludes_objects_that_arrived_before_the_measurement) {
-    sim::plan how = exact_network();
-    how.bytes_per_second = 1'000'000;
-    lab here(how);
+    sim::plan options = exact_network();
+    options.bytes_per_second = 1'000'000;
+    lab here(options);
     plan wanted = test_of("join");
     wanted.seconds = 0.1;
     wanted.omit = 0.1;

@@ -68,20 +68,20 @@ net::task<> send_text(visitor* self, std::string text) {
 }
 
 net::task<> write_file(std::string path, std::string text) {
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
-    how.truncate = true;
-    net::file made = co_await net::file::open(path, how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
+    options.truncate = true;
+    net::file made = co_await net::file::open(path, options);
     co_await made.write_at(0, text);
 }
 
 net::task<> serve_ports(net::loop* here, bench* peer, port_options addresses, server_options limits) {
-    replication::node_options how;
-    how.id = 1;
-    how.cluster = "lab";
-    how.secret = "a secret of some length";
-    replication::node self(*here, bench::types(), how);
+    replication::node_options options;
+    options.id = 1;
+    options.cluster = "lab";
+    options.secret = "a secret of some length";
+    replication::node self(*here, bench::types(), options);
     client_ports ports(addresses);
     ports.open(*here, {});
     const tls_doors secure = ports.secure();
@@ -125,11 +125,11 @@ struct site {
     }
 
     static net::loop_options logging_into(std::string& text) {
-        net::loop_options how;
-        how.log.sink = [&text](const net::log_record& record) {
+        net::loop_options options;
+        options.log.sink = [&text](const net::log_record& record) {
             text += std::string(record.message) + "\n";
         };
-        return how;
+        return options;
     }
 
     visitor& connect(net::sim::node& from, std::uint16_t port = plain_port, bool uses_tls = false,

@@ -201,7 +201,7 @@ BOOST_AUTO_TEST_CASE(a_block_of_agreed_keys_is_not_proposed_after_a_permission_w
     BOOST_TEST(at.ann("SET raft:a 1") == "+QUEUED\r\n");
     BOOST_TEST(at.admin("ACL SETUSER ann -set") == ok);
     BOOST_TEST(at.ann("EXEC").starts_with("-EXECABORT Transaction discarded because of: NOPERM"));
-    BOOST_TEST((at.last.what == outcome::kind::done && at.other.agreed_block == nullptr));
+    BOOST_TEST((at.last.what == outcome::kind::done && at.other.raft_block == nullptr));
 }
 
 BOOST_AUTO_TEST_CASE(a_deleted_user_can_do_nothing_even_if_its_name_is_used_again) {

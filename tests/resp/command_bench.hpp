@@ -57,8 +57,8 @@ struct fake_cluster final : cluster {
 
     void heal(std::uint64_t node) override { cut_nodes.erase(node); }
 
-    bool forget(std::uint64_t node, replication::departure how) override {
-        last_departure = how;
+    bool forget(std::uint64_t node, replication::departure kind) override {
+        last_departure = kind;
         return node != 2 && forgotten.insert(node).second;
     }
 
@@ -109,8 +109,8 @@ inline std::string_view skip_value(std::string_view replies) {
 }
 
 struct bench {
-    explicit bench(const crdt::replica_id& self = {1, 10}, const executor_options& how = {})
-        : objects(types(), self), keys(objects, clock), run(keys, around, how) {
+    explicit bench(const crdt::replica_id& self = {1, 10}, const executor_options& options = {})
+        : objects(types(), self), keys(objects, clock), run(keys, around, options) {
         run.add(client);
     }
 
@@ -150,8 +150,8 @@ struct bench {
     }
 
     void join(const bench& from) {
-        for (std::size_t place = 0; place < from.objects.places(); ++place) {
-            const replication::stored_object& object = from.objects.at(place);
+        for (std::size_t index = 0; index < from.objects.indices(); ++index) {
+            const replication::stored_object& object = from.objects.at(index);
             crdt::byte_writer state;
             object.write_state(state);
             (void)objects.join_state(object.type().id(), object.key(), state.bytes());

@@ -459,11 +459,11 @@ BOOST_AUTO_TEST_CASE(key_counts_are_correct_after_random_commands_and_expiries) 
             }
             std::size_t visible = 0;
             std::size_t expired = 0;
-            for (std::size_t place = 0; place < here.objects.places(); ++place) {
+            for (std::size_t index = 0; index < here.objects.indices(); ++index) {
                 const auto& value =
-                    static_cast<const replication::typed_object<redis_value>&>(here.objects.at(place))
+                    static_cast<const replication::typed_object<redis_value>&>(here.objects.at(index))
                         .state();
-                visible += here.keys.at(place).value != nullptr ? 1U : 0U;
+                visible += here.keys.at(index).value != nullptr ? 1U : 0U;
                 expired += value.types() > 0 && value.deadline() <= here.clock.time ? 1U : 0U;
             }
             BOOST_TEST_REQUIRE(here.keys.size() == visible);
@@ -473,15 +473,15 @@ BOOST_AUTO_TEST_CASE(key_counts_are_correct_after_random_commands_and_expiries) 
         cluster.exchange();
         bench third({3, 30});
         for (const bench* const each : {&cluster.a, &cluster.b}) {
-            for (std::size_t place = 0; place < each->objects.places(); ++place) {
+            for (std::size_t index = 0; index < each->objects.indices(); ++index) {
                 crdt::byte_writer pending;
-                each->objects.at(place).write_pending(pending);
-                third.objects.join(bench::types().at<redis_value>().id(), each->objects.at(place).key(),
+                each->objects.at(index).write_pending(pending);
+                third.objects.join(bench::types().at<redis_value>().id(), each->objects.at(index).key(),
                                    pending.bytes());
             }
         }
-        for (std::size_t place = 0; place < third.objects.places(); ++place) {
-            const std::string_view key = third.objects.at(place).key();
+        for (std::size_t index = 0; index < third.objects.indices(); ++index) {
+            const std::string_view key = third.objects.at(index).key();
             BOOST_TEST((third.objects.read<redis_value>(key) == cluster.a.objects.read<redis_value>(key)));
         }
     }

@@ -1,4 +1,4 @@
-// Tests `agreed_keys`, the Raft state machine that stores the keys beginning with "raft:".
+// Tests `raft_keys`, the Raft state machine that stores the keys beginning with "raft:".
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
@@ -10,7 +10,7 @@
 
 namespace resp {
 
-BOOST_AUTO_TEST_SUITE(agreed_keys_test)
+BOOST_AUTO_TEST_SUITE(raft_keys_test)
 
 namespace {
 
@@ -20,13 +20,13 @@ class lab {
 public:
     /// Applies a command as each member of a Raft group would, and returns the reply.
     std::string run(std::vector<std::string> command) {
-        agreed_request wanted;
+        raft_request wanted;
         wanted.since_1970 = 1'000'000 + now / 1ms;
         wanted.commands = {std::move(command)};
         return run(wanted);
     }
 
-    std::string run(const agreed_request& wanted) {
+    std::string run(const raft_request& wanted) {
         const std::vector<std::byte> data = wanted.encode();
         keys.pass_time(now);
         const std::vector<std::byte> reply =
@@ -34,7 +34,7 @@ public:
         return {reinterpret_cast<const char*>(reply.data()), reply.size()};
     }
 
-    agreed_keys keys;
+    raft_keys keys;
     std::chrono::microseconds now = 10s;
     std::uint64_t index = 0;
 };
@@ -93,7 +93,7 @@ BOOST_AUTO_TEST_CASE(numbers_and_hashes_behave_as_in_redis) {
 BOOST_AUTO_TEST_CASE(a_block_runs_only_if_the_watched_keys_are_unchanged) {
     lab here;
     BOOST_TEST(here.run({"SET", "a", "1"}) == ok);
-    agreed_request block;
+    raft_request block;
     block.is_block = true;
     block.watched = {{"a", here.keys.version("a")}, {"b", here.keys.version("b")}};
     block.commands = {{"SET", "a", "2"}, {"INCR", "a"}};
@@ -104,7 +104,7 @@ BOOST_AUTO_TEST_CASE(a_block_runs_only_if_the_watched_keys_are_unchanged) {
 
 BOOST_AUTO_TEST_CASE(watch_notices_a_key_that_has_come_and_gone) {
     lab here;
-    agreed_request block;
+    raft_request block;
     block.is_block = true;
     block.watched = {{"a", here.keys.version("a")}};
     here.run({"SET", "other", "1"});
@@ -123,7 +123,7 @@ BOOST_AUTO_TEST_CASE(watch_notices_a_key_that_has_come_and_gone) {
 BOOST_AUTO_TEST_CASE(a_block_returns_the_fencing_number_with_the_lock) {
     lab here;
     here.index = 41;
-    agreed_request block;
+    raft_request block;
     block.is_block = true;
     block.commands = {{"SET", "raft:lock", "ann", "NX"}, {"PHOENIX.RAFT", "REVISION", "raft:lock"}};
     BOOST_TEST(here.run(block) == "*2\r\n+OK\r\n:42\r\n");

@@ -45,7 +45,7 @@ public:
 
     void heal(std::uint64_t node) override { self_.heal(node); }
 
-    bool forget(std::uint64_t node, replication::departure how) override { return self_.forget(node, how); }
+    bool forget(std::uint64_t node, replication::departure kind) override { return self_.forget(node, kind); }
 
     void repair_now() override { self_.repair_now(); }
 
@@ -78,16 +78,16 @@ replication::type_registry redis_types() {
 }
 
 replication::node_options alone() {
-    replication::node_options how;
-    how.id = 1;
-    how.cluster = "lab";
-    how.secret = "a secret of some length";
-    return how;
+    replication::node_options options;
+    options.id = 1;
+    options.cluster = "lab";
+    options.secret = "a secret of some length";
+    return options;
 }
 
 struct bench {
-    explicit bench(net::loop& owner, const replication::node_options& how = alone())
-        : loop(owner), self(owner, redis_types(), how), around(self), keys(self.objects(), clock),
+    explicit bench(net::loop& owner, const replication::node_options& options = alone())
+        : loop(owner), self(owner, redis_types(), options), around(self), keys(self.objects(), clock),
           run(keys, around), door(owner, net::endpoint::loopback_v4(0)) {}
 
     net::loop& loop;
@@ -127,10 +127,10 @@ net::task<> serve_while(net::scope& children, bench* here, talk body) {
 /// Runs the test on io_uring, if the kernel supports it, and on Asio.
 void on_a_port(talk body, const server_options& options = {}) {
     for (const net::driver_kind driver : {net::driver_kind::automatic, net::driver_kind::asio}) {
-        net::loop_options how;
-        how.driver = driver;
-        how.log.level = net::log_level::error;
-        net::loop owner(how);
+        net::loop_options settings;
+        settings.driver = driver;
+        settings.log.level = net::log_level::error;
+        net::loop owner(settings);
         owner.run([](net::loop& on, talk what, const server_options* with) -> net::task<> {
             bench here(on);
             here.options = *with;
@@ -450,10 +450,10 @@ net::task<> moves_with_its_token(net::scope& children, bench* first, bench* seco
 }
 
 net::task<> moves_to_another_peer(bench& here) {
-    replication::node_options how = alone();
-    how.id = 2;
-    how.listen = net::endpoint::loopback_v4(0);
-    bench there(here.loop, how);
+    replication::node_options options = alone();
+    options.id = 2;
+    options.listen = net::endpoint::loopback_v4(0);
+    bench there(here.loop, options);
     co_await net::with_scope(&moves_with_its_token, &here, &there);
 }
 
@@ -487,23 +487,23 @@ net::task<> syncs_with_another_peer(bench& here) {
 }
 
 /// A node of the agents' cluster with one conflict. It accepts a decision only once `may_decide` is set.
-struct agents_node final : replication::state::conflict_source {
-    using update_result = replication::state::update_result;
+struct agents_node final : replication::agents::conflict_source {
+    using update_result = replication::agents::update_result;
 
     static constexpr std::uint64_t current_ticket = ~std::uint64_t{0};
 
     static replication::node_options options(std::string cluster, std::string secret) {
-        replication::node_options how = alone();
-        how.cluster = std::move(cluster);
-        how.secret = std::move(secret);
-        how.listen = net::endpoint::loopback_v4(0);
-        return how;
+        replication::node_options settings = alone();
+        settings.cluster = std::move(cluster);
+        settings.secret = std::move(secret);
+        settings.listen = net::endpoint::loopback_v4(0);
+        return settings;
     }
 
     agents_node(net::loop& owner, std::string cluster, std::string secret)
         : self(owner, replication::type_registry(), options(std::move(cluster), std::move(secret))) {}
 
-    net::task<std::vector<replication::state::field_conflict>> conflicts() override { co_return listed; }
+    net::task<std::vector<replication::agents::field_conflict>> conflicts() override { co_return listed; }
 
     net::task<update_result> resolve(std::string field, std::string agent, std::uint64_t ticket,
                                      std::size_t write) override {
@@ -518,13 +518,13 @@ struct agents_node final : replication::state::conflict_source {
 
     [[nodiscard]] std::string address() const { return self.local_endpoint().value().to_string(); }
 
-    std::vector<replication::state::field_conflict> listed{
+    std::vector<replication::agents::field_conflict> listed{
         {"w.owner", "w1", current_ticket, "manual", {{7, {10, 0}, "ann"}}}};
     update_result result;
     net::event is_asked;
     net::event may_decide;
     std::string decision;
-    replication::state::conflict_server server{*this};
+    replication::agents::conflict_server server{*this};
     replication::node self;
 };
 
@@ -599,9 +599,9 @@ net::task<> may_not_visit(bench& here) {
 }
 
 net::task<> brings_a_foreign_token(bench& here) {
-    replication::node_options how = alone();
-    how.cluster = "another";
-    const std::string token = bench(here.loop, how).self.token().to_text();
+    replication::node_options options = alone();
+    options.cluster = "another";
+    const std::string token = bench(here.loop, options).self.token().to_string();
     net::stream peer = co_await net::connect(here.door.local_endpoint());
     const std::string said = co_await ask(peer, "PHOENIX.REACH " + token + " 0\r\n");
     BOOST_TEST(said.starts_with("-ERR expected a token of this cluster"), said);
@@ -802,9 +802,9 @@ BOOST_AUTO_TEST_CASE(clients_beyond_the_maximum_number_get_an_error) {
 }
 
 BOOST_AUTO_TEST_CASE(a_request_that_arrives_soon_after_the_start_waits_until_loading_is_finished) {
-    server_options how;
-    how.opening_max = 30s;
-    on_a_port(&asks_before_the_peer_opens, how);
+    server_options options;
+    options.opening_max = 30s;
+    on_a_port(&asks_before_the_peer_opens, options);
 }
 
 BOOST_AUTO_TEST_CASE(a_client_that_stays_silent_after_a_loading_error_is_disconnected) {

@@ -80,10 +80,10 @@ BOOST_AUTO_TEST_CASE(commands_with_many_elements_pause_without_changing_the_repl
 
 BOOST_AUTO_TEST_CASE(commands_on_all_keys_pause) {
     bench run;
-    (void)run(long_request({"MSET"}, 4 * places_a_step).views());
+    (void)run(long_request({"MSET"}, 4 * indices_per_step).views());
     run.pauses = 0;
     const std::string all = run({"KEYS", "*"});
-    BOOST_TEST(all.starts_with("*" + std::to_string(2 * places_a_step) + "\r\n"));
+    BOOST_TEST(all.starts_with("*" + std::to_string(2 * indices_per_step) + "\r\n"));
     BOOST_TEST(run.pauses == 2);
     BOOST_TEST(run({"FLUSHDB"}) == "+OK\r\n");
     BOOST_TEST(run.pauses > 10);

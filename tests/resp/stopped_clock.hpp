@@ -8,7 +8,7 @@ namespace resp {
 struct stopped_clock final : expiry_clock {
     [[nodiscard]] unix_milliseconds now() const override { return time; }
 
-    [[nodiscard]] unix_milliseconds settled_until() const override { return settled; }
+    [[nodiscard]] unix_milliseconds stable_time() const override { return settled; }
 
     [[nodiscard]] unix_milliseconds wall_time() const override { return time + ahead; }
 

@@ -136,7 +136,7 @@ BOOST_AUTO_TEST_CASE(tokens_are_neither_made_nor_awaited_in_a_block) {
     bench run;
     (void)run({"MULTI"});
     (void)run({"PHOENIX.TOKEN"});
-    (void)run({"PHOENIX.REACH", replication::causal_token().to_text(), "1"});
+    (void)run({"PHOENIX.REACH", replication::causal_token().to_string(), "1"});
     BOOST_TEST(run({"EXEC"}) == "*2\r\n-ERR PHOENIX.TOKEN is not allowed in a block: send it after EXEC\r\n"
                                 "-ERR PHOENIX.REACH is not allowed in a block: send it before MULTI\r\n");
 }

@@ -95,10 +95,10 @@ BOOST_AUTO_TEST_CASE(deltas_for_large_values_are_complete) {
     std::vector<laws::law> all =
         laws::decomposition_laws(laws::subject<redis_value>{.mutate = change_at_random});
     std::erase_if(all, [](const laws::law& each) { return each.name != "delta_since"; });
-    laws::options how;
-    how.cases = 100;
-    how.seed = phoenix::net::testing::random_seed();
-    const auto report = laws::check(all, how);
+    laws::options options;
+    options.cases = 100;
+    options.seed = phoenix::net::testing::random_seed();
+    const auto report = laws::check(all, options);
     BOOST_TEST(report.laws.size() == 1U);
     BOOST_TEST(report.all_hold(), laws::to_string(report));
 }

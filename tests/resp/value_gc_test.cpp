@@ -8,7 +8,7 @@
 
 namespace resp {
 
-BOOST_AUTO_TEST_SUITE(value_forgetting_test)
+BOOST_AUTO_TEST_SUITE(value_gc_test)
 
 namespace {
 

@@ -131,10 +131,10 @@ redis_value random_change(redis_value& state, const crdt::replica_id& here, laws
 } // namespace
 
 BOOST_AUTO_TEST_CASE(the_lattice_laws_hold) {
-    laws::options how;
-    how.cases = 200;
-    how.seed = phoenix::net::testing::random_seed();
-    const auto report = laws::check_all(laws::subject<redis_value>{.mutate = random_change}, how);
+    laws::options options;
+    options.cases = 200;
+    options.seed = phoenix::net::testing::random_seed();
+    const auto report = laws::check_all(laws::subject<redis_value>{.mutate = random_change}, options);
     BOOST_TEST(report.all_hold(), laws::to_string(report));
 }
 

@@ -17,9 +17,9 @@ endif()
 if(PHOENIX_PLANTS)
   # The simulator once found these bugs (net/sim/README.md). The test of each must fail if the bug is enabled again.
   foreach(bug IN ITEMS
-      "greeted_in_earlier_life greeter_test/a_handshake_of_an_earlier_incarnation_is_refused"
+      "greeted_in_earlier_life handshaker_test/a_handshake_of_an_earlier_incarnation_is_refused"
       "life_taken_twice nodes/trap_node_id_reuse_after_a_clock_was_set_back"
-      "later_life_untold delta_machine_test/a_node_learns_through_other_nodes_that_its_incarnation_is_outdated")
+      "later_life_untold replicator_test/a_node_learns_through_other_nodes_that_its_incarnation_is_outdated")
     string(REPLACE " " ";" bug "${bug}")
     list(POP_FRONT bug name test)
     phoenix_command_test(simulation/${name} phoenix_tests_replication --run_test=${test})

@@ -64,14 +64,14 @@ struct removal_watch final : replication::change_observer {
                   const net::sim::world& world)
         : peer(peer), sessions(sessions), world(world) {}
 
-    void changed_here(const replication::stored_object& object) noexcept override {
+    void changed_locally(const replication::stored_object& object) noexcept override {
         if (object.is_removed() && object.key().starts_with(session_prefix)) {
             sessions[std::string(object.key())].removals.push_back(
-                {world.elapsed(), peer.brief_status().forgetting.excluded});
+                {world.elapsed(), peer.brief_status().gc.excluded});
         }
     }
 
-    void changed_elsewhere(const replication::stored_object& /*object*/) noexcept override {}
+    void changed_remotely(const replication::stored_object& /*object*/) noexcept override {}
 
     replication::node& peer;
     std::map<std::string, session>& sessions;
@@ -227,7 +227,7 @@ private:
             } catch (const std::system_error& e) {
                 using replication::errc;
                 if (e.code() != errc::provisional_time && e.code() != errc::members_absent &&
-                    e.code() != errc::reloading && e.code() != errc::overtaken &&
+                    e.code() != errc::reloading && e.code() != errc::fenced &&
                     e.code() != errc::storage_full) {
                     throw;
                 }
@@ -337,7 +337,7 @@ private:
     void fail(const std::string& reason) { failure_ = failure_.empty() ? reason : failure_; }
 
     [[nodiscard]] std::string obstacle_of(const host& own, bool must_have_freed) const {
-        if (own.peer == nullptr || own.peer->is_loading() || own.peer->is_overtaken()) {
+        if (own.peer == nullptr || own.peer->is_loading() || own.peer->is_fenced()) {
             return "is not open " + own.machine->failure();
         }
         const replication::node_status status = own.peer->status();
@@ -418,15 +418,15 @@ private:
 
 } // namespace all_features
 
-net::sim::outcome run_all_features(const net::sim::run_options& how) {
+net::sim::outcome run_all_features(const net::sim::run_options& options) {
     // The scenario causes its own crashes and jumps of clocks. Disk faults are left to the scenario `durable`.
     net::sim::plan plan;
-    plan.faults = draw_orderly_plan(how.seed).faults;
+    plan.faults = draw_orderly_plan(options.seed).faults;
     plan.faults.clock_jumps = {};
     plan.faults.clock_skew = std::chrono::milliseconds(300);
     plan.faults.clock_drift = 500;
-    const seeded_tls repeatable(how.seed);
-    return all_features::deployment(how, how.adjusted(plan)).run();
+    const seeded_tls repeatable(options.seed);
+    return all_features::deployment(options, options.adjusted(plan)).run();
 }
 
 } // namespace phoenix::simulation

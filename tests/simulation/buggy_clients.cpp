@@ -19,18 +19,18 @@ namespace phoenix::simulation {
 using namespace std::chrono_literals;
 
 struct buggy_agent {
-    replication::state::field<std::uint64_t> setting{replication::state::policy::consensus};
-    replication::state::field<std::uint64_t> page{replication::state::policy::cache};
+    replication::agents::field<std::uint64_t> setting{replication::agents::policy::consensus};
+    replication::agents::field<std::uint64_t> page{replication::agents::policy::cache};
 };
 
 namespace {
 
 constexpr net::nanoseconds client_timeout = 1s;
 
-[[nodiscard]] replication::state::schema buggy_schema() {
+[[nodiscard]] replication::agents::schema buggy_schema() {
     replication::type_registry types;
     types.add<crdt::or_set<std::string>>("set");
-    replication::state::schema kinds(types);
+    replication::agents::schema kinds(types);
     kinds.add<buggy_agent>("agent");
     return kinds;
 }
@@ -111,22 +111,22 @@ net::task<std::string> buggy_process::use_objects() {
     if (loop_.random() % 4 == 0) {
         const auto context = replication::trace_context::parse(
             "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "a=b");
-        base.change_together([&] {
+        base.batch([&] {
             base.traced(context.value(), [this] { change_object(); });
             change_object();
         });
     } else {
         change_object();
     }
-    const replication::level wanted =
-        ledger_.is_busy ? replication::level::nodes(2) : replication::level::all;
-    const replication::level durable = wanted.durable();
+    const replication::consistency_level wanted =
+        ledger_.is_busy ? replication::consistency_level::nodes(2) : replication::consistency_level::all;
+    const replication::consistency_level durable = wanted.durable();
     const net::nanoseconds timeout = ledger_.is_busy ? 20ms : client_timeout;
     replication::acknowledgements found = co_await base.write_barrier(durable, timeout);
     if (found && !ledger_.is_busy) {
         found = co_await base.read_barrier(wanted, timeout);
     }
-    co_return found ? "" : to_text(found);
+    co_return found ? "" : to_string(found);
 }
 
 net::task<std::string> buggy_process::use_consensus() {
@@ -137,10 +137,10 @@ net::task<std::string> buggy_process::use_consensus() {
         co_return "the acknowledged value " + std::to_string(own_.agreed) + " is lost";
     }
     const std::uint64_t value = ++ledger_.last_value;
-    const replication::level wanted = replication::level::nodes(2);
+    const replication::consistency_level wanted = replication::consistency_level::nodes(2);
     const auto done = co_await agent.setting.set(value, wanted, client_timeout);
     own_.agreed = done ? value : own_.agreed;
-    co_return done ? "" : to_text(done);
+    co_return done ? "" : to_string(done);
 }
 
 net::task<std::string> buggy_process::use_cache() {
@@ -149,13 +149,13 @@ net::task<std::string> buggy_process::use_cache() {
     const std::uint64_t value = ++ledger_.last_value;
     const auto done = co_await agent.page.set(value, client_timeout);
     const std::uint64_t found = co_await agent.page.read(client_timeout);
-    co_return done&& found == value ? "" : "read " + std::to_string(found) + " after " + to_text(done);
+    co_return done&& found == value ? "" : "read " + std::to_string(found) + " after " + to_string(done);
 }
 
 net::task<std::string> buggy_process::use_placement() {
     const std::string key = key_of(id_, loop_.random() % 4);
     const std::string element = std::to_string(++ledger_.last_value);
-    const auto done = co_await space_.write(add_, key, element, replication::level::majority, client_timeout);
+    const auto done = co_await space_.write(add_, key, element, replication::consistency_level::majority, client_timeout);
     // The reply of another holder may be a false acknowledgement.
     if (const auto* const here = space_.find_here<text_set>(key);
         done && here != nullptr && here->contains(element)) {
@@ -238,11 +238,11 @@ std::string buggy_process::find_fault() {
         return "has operations that do not become stable";
     }
     const replication::node_status status = node_.base().brief_status();
-    if (status.is_overtaken || status.links.size() + 1 != ledger_.sound.size()) {
+    if (status.is_fenced || status.links.size() + 1 != ledger_.sound.size()) {
         return "is overtaken, or lacks a link";
     }
-    if (status.forgetting.removed_objects > 0) {
-        return "forgets no removals, because of node " + std::to_string(status.forgetting.blocked_by);
+    if (status.gc.removed_objects > 0) {
+        return "forgets no removals, because of node " + std::to_string(status.gc.blocked_by);
     }
     const auto now_us = static_cast<std::uint64_t>(loop_.wall_now().time_since_epoch() / 1us);
     constexpr std::uint64_t tolerance_us = 120'000'000;

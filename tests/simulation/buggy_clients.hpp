@@ -83,7 +83,7 @@ private:
     buggy_ledger::writes& own_;
     replication::causal::pure_store<crdt::pure_counter> operations_;
     replication::placement::placement_service placement_;
-    replication::placement::key_space& space_;
+    replication::placement::keyspace& space_;
     replication::placement::operation<text_set, std::string> add_;
     replication::state_node node_;
     std::uint64_t presence_entry_ = 0;

@@ -114,7 +114,7 @@ private:
         options.raft.snapshot_after_entries = 10;
         options.raft.group.trailing_entries = 2;
         if (is_agreed_) {
-            options.members.emplace().founding_delay = 100ms;
+            options.members.emplace().bootstrap_delay = 100ms;
         }
         return options;
     }
@@ -186,7 +186,7 @@ private:
     net::task<> remove_others(replication::state_node* node) {
         const replication::write_mark unreachable{node->base().self(), ~std::uint64_t{0}};
         const replication::acknowledgements members =
-            node->base().acknowledged(unreachable, replication::level::all);
+            node->base().acknowledged(unreachable, replication::consistency_level::all);
         for (const std::uint64_t id : members.missing) {
             if (!ledger_.sound.contains(id) && is_agreed_) {
                 const auto outcome =
@@ -200,7 +200,7 @@ private:
 
     /// Asks for conflicts through the proxy: either the visitor's frames are altered, or those of the buggy node.
     net::task<> visit() {
-        replication::visitor_options options{.cluster = "bugs", .secret = secret, .deadline = 1s};
+        replication::admin_options options{.cluster = "bugs", .secret = secret, .deadline = 1s};
         options.security.frames = replication::frame_authentication::off;
         replication::conflict_client client(machine(buggy_).here(), options);
         const net::endpoint address = random_.below(2) == 0 ? net::endpoint::parse(address_of(buggy_))

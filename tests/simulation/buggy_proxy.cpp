@@ -27,7 +27,7 @@ namespace {
 class buggy_connection {
 public:
     buggy_connection(const proxy_route& route, frame_bugs& bugs)
-        : route_(route), bugs_(bugs), expands_reports_(bugs.random(4) != 0) {}
+        : route_(route), bugs_(bugs), expands_acks_(bugs.random(4) != 0) {}
 
     [[nodiscard]] static net::task<> run(net::stream dialer, const proxy_route* route, frame_bugs* bugs) {
         net::stream acceptor = co_await net::connect(route->target);
@@ -67,8 +67,8 @@ private:
             } else if (each.kind() != kind::packed) {
                 append(outgoing(expanded(each)));
             } else {
-                unpacker_.unpack(each);
-                while (const auto inner = unpacker_.next()) {
+                decompressor_.unpack(each);
+                while (const auto inner = decompressor_.next()) {
                     append(outgoing(expanded(*inner)));
                 }
             }
@@ -107,8 +107,8 @@ private:
     /// Nodes send almost all reports and envelopes in short forms, whose fields no schema describes. Bulk envelopes are
     /// always expanded, since a blind change could forge the data of other nodes.
     [[nodiscard]] codec::frame expanded(const codec::received_frame& frame) {
-        const bool is_short = frame.kind() == kind::compact_report || frame.kind() == kind::short_envelope;
-        const bool is_wanted = expands_reports_ || frame.on() == codec::lane::bulk;
+        const bool is_short = frame.kind() == kind::compact_ack || frame.kind() == kind::short_envelope;
+        const bool is_wanted = expands_acks_ || frame.on() == codec::lane::bulk;
         return (is_short && is_wanted ? expander_.expand(frame) : frame).share();
     }
 
@@ -152,7 +152,7 @@ private:
 
     [[nodiscard]] codec::frame pack(const codec::frame& frame) {
         if (compressor_ == nullptr) {
-            compressor_ = codec::make_compressor(codec::compression::zlib, codec::packing_window_min);
+            compressor_ = codec::make_compressor(codec::compression::zlib, codec::compression_window_min);
         }
         return codec::pack(*compressor_, codec::compression::zlib, frame.bytes());
     }
@@ -169,13 +169,13 @@ private:
 
     const proxy_route& route_;
     frame_bugs& bugs_;
-    const bool expands_reports_;
+    const bool expands_acks_;
     codec::frame true_hello_;
     codec::frame sent_hello_;
     codec::frame peer_hello_;
     /// Needs no identities, since it gets no `short_report`.
     codec::frame_expander expander_{{}, {}, {}};
-    codec::unpacker unpacker_{{}, replication::session_options().packing_window_bytes};
+    codec::frame_decompressor decompressor_{{}, replication::session_options().compression_window_bytes};
     std::unique_ptr<codec::compressor> compressor_;
 };
 

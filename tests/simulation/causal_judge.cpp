@@ -18,7 +18,7 @@ constexpr std::size_t request_index_bytes = 8;
 }
 
 [[nodiscard]] std::string operation_text(const crdt::dot& id) {
-    return "operation " + replication::to_text(id.replica) + ":" + std::to_string(id.counter);
+    return "operation " + replication::to_string(id.replica) + ":" + std::to_string(id.counter);
 }
 
 } // namespace

@@ -27,9 +27,9 @@ constexpr net::nanoseconds causal_faulty = 8s;
 constexpr net::nanoseconds causal_healing_max = 45s;
 
 struct causal_process {
-    causal_process(causal_history& history, net::loop& here, const replication::node_options& how,
+    causal_process(causal_history& history, net::loop& here, const replication::node_options& options,
                    const causal::causal_options& delivery)
-        : witness(history, how.id), service(witness, delivery), peer(here, {}, how) {
+        : witness(history, options.id), service(witness, delivery), peer(here, {}, options) {
         peer.add(service);
     }
 
@@ -39,21 +39,21 @@ struct causal_process {
 };
 
 struct causal_machine {
-    replication::node_options how;
+    replication::node_options options;
     net::sim::node* node = nullptr;
     causal_process* running = nullptr;
 };
 
 [[nodiscard]] causal::causal_options draw_delivery(net::sim::random_source& random) {
-    causal::causal_options how;
-    how.queue_timeout = std::chrono::milliseconds(random.between(100, 5'000));
-    how.fetch_delay = std::chrono::milliseconds(random.between(1, 200));
+    causal::causal_options options;
+    options.queue_timeout = std::chrono::milliseconds(random.between(100, 5'000));
+    options.fetch_delay = std::chrono::milliseconds(random.between(1, 200));
     // Each buffer is tiny in a third of the runs.
     for (std::size_t* const bytes :
-         {&how.queue_bytes_max, &how.pending_bytes_max, &how.log_bytes_max, &how.window_bytes}) {
+         {&options.queue_bytes_max, &options.pending_bytes_max, &options.log_bytes_max, &options.window_bytes}) {
         *bytes = random.below(3) == 0 ? random.between(100, 10'000) : *bytes;
     }
-    return how;
+    return options;
 }
 
 [[nodiscard]] net::sim::plan draw_causal_plan(std::uint64_t seed, std::size_t nodes) {
@@ -64,11 +64,11 @@ struct causal_machine {
 
 class causal_cluster {
 public:
-    explicit causal_cluster(const net::sim::run_options& how)
-        : random_(how.seed, "causal scenario"), size_(random_.between(3, 9)),
+    explicit causal_cluster(const net::sim::run_options& options)
+        : random_(options.seed, "causal scenario"), size_(random_.between(3, 9)),
           is_configured_(random_.below(2) == 0), is_full_mesh_(random_.below(3) == 0),
           frame_bytes_(random_.below(2) == 0 ? 8192 : codec::limits{}.frame_bytes_max),
-          delivery_(draw_delivery(random_)), world_(how.make_world(draw_causal_plan(how.seed, size_))) {
+          delivery_(draw_delivery(random_)), world_(options.make_world(draw_causal_plan(options.seed, size_))) {
         if (is_configured_) {
             delivery_.load_timeout = 1h;
             history_.is_stability_exact = true;
@@ -93,28 +93,28 @@ private:
     /// Each node dials an earlier one, so the others stay connected when the last node leaves.
     void add_machine() {
         causal_machine& made = machines_.emplace_back();
-        made.how.id = machines_.size();
-        made.how.cluster = "causal";
-        made.how.secret = "a secret of some length";
-        made.how.security.frames = replication::frame_authentication::off;
-        made.how.listen = net::endpoint::any_v4(7000);
-        made.how.life.handover_max = 100ms;
-        made.how.delta.frames.frame_bytes_max = frame_bytes_;
-        made.how.store.key_bytes_max = made.how.delta.frames.key_bytes_max = 64;
-        const std::uint64_t parent = 1 + random_.below(std::max<std::uint64_t>(made.how.id - 1, 1));
+        made.options.id = machines_.size();
+        made.options.cluster = "causal";
+        made.options.secret = "a secret of some length";
+        made.options.security.frames = replication::frame_authentication::off;
+        made.options.listen = net::endpoint::any_v4(7000);
+        made.options.life.handover_max = 100ms;
+        made.options.delta.frames.frame_bytes_max = frame_bytes_;
+        made.options.store.key_bytes_max = made.options.delta.frames.key_bytes_max = 64;
+        const std::uint64_t parent = 1 + random_.below(std::max<std::uint64_t>(made.options.id - 1, 1));
         for (std::uint64_t other = 1; other <= size_; ++other) {
-            if (other < made.how.id && (is_full_mesh_ || other == parent || random_.below(4) == 0)) {
-                made.how.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+            if (other < made.options.id && (is_full_mesh_ || other == parent || random_.below(4) == 0)) {
+                made.options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
             }
             if (is_configured_) {
-                made.how.members.push_back(other);
+                made.options.members.push_back(other);
             }
         }
         made.node = &world_.add_node([this, &made](net::sim::node& on) { return serve(&on, &made); });
     }
 
     [[nodiscard]] net::task<> serve(net::sim::node* on, causal_machine* self) {
-        causal_process own(history_, on->here(), self->how, delivery_);
+        causal_process own(history_, on->here(), self->options, delivery_);
         self->running = &own;
         const replication::scope_exit guard([self] { self->running = nullptr; });
         co_await own.peer.run();
@@ -157,13 +157,13 @@ private:
             const auto result = on.running->service.publish(witness.record(request), request.after);
             ++witness.unsettled;
             if ((result == causal::publish_result::delivered) != history_.requests.back().is_settled) {
-                history_.blame(on.how.id, "answered publish() with the opposite of what it did");
+                history_.blame(on.options.id, "answered publish() with the opposite of what it did");
             }
             return true;
         } catch (const std::system_error& e) {
             using enum replication::errc;
-            if (e.code() != limit_exceeded && e.code() != stopping && e.code() != overtaken) {
-                history_.blame(on.how.id, std::string("refused an operation: ") + e.what());
+            if (e.code() != limit_exceeded && e.code() != stopping && e.code() != fenced) {
+                history_.blame(on.options.id, std::string("refused an operation: ") + e.what());
             }
             return false;
         }
@@ -179,13 +179,13 @@ private:
         for (const causal_machine& each : machines_) {
             if (wrong.empty() && &each != leaver_ && !publish(each) && delivery_.queue_bytes_max > 10'000) {
                 wrong =
-                    "node " + std::to_string(each.how.id) + " refuses operations after all faults have ended";
+                    "node " + std::to_string(each.options.id) + " refuses operations after all faults have ended";
             }
         }
         wrong = wrong.empty() ? converge() : wrong;
         for (const causal_machine& each : machines_) {
             if (wrong.empty() && each.running != nullptr && !each.running->witness.judge_values().empty()) {
-                wrong = "node " + std::to_string(each.how.id) + " " + each.running->witness.judge_values();
+                wrong = "node " + std::to_string(each.options.id) + " " + each.running->witness.judge_values();
             }
         }
         return wrong;
@@ -209,10 +209,10 @@ private:
         if (&each == leaver_) {
             return;
         }
-        if (each.running != nullptr && each.running->peer.is_overtaken()) {
+        if (each.running != nullptr && each.running->peer.is_fenced()) {
             world_.kill(*each.node); // it started with a clock that was behind
         } else if (each.running != nullptr && leaver_ != nullptr) {
-            each.running->peer.forget(leaver_->how.id);
+            each.running->peer.forget(leaver_->options.id);
         }
         world_.start(*each.node);
     }
@@ -222,9 +222,9 @@ private:
             if (&each == leaver_) {
                 continue;
             }
-            const std::string node = "node " + std::to_string(each.how.id);
+            const std::string node = "node " + std::to_string(each.options.id);
             if (each.running == nullptr || each.running->service.is_loading() ||
-                each.running->peer.is_overtaken()) {
+                each.running->peer.is_fenced()) {
                 return node + " has not opened";
             }
             const causal_witness& witness = each.running->witness;
@@ -260,8 +260,8 @@ private:
 
 } // namespace
 
-net::sim::outcome run_causal(const net::sim::run_options& how) {
-    return causal_cluster(how).run();
+net::sim::outcome run_causal(const net::sim::run_options& options) {
+    return causal_cluster(options).run();
 }
 
 } // namespace phoenix::simulation

@@ -111,9 +111,9 @@ private:
 
 } // namespace
 
-net::sim::outcome run_clocks(const net::sim::run_options& how) {
-    net::sim::random_source random(how.seed, "clocks");
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, clocks_busy_time);
+net::sim::outcome run_clocks(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "clocks");
+    net::sim::plan plan = net::sim::plan::drawn_from(options.seed, clocks_busy_time);
     // Wrong clocks are the only random fault, so that no link has another reason to end.
     net::sim::fault_plan clocks_alone;
     clocks_alone.clock_skew = std::chrono::minutes(random.below(24UL * 60));
@@ -124,7 +124,7 @@ net::sim::outcome run_clocks(const net::sim::run_options& how) {
     course.disturb = [&its](cluster& nodes) {
         its.act(nodes);
     };
-    return run_cluster(how, how.adjusted(plan), cluster_shape::orderly_from(random), course);
+    return run_cluster(options, options.adjusted(plan), cluster_shape::orderly_from(random), course);
 }
 
 } // namespace phoenix::simulation

@@ -129,35 +129,35 @@ std::string cluster_shape::describe() const {
 
 replication::node_options cluster_shape::options_of(std::uint64_t id,
                                                     const std::vector<std::size_t>& dialled) const {
-    replication::node_options how;
-    how.id = id;
-    how.cluster = "simulated";
-    how.secret = "a secret of some length";
-    how.security.frames = replication::frame_authentication::off;
-    how.listen = {net::endpoint::any_v4(port)};
+    replication::node_options options;
+    options.id = id;
+    options.cluster = "simulated";
+    options.secret = "a secret of some length";
+    options.security.frames = replication::frame_authentication::off;
+    options.listen = {net::endpoint::any_v4(port)};
     for (const std::size_t other : dialled) {
         // The simulator gives machine 7 the address 10.0.0.7.
-        how.peers.push_back("10.0.0." + std::to_string(other + 1) + ":" + std::to_string(port));
+        options.peers.push_back("10.0.0." + std::to_string(other + 1) + ":" + std::to_string(port));
     }
-    how.session = session;
-    how.delta = delta;
-    how.repair = repair;
+    options.session = session;
+    options.delta = delta;
+    options.repair = repair;
     if (durability) {
-        how.directory = "/";
-        how.durability = *durability;
+        options.directory = "/";
+        options.durability = *durability;
     }
-    how.store.key_bytes_max = delta.frames.key_bytes_max;
+    options.store.key_bytes_max = delta.frames.key_bytes_max;
     // The checks compare whole states, which would differ while nodes are discarding the metadata of removals.
-    how.forgetting.is_enabled = false;
+    options.gc.is_enabled = false;
     if (adjust) {
-        adjust(how);
+        adjust(options);
     }
-    return how;
+    return options;
 }
 
-cluster::cluster(std::uint64_t seed, const net::sim::plan& how, cluster_shape shape)
+cluster::cluster(std::uint64_t seed, const net::sim::plan& options, cluster_shape shape)
     : shape_(std::move(shape)), types_(make_types()), must_stay_(types_, {judge_id + 1, 1}),
-      world_(seed, how, shape_.journal) {
+      world_(seed, options, shape_.journal) {
     for (std::size_t index = 0; index < shape_.nodes; ++index) {
         member& added = *members_.emplace_back(std::make_unique<member>());
         added.index = index;
@@ -279,7 +279,7 @@ net::task<> cluster::write(net::sim::node& self, member& own) {
         if (own.peer == nullptr) {
             continue;
         }
-        if (own.peer->is_overtaken() && !shape_.is_orderly) {
+        if (own.peer->is_fenced() && !shape_.is_orderly) {
             // This process refuses writes, since an earlier one had a higher incarnation. Restart it like a supervisor.
             ++restarts_;
             world_.kill(self);

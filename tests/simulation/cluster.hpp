@@ -74,7 +74,7 @@ struct cluster_shape {
 
 class cluster {
 public:
-    cluster(std::uint64_t seed, const net::sim::plan& how, cluster_shape shape);
+    cluster(std::uint64_t seed, const net::sim::plan& options, cluster_shape shape);
 
     cluster(const cluster&) = delete;
     cluster& operator=(const cluster&) = delete;
@@ -160,7 +160,7 @@ public:
     [[nodiscard]] std::string describe_nodes() const;
 
     /// Number of processes that crashed, or that were restarted because a process with the same node id had a later
-    /// incarnation (node::is_overtaken()). Each may have lost changes that no other node had.
+    /// incarnation (node::is_fenced()). Each may have lost changes that no other node had.
     [[nodiscard]] std::uint64_t losses_possible() const noexcept {
         return restarts_ + world_.counted().crashes;
     }

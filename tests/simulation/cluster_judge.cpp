@@ -42,8 +42,8 @@ cluster::contents cluster::contents_of(const replication::node& peer) {
     const std::string bottom = text_of(crdt::encode(redis_value()));
     contents found;
     const replication::object_store& objects = peer.objects();
-    for (std::size_t place = 0; place < objects.places(); ++place) {
-        const replication::stored_object& object = objects.at(place);
+    for (std::size_t index = 0; index < objects.indices(); ++index) {
+        const replication::stored_object& object = objects.at(index);
         if (std::string state = state_of(object); state != bottom) {
             found.emplace(object.key(), std::move(state));
         }
@@ -136,9 +136,9 @@ std::string cluster::judge() {
     if (!blamed_.empty()) {
         return blamed_;
     }
-    for (std::size_t place = 0; place < must_stay_.places() && losses_possible() == losses_expected_;
-         ++place) {
-        const replication::stored_object& object = must_stay_.at(place);
+    for (std::size_t index = 0; index < must_stay_.indices() && losses_possible() == losses_expected_;
+         ++index) {
+        const replication::stored_object& object = must_stay_.at(index);
         if (!first.contains(object.key()) && comparable(state_of(object)) != comparable(bottom)) {
             return "all nodes have lost " + std::string(object.key());
         }
@@ -151,8 +151,8 @@ std::string cluster::judge() {
 
 void cluster::check_origin(const replication::node& peer) {
     const replication::object_store& objects = peer.objects();
-    for (std::size_t place = 0; place < objects.places(); ++place) {
-        const std::string key(objects.at(place).key());
+    for (std::size_t index = 0; index < objects.indices(); ++index) {
+        const std::string key(objects.at(index).key());
         if (!objects.read<redis_value>(key).leq(all_written_[key])) {
             return blame("node " + std::to_string(peer.self().node) + " holds something that nobody wrote");
         }
@@ -238,7 +238,7 @@ std::string cluster::describe_nodes() const {
             continue;
         }
         const replication::node_status status = each->peer->status();
-        text += "node " + name(status.self) + (status.is_overtaken ? " is overtaken" : "") +
+        text += "node " + name(status.self) + (status.is_fenced ? " is overtaken" : "") +
                 (status.receives_transfer ? " receives a transfer" : "") + ", has" + vector(status.has) +
                 "; " + std::to_string(status.buffered_batches) + " batches buffered\n";
         for (const auto& link : status.links) {

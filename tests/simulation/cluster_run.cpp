@@ -94,11 +94,11 @@ net::sim::plan draw_orderly_plan(std::uint64_t seed) {
     return drawn;
 }
 
-net::sim::outcome run_cluster(const net::sim::run_options& how, const net::sim::plan& plan,
+net::sim::outcome run_cluster(const net::sim::run_options& options, const net::sim::plan& plan,
                               cluster_shape shape, const cluster_course& course) {
-    shape.journal = how.journal;
+    shape.journal = options.journal;
     const std::string about = shape.describe();
-    cluster nodes(how.seed, plan, std::move(shape));
+    cluster nodes(options.seed, plan, std::move(shape));
     nodes.world().note(about);
 
     net::nanoseconds healing{0};

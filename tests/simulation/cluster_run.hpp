@@ -27,7 +27,7 @@ struct cluster_course {
 /// Draws a plan without crashes and with short faults, so that nodes can start and stop in time.
 [[nodiscard]] net::sim::plan draw_orderly_plan(std::uint64_t seed);
 
-[[nodiscard]] net::sim::outcome run_cluster(const net::sim::run_options& how, const net::sim::plan& plan,
+[[nodiscard]] net::sim::outcome run_cluster(const net::sim::run_options& options, const net::sim::plan& plan,
                                             cluster_shape shape, const cluster_course& course);
 
 } // namespace phoenix::simulation

@@ -4,10 +4,10 @@
 
 namespace phoenix::simulation {
 
-net::sim::outcome run_delta(const net::sim::run_options& how) {
+net::sim::outcome run_delta(const net::sim::run_options& options) {
     constexpr net::nanoseconds faulty = std::chrono::seconds(5);
-    net::sim::random_source random(how.seed, "cluster");
-    return run_cluster(how, how.adjusted(net::sim::plan::drawn_from(how.seed, faulty)),
+    net::sim::random_source random(options.seed, "cluster");
+    return run_cluster(options, options.adjusted(net::sim::plan::drawn_from(options.seed, faulty)),
                        cluster_shape::drawn_from(random), {.faulty = faulty});
 }
 

@@ -40,10 +40,10 @@ void restart_in_turn(cluster& nodes) {
 
 } // namespace
 
-net::sim::outcome run_durable(const net::sim::run_options& how) {
-    net::sim::random_source random(how.seed, "durable");
+net::sim::outcome run_durable(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "durable");
     cluster_shape shape = cluster_shape::drawn_from(random);
-    shape.has_damaged_disk = how.seed % 4 == 0;
+    shape.has_damaged_disk = options.seed % 4 == 0;
     shape.nodes = random.between(shape.has_damaged_disk ? 2 : 1, 4);
     shape.dials.assign(shape.nodes, {});
     for (std::size_t at = 0; at < shape.nodes; ++at) {
@@ -61,9 +61,9 @@ net::sim::outcome run_durable(const net::sim::run_options& how) {
     disk.journal.backlog_bytes_max = 256UL * 1024;
     disk.snapshot_after_bytes = 4096 * random.between(1, 32);
     // The values compress well, so disks fill up mainly in the runs without compression.
-    disk.snapshot_compression = how.seed % 2 == 0 ? codec::compression::none : codec::compression::zlib;
+    disk.snapshot_compression = options.seed % 2 == 0 ? codec::compression::none : codec::compression::zlib;
 
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, durable_faulty_time);
+    net::sim::plan plan = net::sim::plan::drawn_from(options.seed, durable_faulty_time);
     plan.restart_after = 500ms;
     // Keep pauses short, since machines that are suspended most of the time write nothing.
     plan.faults.pauses.longest = std::min<net::nanoseconds>(plan.faults.pauses.longest, 200ms);
@@ -86,7 +86,7 @@ net::sim::outcome run_durable(const net::sim::run_options& how) {
         plan.disk.capacity_bytes += 8 * disk.journal.segment_bytes + 2 * disk.snapshot_after_bytes;
     }
     bool is_damaging = false;
-    if (shape.has_damaged_disk && !how.without_faults) {
+    if (shape.has_damaged_disk && !options.without_faults) {
         course.disturb = [&](cluster& nodes) {
             if (!std::exchange(is_damaging, true)) {
                 net::sim::disk_plan damaging = plan.disk;
@@ -99,7 +99,7 @@ net::sim::outcome run_durable(const net::sim::run_options& how) {
     course.judge = [&](const cluster& nodes) {
         return std::string(nodes.commits() > 0 ? "" : "no write was durable, so the run proves nothing");
     };
-    return run_cluster(how, how.adjusted(plan), std::move(shape), course);
+    return run_cluster(options, options.adjusted(plan), std::move(shape), course);
 }
 
 } // namespace phoenix::simulation

@@ -12,8 +12,8 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr net::nanoseconds overtaken_busy_time = 1s;
-constexpr net::nanoseconds overtaken_opening_max = 15s;
+constexpr net::nanoseconds fenced_busy_time = 1s;
+constexpr net::nanoseconds fenced_opening_max = 15s;
 constexpr net::nanoseconds returning_max = 10s;
 
 void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) {
@@ -21,7 +21,7 @@ void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) 
     const auto for_up_to = [&](std::uint64_t milliseconds) {
         all.run_for(std::chrono::milliseconds(random.below(milliseconds)));
     };
-    if (!all.run_until([&] { return nodes.are_all_open(); }, overtaken_opening_max)) {
+    if (!all.run_until([&] { return nodes.are_all_open(); }, fenced_opening_max)) {
         return nodes.blame("not all nodes have opened");
     }
     for_up_to(1'000);
@@ -35,12 +35,12 @@ void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) 
         }
     }
     const std::size_t heir = nodes.add(lost + 1, std::move(others));
-    if (!all.run_until([&] { return nodes.is_open(heir); }, overtaken_opening_max)) {
+    if (!all.run_until([&] { return nodes.is_open(heir); }, fenced_opening_max)) {
         return nodes.blame("the second node with the same id has not opened");
     }
     for_up_to(2'000);
     nodes.rejoin(lost);
-    if (!all.run_until([&] { return nodes.peer(lost)->is_overtaken(); }, returning_max)) {
+    if (!all.run_until([&] { return nodes.peer(lost)->is_fenced(); }, returning_max)) {
         return nodes.blame("the node that was isolated does not know that it was overtaken");
     }
     nodes.dismiss(lost);
@@ -51,15 +51,15 @@ void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) 
 
 } // namespace
 
-net::sim::outcome run_overtaken(const net::sim::run_options& how) {
-    net::sim::random_source random(how.seed, "replacements");
+net::sim::outcome run_fenced(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "replacements");
     cluster_shape shape = cluster_shape::orderly_from(random);
     const std::size_t lost = random.below(shape.nodes);
-    cluster_course course{.faulty = overtaken_busy_time};
+    cluster_course course{.faulty = fenced_busy_time};
     course.finish = [&](cluster& nodes) {
         replace(nodes, lost, random);
     };
-    return run_cluster(how, how.adjusted(draw_orderly_plan(how.seed)), std::move(shape), course);
+    return run_cluster(options, options.adjusted(draw_orderly_plan(options.seed)), std::move(shape), course);
 }
 
 } // namespace phoenix::simulation

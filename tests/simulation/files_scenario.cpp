@@ -207,11 +207,11 @@ private:
     }
 
     [[nodiscard]] static net::file_options rewritable(bool truncates = false) {
-        net::file_options how;
-        how.access = net::file_access::read_write;
-        how.creation = net::file_creation::if_missing;
-        how.truncate = truncates;
-        return how;
+        net::file_options options;
+        options.access = net::file_access::read_write;
+        options.creation = net::file_creation::if_missing;
+        options.truncate = truncates;
+        return options;
     }
 
     const bool damages_;
@@ -262,16 +262,16 @@ std::string judge_healing(net::sim::world& all, log_service& service,
 
 } // namespace
 
-net::sim::outcome run_files(const net::sim::run_options& how) {
-    net::sim::plan drawn = net::sim::plan::drawn_from(how.seed, files_faulty_time);
+net::sim::outcome run_files(const net::sim::run_options& options) {
+    net::sim::plan drawn = net::sim::plan::drawn_from(options.seed, files_faulty_time);
     drawn.restart_after = 20ms;
-    const net::sim::plan plan = how.adjusted(drawn);
+    const net::sim::plan plan = options.adjusted(drawn);
     const bool damages = plan.disk.corrupt_rate + plan.disk.misdirect_rate > 0;
-    const std::uint64_t machines = net::sim::random_source(how.seed, "machines").between(1, 3);
+    const std::uint64_t machines = net::sim::random_source(options.seed, "machines").between(1, 3);
 
     log_service service(damages);
     std::vector<std::unique_ptr<log_state>> logs;
-    net::sim::world all(how.seed, plan, how.journal);
+    net::sim::world all(options.seed, plan, options.journal);
     for (std::uint64_t at = 0; at < machines; ++at) {
         log_state& own = *logs.emplace_back(std::make_unique<log_state>());
         all.add_node([&service, &own](net::sim::node& self) { return service.run(self, own); });

@@ -71,9 +71,9 @@ private:
 
 } // namespace
 
-net::sim::outcome run_former(const net::sim::run_options& how) {
-    net::sim::random_source random(how.seed, "visitors");
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, 1min);
+net::sim::outcome run_former(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "visitors");
+    net::sim::plan plan = net::sim::plan::drawn_from(options.seed, 1min);
     // New nodes must be ready for clients quickly, so all delays are short.
     net::sim::fault_plan short_ones;
     short_ones.clogs = plan.faults.clogs;
@@ -97,7 +97,7 @@ net::sim::outcome run_former(const net::sim::run_options& how) {
             nodes.blame("not all short-lived nodes have left");
         }
     };
-    return run_cluster(how, how.adjusted(plan), std::move(shape), course);
+    return run_cluster(options, options.adjusted(plan), std::move(shape), course);
 }
 
 } // namespace phoenix::simulation

@@ -112,7 +112,7 @@ frame_bugs::frame_bugs(std::uint64_t seed, std::function<void(const std::string&
     const std::uint64_t rarity = random_.between(2, 10);
     for (std::uint8_t number = 0; codec::frame_kind{number} < codec::first_application_kind; ++number) {
         const bug drawn{.exists = random_.below(rarity) == 0, .repeats = random_.below(2) == 0};
-        if (!codec::to_text(codec::frame_kind{number}).empty()) {
+        if (!codec::to_string(codec::frame_kind{number}).empty()) {
             bugs_[codec::frame_kind{number}] = drawn;
         }
     }
@@ -155,7 +155,7 @@ std::uint64_t frame_bugs::alter(codec::frame_kind kind, const std::string& field
     while (wrong == value) {
         wrong = mistaken(value, width, random(mistake_count));
     }
-    record(kind, std::string(codec::to_text(kind)) + "." + field, value, wrong);
+    record(kind, std::string(codec::to_string(kind)) + "." + field, value, wrong);
     return wrong;
 }
 
@@ -168,7 +168,7 @@ void frame_bugs::record(codec::frame_kind kind, const std::string& field, std::u
 std::map<std::string, std::uint64_t> frame_bugs::counts() const {
     std::map<std::string, std::uint64_t> all;
     for (const auto& [kind, each] : bugs_) {
-        all.emplace(codec::to_text(kind), each.altered);
+        all.emplace(codec::to_string(kind), each.altered);
     }
     return all;
 }

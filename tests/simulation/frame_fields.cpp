@@ -106,7 +106,7 @@ void store_number(std::vector<std::byte>& to, std::size_t at, std::size_t width,
 } // namespace
 
 frame_fields::frame_fields(codec::frame original) : original_(std::move(original)) {
-    const std::string kind(codec::to_text(original_.kind()));
+    const std::string kind(codec::to_string(original_.kind()));
     const std::span<const std::byte> payload = original_.payload();
     is_table_ = wire_schemas().contains(kind);
     if (!is_table_) {
@@ -136,10 +136,10 @@ void frame_fields::add_column(const std::string& name, const std::string& type, 
                               std::span<const std::byte> rest, std::size_t rows) {
     row_layout layout;
     layout.add(name, type);
-    for (const auto& [member, place] : layout.members) {
+    for (const auto& [member, index] : layout.members) {
         std::vector<number>& found = numbers_[member];
         for (std::size_t row = 0; row < std::max<std::size_t>(rows, 1); ++row) {
-            found.push_back({columns_.size(), row, place.offset, place.width});
+            found.push_back({columns_.size(), row, index.offset, index.width});
         }
     }
     const std::span<const std::byte> bytes = rest.first(rows * layout.bytes);

@@ -30,8 +30,8 @@ namespace {
 using namespace std::chrono_literals;
 using replication::departure;
 
-constexpr net::nanoseconds forgetting_faulty_time = 20s;
-constexpr net::nanoseconds forgetting_healing_max = 90s;
+constexpr net::nanoseconds gc_faulty_time = 20s;
+constexpr net::nanoseconds gc_healing_max = 90s;
 
 struct machine {
     std::size_t index = 0;
@@ -44,10 +44,10 @@ struct machine {
 
 class changing_cluster {
 public:
-    changing_cluster(const net::sim::run_options& how, const net::sim::plan& plan, cluster_shape shape)
-        : shape_(std::move(shape)), random_(how.seed, "events"), ledger_(how.seed, shape_.keys),
-          world_(how.seed, plan, how.journal) {
-        requests_full_syncs_ = how.seed % 4 == 0;
+    changing_cluster(const net::sim::run_options& options, const net::sim::plan& plan, cluster_shape shape)
+        : shape_(std::move(shape)), random_(options.seed, "events"), ledger_(options.seed, shape_.keys),
+          world_(options.seed, plan, options.journal) {
+        requests_full_syncs_ = options.seed % 4 == 0;
         for (std::size_t index = 0; index < shape_.nodes; ++index) {
             machine& added = machines_.emplace_back(machine{index});
             added.runs_on = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
@@ -77,7 +77,7 @@ public:
     [[nodiscard]] std::string heal() {
         is_writing_ = false;
         world_.calm();
-        const net::nanoseconds late = world_.elapsed() + forgetting_healing_max;
+        const net::nanoseconds late = world_.elapsed() + gc_healing_max;
         std::string wrong = "not judged yet";
         while (!wrong.empty() && world_.elapsed() < late) {
             for (machine& each : machines_) {
@@ -107,14 +107,14 @@ public:
 
 private:
     [[nodiscard]] replication::node_options options_of(const machine& own) const {
-        replication::node_options how = shape_.options_of(own.index + 1, shape_.dials[own.index]);
-        how.session.ping_interval = 400ms;
-        how.session.silence_max = 1200ms;
-        how.session.longest_pause = 500ms;
-        how.delta.reports.repeat_interval = 1s;
-        how.life.loading = {.links_max = 3s, .links_max_beside_open = 1s};
-        how.forgetting = {.interval = 200ms, .search_interval = 1s};
-        return how;
+        replication::node_options options = shape_.options_of(own.index + 1, shape_.dials[own.index]);
+        options.session.ping_interval = 400ms;
+        options.session.silence_max = 1200ms;
+        options.session.longest_pause = 500ms;
+        options.delta.acks.repeat_interval = 1s;
+        options.life.loading = {.links_max = 3s, .links_max_beside_open = 1s};
+        options.gc = {.interval = 200ms, .search_interval = 1s};
+        return options;
     }
 
     [[nodiscard]] net::task<> serve(machine& own) {
@@ -162,7 +162,7 @@ private:
         while (is_writing_) {
             const replication::full_sync_result result =
                 co_await own.peer->request_full_sync(1 + loop.random() % shape_.nodes);
-            own.runs_on->note("full sync: " + to_text(result));
+            own.runs_on->note("full sync: " + to_string(result));
             co_await net::sleep_for(std::chrono::milliseconds(loop.random() % 3000));
         }
     }
@@ -267,15 +267,15 @@ private:
         }
     }
 
-    void forget(machine& gone, departure how) {
+    void forget(machine& gone, departure kind) {
         if (gone.has_left && gone.runs_on->is_up()) {
             world_.kill(*gone.runs_on);
         }
         const auto asked =
             std::ranges::find_if(machines_, [](const machine& each) { return !each.is_away && each.peer; });
         if (asked != machines_.end()) {
-            run_inside(*asked, [&at = *asked, id = gone.index + 1, how] {
-                if (at.peer->forget(id, how)) {
+            run_inside(*asked, [&at = *asked, id = gone.index + 1, kind] {
+                if (at.peer->forget(id, kind)) {
                     at.runs_on->note("forgets node " + std::to_string(id));
                 }
             });
@@ -287,8 +287,8 @@ private:
                                                                         std::string& wrong) {
         std::map<std::string, std::string> all;
         const replication::object_table& objects = peer.objects().table();
-        for (std::size_t place = 0; place < objects.places(); ++place) {
-            const replication::stored_object* const object = objects.find_at(place);
+        for (std::size_t index = 0; index < objects.indices(); ++index) {
+            const replication::stored_object* const object = objects.find_at(index);
             if (object == nullptr) {
                 continue;
             }
@@ -330,10 +330,10 @@ private:
                 return who + "differs from the first node in " +
                        (b == theirs.end() || (a != ours.end() && *a < *b) ? a : b)->first;
             }
-            if (!wrong.empty() || status.forgetting.fold_blocked_by != 0) {
+            if (!wrong.empty() || status.gc.fold_blocked_by != 0) {
                 unforgotten =
                     who + (wrong.empty() ? "has not folded its counters" : wrong) + ", and waits for node " +
-                    std::to_string(std::max(status.forgetting.blocked_by, status.forgetting.fold_blocked_by));
+                    std::to_string(std::max(status.gc.blocked_by, status.gc.fold_blocked_by));
             }
         }
         return unforgotten;
@@ -363,7 +363,7 @@ private:
     net::sim::world world_;
 };
 
-[[nodiscard]] cluster_shape draw_forgetting_shape(net::sim::random_source& random) {
+[[nodiscard]] cluster_shape draw_gc_shape(net::sim::random_source& random) {
     cluster_shape shape = cluster_shape::drawn_from(random);
     if (random.below(2) == 0) {
         for (std::size_t from = 0; from < shape.nodes; ++from) {
@@ -400,17 +400,17 @@ private:
 
 } // namespace
 
-net::sim::outcome run_forgetting(const net::sim::run_options& how) {
-    net::sim::random_source random(how.seed, "cluster");
-    const cluster_shape shape = draw_forgetting_shape(random);
+net::sim::outcome run_gc(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "cluster");
+    const cluster_shape shape = draw_gc_shape(random);
     // This scenario causes its own crashes and long faults. Disk faults are left to the scenario `durable`.
-    net::sim::plan plan = draw_orderly_plan(how.seed);
+    net::sim::plan plan = draw_orderly_plan(options.seed);
     plan.faults.clock_jumps = {};
     plan.disk = {};
-    changing_cluster nodes(how, how.adjusted(plan), shape);
+    changing_cluster nodes(options, options.adjusted(plan), shape);
     nodes.world().note(shape.describe());
     nodes.world().run_for(4s);
-    while (nodes.world().elapsed() < forgetting_faulty_time) {
+    while (nodes.world().elapsed() < gc_faulty_time) {
         nodes.disturb();
     }
     const net::nanoseconds calm_since = nodes.world().elapsed();

@@ -101,7 +101,7 @@ net::task<> hostile_relay::forward(net::stream* from, net::stream* to, flow* sta
         }
         bytes data(arrived.begin(), arrived.end());
         eavesdrop(*state, data);
-        const bytes overtaken = std::exchange(state->held, {});
+        const bytes fenced = std::exchange(state->held, {});
         if (is_hostile_ && !world_->is_calm() && state->patience-- == 0) {
             ++attacks_;
             machine_->note(attack(*state, data));
@@ -113,7 +113,7 @@ net::task<> hostile_relay::forward(net::stream* from, net::stream* to, flow* sta
         } else if (random_.below(4) == 0) {
             recorded_[random_.below(recorded_max)] = state->last;
         }
-        data.insert(data.end(), overtaken.begin(), overtaken.end());
+        data.insert(data.end(), fenced.begin(), fenced.end());
         co_await to->write(data);
     }
 }

@@ -72,7 +72,7 @@ void members_judge::check_watermarks() {
     const crdt::version_vector before = collected_;
     std::vector<std::pair<const observer*, crdt::version_vector>> marks;
     for (const auto& [id, each] : observers_) {
-        marks.emplace_back(each, each->node_->status().forgetting.watermark);
+        marks.emplace_back(each, each->node_->status().gc.watermark);
         for (const auto& [origin, number] : marks.back().second) {
             if (number > before.at(origin) && find_lacking(each->list_, origin, number) == 0) {
                 collected_.advance(origin, number);

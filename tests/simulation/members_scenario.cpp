@@ -71,16 +71,16 @@ struct member_machine {
 };
 
 struct member_process {
-    member_process(net::loop& here, const member_machine& own, const replication::node_options& how,
+    member_process(net::loop& here, const member_machine& own, const replication::node_options& options,
                    std::size_t voters_max, members_judge& judge)
         : voting(own.can_vote ? std::make_unique<replication::raft::raft_service>(here, own.id,
                                                                                   raft_options(voters_max))
                               : nullptr),
           // The founder never loses its disk, so it needs no delay.
           members(here,
-                  {.address = own.address(), .directory = own.has_disk() ? "/" : "", .founding_delay = 0s},
+                  {.address = own.address(), .directory = own.has_disk() ? "/" : "", .bootstrap_delay = 0s},
                   voting.get()),
-          watch(judge, members), peer(here, ledger::types(), how) {
+          watch(judge, members), peer(here, ledger::types(), options) {
         if (voting) {
             peer.add(*voting);
         }
@@ -89,11 +89,11 @@ struct member_process {
     }
 
     [[nodiscard]] static replication::raft::service_options raft_options(std::size_t voters_max) {
-        replication::raft::service_options how{
+        replication::raft::service_options options{
             .directory = "/raft", .snapshot_after_entries = 20, .voters_max = voters_max};
-        how.log.journal.segment_bytes = 16UL * 1024;
-        how.group.trailing_entries = 5;
-        return how;
+        options.log.journal.segment_bytes = 16UL * 1024;
+        options.group.trailing_entries = 5;
+        return options;
     }
 
     /// True if the peers have died with the changes that this process handed over before a reload.
@@ -115,8 +115,8 @@ struct member_process {
 [[nodiscard]] std::map<std::string, std::vector<std::byte>> live_contents(const replication::node& peer) {
     std::map<std::string, std::vector<std::byte>> all;
     const replication::object_table& objects = peer.objects().table();
-    for (std::size_t place = 0; place < objects.places(); ++place) {
-        const replication::stored_object* const object = objects.find_at(place);
+    for (std::size_t index = 0; index < objects.indices(); ++index) {
+        const replication::stored_object* const object = objects.find_at(index);
         if (crdt::byte_writer content; object != nullptr && object->write_content(content)) {
             all[std::string(object->key())] = content.take();
         }
@@ -131,17 +131,17 @@ struct member_process {
 
 class agreeing_cluster {
 public:
-    agreeing_cluster(const net::sim::run_options& how, const net::sim::plan& plan)
-        : random_(how.seed, "members"), voters_max_(random_.between(3, 7)),
-          ledger_(how.seed, random_.between(1, 4)),
-          world_(how.seed, without_silent_damage(plan), how.journal) {
+    agreeing_cluster(const net::sim::run_options& options, const net::sim::plan& plan)
+        : random_(options.seed, "members"), voters_max_(random_.between(3, 7)),
+          ledger_(options.seed, random_.between(1, 4)),
+          world_(options.seed, without_silent_damage(plan), options.journal) {
         const std::uint64_t size = random_.between(3, 9);
-        const std::uint64_t founders = random_.between(1, 3);
+        const std::uint64_t initial_members = random_.between(1, 3);
         for (std::uint64_t id = 1; id <= size; ++id) {
             member_machine& added = machines_.emplace_back(member_machine{id});
             added.can_vote = id == 1 || random_.below(3) > 0;
             added.keeps_data = added.can_vote && random_.below(2) == 0;
-            added.is_wanted = id <= founders;
+            added.is_wanted = id <= initial_members;
             added.runs_on = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
         }
         const auto damaged = std::ranges::find(machines_, false, &member_machine::can_vote);
@@ -221,29 +221,29 @@ private:
     // --- Processes.
 
     [[nodiscard]] replication::node_options options_of(const member_machine& own) {
-        replication::node_options how;
-        how.id = own.id;
-        how.cluster = "members";
-        how.secret = "a secret of some length";
-        how.security.frames = replication::frame_authentication::off;
-        how.listen = net::endpoint::any_v4(own.port);
+        replication::node_options options;
+        options.id = own.id;
+        options.cluster = "members";
+        options.secret = "a secret of some length";
+        options.security.frames = replication::frame_authentication::off;
+        options.listen = net::endpoint::any_v4(own.port);
         const member_machine& any = machines_[random_.below(machines_.size())];
         const bool has_moved = own.port != first_member_port;
-        how.peers = {(!has_moved && judge_.members().contains(any.id) ? any : machines_.front()).address()};
-        how.session.ping_interval = 400ms;
-        how.session.silence_max = 1200ms;
-        how.session.longest_pause = 500ms;
-        how.delta.reports.repeat_interval = 1s;
-        how.life = {.loading = {.links_max = 3s, .links_max_beside_open = 1s}, .handover_max = 2s};
-        how.forgetting = {.interval = 400ms, .search_interval = 2s};
+        options.peers = {(!has_moved && judge_.members().contains(any.id) ? any : machines_.front()).address()};
+        options.session.ping_interval = 400ms;
+        options.session.silence_max = 1200ms;
+        options.session.longest_pause = 500ms;
+        options.delta.acks.repeat_interval = 1s;
+        options.life = {.loading = {.links_max = 3s, .links_max_beside_open = 1s}, .handover_max = 2s};
+        options.gc = {.interval = 400ms, .search_interval = 2s};
         // Repairs would hide bugs.
-        how.repair = {.interval = {}, .scrub_interval = {}};
+        options.repair = {.interval = {}, .scrub_interval = {}};
         if (own.keeps_data) {
-            how.directory = "/data";
-            how.durability.journal.segment_bytes = 32UL * 1024;
-            how.durability.snapshot_after_bytes = 32UL * 1024;
+            options.directory = "/data";
+            options.durability.journal.segment_bytes = 32UL * 1024;
+            options.durability.snapshot_after_bytes = 32UL * 1024;
         }
-        return how;
+        return options;
     }
 
     [[nodiscard]] net::task<> serve(member_machine& own) {
@@ -435,12 +435,12 @@ private:
         });
     }
 
-    void ask_to_remove(const member_machine& removed, departure how) {
+    void ask_to_remove(const member_machine& removed, departure kind) {
         const std::size_t first = random_.below(machines_.size());
         for (std::size_t step = 0; step < machines_.size(); ++step) {
             member_machine& asked = machines_[(first + step) % machines_.size()];
             if (asked.running != nullptr && !asked.is_isolated && judge_.members().contains(asked.id)) {
-                asked.running->removals[removed.id] = how;
+                asked.running->removals[removed.id] = kind;
                 return;
             }
         }
@@ -450,7 +450,7 @@ private:
     [[nodiscard]] bool pins_objects(const member_machine& own) const {
         const member_process* const first = machines_.front().running;
         return !own.is_wanted && !judge_.members().contains(own.id) && first != nullptr &&
-               first->peer.status().forgetting.blocked_by == own.id;
+               first->peer.status().gc.blocked_by == own.id;
     }
 
     /// Does what an operator must do once the faults have ended.
@@ -467,7 +467,7 @@ private:
         const bool is_last_voter = std::ranges::none_of(machines_, [&](const member_machine& each) {
             return each.id != own.id && each.can_vote && judge_.members().contains(each.id);
         });
-        if (own.running->peer.is_overtaken() || own.running->needs_restart() ||
+        if (own.running->peer.is_fenced() || own.running->needs_restart() ||
             (own.running->leave_wanted.is_set() && is_last_voter)) {
             // Its clock was set back, it asks for a restart, or all other voters have left while it was leaving.
             restart(own, false, false);
@@ -533,11 +533,11 @@ private:
         if (status.has != first.status().has) {
             return "has other batches than node 1";
         }
-        if (status.forgetting.removed_objects != 0) {
+        if (status.gc.removed_objects != 0) {
             return "has not forgotten all deleted keys, and waits for node " +
-                   std::to_string(status.forgetting.blocked_by);
+                   std::to_string(status.gc.blocked_by);
         }
-        const replication::acknowledgements all = process.peer.acknowledged({}, replication::level::all);
+        const replication::acknowledgements all = process.peer.acknowledged({}, replication::consistency_level::all);
         if (all.nodes.size() + all.missing.size() != judge_.members().size()) {
             return "counts a node that is not a member";
         }
@@ -595,10 +595,10 @@ private:
 
 } // namespace
 
-net::sim::outcome run_members(const net::sim::run_options& how) {
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, members_faulty_time);
+net::sim::outcome run_members(const net::sim::run_options& options) {
+    net::sim::plan plan = net::sim::plan::drawn_from(options.seed, members_faulty_time);
     plan.restart_after = 500ms;
-    agreeing_cluster nodes(how, how.adjusted(plan));
+    agreeing_cluster nodes(options, options.adjusted(plan));
     while (nodes.world().elapsed() < members_faulty_time && nodes.violation().empty()) {
         nodes.disturb();
     }

@@ -16,7 +16,7 @@ int main(int count, char** arguments) {
           &run_rolling},
          {"overtaken",
           "clients write to an isolated node while another machine takes over its id: no write is lost",
-          &run_overtaken},
+          &run_fenced},
          {"clocks", "clocks are wrong by hours, and jump: this ends no link, and restarted nodes open again",
           &run_clocks},
          {"former", "dozens of nodes join, write and leave for good: newcomers still open quickly",
@@ -31,7 +31,7 @@ int main(int count, char** arguments) {
           &run_durable},
          {"forgetting",
           "nodes restart, leave and return while keys are deleted: none comes back, and all are forgotten",
-          &run_forgetting},
+          &run_gc},
          {"members",
           "3 to 9 nodes join an agreed list, leave, are removed, return and move: no write is lost or comes "
           "back",

@@ -14,7 +14,7 @@ namespace {
     types.add<crdt::pn_counter>("counter");
     types.add<placed_text>("text");
     self->placed.emplace(self->limits, self->layout);
-    replication::node peer(on->here(), types, self->how);
+    replication::node peer(on->here(), types, self->options);
     peer.add(self->placed->service);
     self->running = &peer;
     const replication::scope_exit guard([self] {
@@ -28,23 +28,23 @@ namespace {
 
 } // namespace
 
-placed_service::placed_service(const placement::placement_options& how,
+placed_service::placed_service(const placement::placement_options& options,
                                const placement::space_options& layout)
-    : service(how), space(service.add_space(layout)),
+    : service(options), space(service.add_space(layout)),
       increment(service.define<crdt::pn_counter, std::int64_t>(
           "increment", [](auto counter, std::int64_t amount) { counter.increment(amount); })),
       set(service.define<placed_text, std::string>(
           "set", [](auto text, const std::string& value, crdt::timestamp now) { text.set(value, now); })) {}
 
-placed_machine::placed_machine(std::uint64_t id, std::uint64_t founders) {
-    how.id = id;
-    how.cluster = "placement";
-    how.secret = "a secret of some length";
-    how.security.frames = replication::frame_authentication::off;
-    how.listen = net::endpoint::any_v4(7000);
-    for (std::uint64_t other = 1; other <= std::max(id, founders); ++other) {
+placed_machine::placed_machine(std::uint64_t id, std::uint64_t initial_members) {
+    options.id = id;
+    options.cluster = "placement";
+    options.secret = "a secret of some length";
+    options.security.frames = replication::frame_authentication::off;
+    options.listen = net::endpoint::any_v4(7000);
+    for (std::uint64_t other = 1; other <= std::max(id, initial_members); ++other) {
         if (other != id) {
-            how.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+            options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
         }
     }
 }

@@ -19,22 +19,22 @@ namespace placement = replication::placement;
 using placed_text = crdt::lww_register<std::string>;
 
 struct placed_service {
-    placed_service(const placement::placement_options& how, const placement::space_options& layout);
+    placed_service(const placement::placement_options& options, const placement::space_options& layout);
 
     placement::placement_service service;
-    placement::key_space& space;
+    placement::keyspace& space;
     placement::operation<crdt::pn_counter, std::int64_t> increment;
     placement::operation<placed_text, std::string> set;
 };
 
 struct placed_machine {
     /// The machine dials all of the first `founders` nodes, and all nodes with a lower id.
-    placed_machine(std::uint64_t id, std::uint64_t founders);
+    placed_machine(std::uint64_t id, std::uint64_t initial_members);
 
     /// Adds the machine to a world, which must be destroyed first. Ids must follow the order of the calls.
     void start_in(net::sim::world& world);
 
-    replication::node_options how;
+    replication::node_options options;
     placement::placement_options limits;
     placement::space_options layout{.name = "placed"};
     /// Called when a process ends, while its copies still exist. May be empty.

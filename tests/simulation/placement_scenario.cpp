@@ -50,14 +50,14 @@ struct placed_write {
 
 class placement_cluster {
 public:
-    explicit placement_cluster(const net::sim::run_options& how)
-        : random_(how.seed, "placement scenario"), founders_(random_.between(3, 5)),
+    explicit placement_cluster(const net::sim::run_options& options)
+        : random_(options.seed, "placement scenario"), initial_members_(random_.between(3, 5)),
           keeps_members_(random_.below(3) == 0),
-          size_(founders_ + (keeps_members_ ? 1 : random_.between(1, 3))),
+          size_(initial_members_ + (keeps_members_ ? 1 : random_.between(1, 3))),
           layout_{"placed", static_cast<std::uint32_t>(random_.between(1, 8)),
                   random_.below(2) == 0 ? 3 : static_cast<std::uint32_t>(random_.between(1, 4))},
-          has_small_frames_(random_.below(2) == 0), world_(how.make_world(draw_plan(how.seed))) {
-        while (machines_.size() < founders_) {
+          has_small_frames_(random_.below(2) == 0), world_(options.make_world(draw_plan(options.seed))) {
+        while (machines_.size() < initial_members_) {
             add_machine();
         }
     }
@@ -76,7 +76,7 @@ public:
         world_.run_for(1s);
         converge();
         net::sim::outcome found = net::sim::conclude(world_, violation_);
-        found.about = std::to_string(founders_) + " to " + std::to_string(size_) + " nodes, " +
+        found.about = std::to_string(initial_members_) + " to " + std::to_string(size_) + " nodes, " +
                       std::to_string(layout_.groups) + " groups with factor " +
                       std::to_string(layout_.factor) + (keeps_members_ ? ", no crashes" : "");
         found.operations = acknowledged_;
@@ -98,21 +98,21 @@ private:
     void blame(const std::string& wrong) { violation_ = violation_.empty() ? wrong : violation_; }
 
     void add_machine() {
-        placed_machine& made = machines_.emplace_back(machines_.size() + 1, founders_);
+        placed_machine& made = machines_.emplace_back(machines_.size() + 1, initial_members_);
         made.layout = layout_;
         made.limits.moves_max = random_.between(1, 4);
         made.limits.requests_max = random_.between(1, 16);
         made.limits.load_timeout = std::chrono::milliseconds(random_.below(2'000));
-        made.how.life.handover_max = 100ms;
-        made.how.repair.interval = 2s;
+        made.options.life.handover_max = 100ms;
+        made.options.repair.interval = 2s;
         if (has_small_frames_) {
-            made.how.delta.frames.frame_bytes_max = 2048;
-            made.how.store.key_bytes_max = made.how.delta.frames.key_bytes_max = 64;
+            made.options.delta.frames.frame_bytes_max = 2048;
+            made.options.store.key_bytes_max = made.options.delta.frames.key_bytes_max = 64;
             made.limits.log_bytes_max = 0;
         }
         if (keeps_members_) {
             made.limits.load_timeout = 1h;
-            made.how.life.loading.links_max = made.how.life.loading.links_max_beside_open = 1h;
+            made.options.life.loading.links_max = made.options.life.loading.links_max_beside_open = 1h;
         }
         made.on_end = [this, &made] {
             count_crash(made);
@@ -150,7 +150,7 @@ private:
         }
         // This succeeds only for a node that is down or cut off. The member lists then differ.
         if (const placed_machine& by = any_machine(); by.running != nullptr && random_.below(4) == 0) {
-            by.running->forget(any_machine().how.id);
+            by.running->forget(any_machine().options.id);
         }
         if (placed_machine& chosen = any_machine(); has_orderly_stops && &chosen != leaver_) {
             random_.below(50) == 0 ? world_.stop(*chosen.node) : world_.start(*chosen.node);
@@ -177,14 +177,14 @@ private:
         const bool must_succeed = is_calm_ && machines_.size() - (leaver_ != nullptr ? 1 : 0) >= majority();
         const std::int64_t amount = std::int64_t{1} << (2 * digit);
         const placement::write_result result = co_await on->space.write(
-            on->increment, placed_key(key), amount, replication::level::majority, timeout);
+            on->increment, placed_key(key), amount, replication::consistency_level::majority, timeout);
         writes_[key][digit].outcome = result.outcome;
         writes_[key][digit].is_acknowledged = static_cast<bool>(result);
         acknowledged_ += result ? 1 : 0;
         if (result && world_.keeps_journal()) {
             world_.note(describe_write(key, digit) + " in group " +
                         std::to_string(on->space.group_of(placed_key(key))) + ": " +
-                        to_text(result.acknowledged));
+                        to_string(result.acknowledged));
         } else if (!result && must_succeed) {
             blame("a write fails after all faults have ended: " + result.reason);
         }
@@ -193,7 +193,7 @@ private:
     [[nodiscard]] net::task<> read(placed_service* on, std::size_t key, net::nanoseconds timeout) {
         const std::vector<placed_write> before = writes_[key];
         const auto result =
-            co_await on->space.read<crdt::pn_counter>(placed_key(key), replication::level::majority, timeout);
+            co_await on->space.read<crdt::pn_counter>(placed_key(key), replication::consistency_level::majority, timeout);
         for (std::size_t digit = 0; result && keeps_members_ && digit < before.size(); ++digit) {
             if (before[digit].is_acknowledged && digit_of(result.value->value(), digit) == 0) {
                 blame("a majority read misses the acknowledged " + describe_write(key, digit));
@@ -269,10 +269,10 @@ private:
         if (&each == leaver_) {
             return;
         }
-        if (each.running != nullptr && each.running->is_overtaken()) {
+        if (each.running != nullptr && each.running->is_fenced()) {
             world_.kill(*each.node); // it started with a clock that was behind
         } else if (each.running != nullptr && leaver_ != nullptr) {
-            each.running->forget(leaver_->how.id);
+            each.running->forget(leaver_->options.id);
         }
         world_.start(*each.node);
     }
@@ -283,9 +283,9 @@ private:
             if (&each == leaver_) {
                 continue;
             }
-            if (each.running == nullptr || each.running->is_overtaken() ||
+            if (each.running == nullptr || each.running->is_fenced() ||
                 !each.placed->space.status().is_settled()) {
-                return "node " + std::to_string(each.how.id) + " does not settle";
+                return "node " + std::to_string(each.options.id) + " does not settle";
             }
             members.push_back(&each);
         }
@@ -295,8 +295,8 @@ private:
                 return placed_key(key) + " has the wrong number of holders";
             }
             for (const placed_machine* const each : members) {
-                const std::string node = "node " + std::to_string(each->how.id);
-                if (!std::ranges::binary_search(holders, each->how.id)) {
+                const std::string node = "node " + std::to_string(each->options.id);
+                if (!std::ranges::binary_search(holders, each->options.id)) {
                     if (status_at(*each, key).role != placement::group_role::none ||
                         value_at(*each, key) != 0) {
                         return node + " has not freed its copy of " + placed_key(key);
@@ -310,7 +310,7 @@ private:
     }
 
     net::sim::random_source random_;
-    const std::size_t founders_;
+    const std::size_t initial_members_;
     /// If true, no process ends, no member is removed, and nothing loads after a timeout. Majority reads are judged then.
     const bool keeps_members_;
     const std::size_t size_;
@@ -327,8 +327,8 @@ private:
 
 } // namespace
 
-net::sim::outcome run_placement(const net::sim::run_options& how) {
-    return placement_cluster(how).run();
+net::sim::outcome run_placement(const net::sim::run_options& options) {
+    return placement_cluster(options).run();
 }
 
 } // namespace phoenix::simulation

@@ -14,7 +14,7 @@ import sys
 VIOLATIONS = {
     "violates_buffer_size": ("the buffer has room for the bytes that arrive", "phoenix_tests_codec"),
     "violates_cleared_runs": ("the runs of entries with the same type cover all entries", "phoenix_tests_codec"),
-    "violates_clock_order": ("a clock never goes back", "phoenix_tests_replication --run_test=delta_machine_test"),
+    "violates_clock_order": ("a clock never goes back", "phoenix_tests_replication --run_test=replicator_test"),
     "violates_compaction": ("compaction drops only tombstones", "phoenix_tests_replication --run_test=state_index_test"),
     "violates_control_limit": ("the backlog of control frames stays within its limit",
                                "phoenix_tests_replication --run_test=session_test"),
@@ -22,7 +22,7 @@ VIOLATIONS = {
     "violates_digest": ("each object is counted once", "phoenix_tests_replication --run_test=state_index_test"),
     "violates_frame_limit": ("a frame stays within its size limit", "phoenix_tests_codec"),
     "violates_lane": ("a frame uses the lane assigned to its kind, unless the kind is optional", "phoenix_tests_codec"),
-    "violates_merge": ("a merge fills every place", "phoenix_tests_replication --run_test=delta_machine_test"),
+    "violates_merge": ("a merge fills every place", "phoenix_tests_replication --run_test=replicator_test"),
     "violates_output_count": ("the byte count of an empty output queue is 0", "phoenix-sim --scenario streams --seeds 1..20"),
     "violates_payload_alignment": ("a payload is aligned to 8 bytes", "phoenix_tests_codec"),
     "violates_pending_list": ("an object is pending at most once", "phoenix_tests_replication --run_test=object_store_test"),

@@ -42,8 +42,8 @@ using presence_value = std::pair<std::uint64_t, std::uint64_t>;
 enum class presence_cut : std::uint8_t { by_operator, one_way, with_reset, plain };
 
 struct presence_process {
-    presence_process(net::loop& here, const replication::node_options& how)
-        : peer(here, {}, how), room(peer.open_presence<presence_value>("room")) {}
+    presence_process(net::loop& here, const replication::node_options& options)
+        : peer(here, {}, options), room(peer.open_presence<presence_value>("room")) {}
 
     replication::node peer;
     replication::presence<presence_value> room;
@@ -54,13 +54,13 @@ struct presence_process {
 };
 
 struct presence_machine {
-    replication::node_options how;
+    replication::node_options options;
     std::vector<presence_machine*> neighbours;
     bool makes_entries = false;
     net::sim::node* node = nullptr;
     presence_process* running = nullptr;
 
-    [[nodiscard]] std::string name() const { return "node " + std::to_string(how.id); }
+    [[nodiscard]] std::string name() const { return "node " + std::to_string(options.id); }
 };
 
 [[nodiscard]] net::sim::plan draw_presence_plan(std::uint64_t seed, bool has_faults) {
@@ -75,13 +75,13 @@ struct presence_machine {
 
 class presence_cluster {
 public:
-    explicit presence_cluster(const net::sim::run_options& how)
-        : random_(how.seed, "presence scenario"), is_full_mesh_(random_.below(3) == 0),
+    explicit presence_cluster(const net::sim::run_options& options)
+        : random_(options.seed, "presence scenario"), is_full_mesh_(random_.below(3) == 0),
           has_faults_(random_.below(4) == 0),
-          world_(how.make_world(draw_presence_plan(how.seed, has_faults_))) {
+          world_(options.make_world(draw_presence_plan(options.seed, has_faults_))) {
         machines_.resize(random_.between(3, is_full_mesh_ ? 4 : 6));
-        for (std::size_t place = 0; place < machines_.size(); ++place) {
-            configure(place);
+        for (std::size_t index = 0; index < machines_.size(); ++index) {
+            configure(index);
         }
         owner_ = &any_machine();
         owner_->makes_entries = true;
@@ -121,21 +121,21 @@ public:
 
 private:
     /// Links a machine to earlier ones. Either side of a link dials, or both do.
-    void configure(std::size_t place) {
-        presence_machine& made = machines_[place];
-        made.how.id = place + 1;
-        made.how.cluster = "presence";
-        made.how.secret = "a secret of some length";
-        made.how.security.frames = replication::frame_authentication::off;
-        made.how.listen = net::endpoint::any_v4(7000);
-        made.how.life.handover_max = 100ms;
-        made.how.life.loading.links_max_beside_open = 500ms;
-        made.how.delta.frames.frame_bytes_max = random_.below(2) == 0 ? 8192 : 65536;
-        made.how.admits_restrictive_nodes = true;
-        made.how.store.key_bytes_max = made.how.delta.frames.key_bytes_max = 64;
+    void configure(std::size_t index) {
+        presence_machine& made = machines_[index];
+        made.options.id = index + 1;
+        made.options.cluster = "presence";
+        made.options.secret = "a secret of some length";
+        made.options.security.frames = replication::frame_authentication::off;
+        made.options.listen = net::endpoint::any_v4(7000);
+        made.options.life.handover_max = 100ms;
+        made.options.life.loading.links_max_beside_open = 500ms;
+        made.options.delta.frames.frame_bytes_max = random_.below(2) == 0 ? 8192 : 65536;
+        made.options.admits_restrictive_nodes = true;
+        made.options.store.key_bytes_max = made.options.delta.frames.key_bytes_max = 64;
         made.makes_entries = random_.below(3) == 0;
-        const std::size_t parent = random_.below(2) == 0 ? place - 1 : random_.below(place);
-        for (std::size_t earlier = 0; earlier < place; ++earlier) {
+        const std::size_t parent = random_.below(2) == 0 ? index - 1 : random_.below(index);
+        for (std::size_t earlier = 0; earlier < index; ++earlier) {
             if (!is_full_mesh_ && earlier != parent && random_.below(6) != 0) {
                 continue;
             }
@@ -144,16 +144,16 @@ private:
             other.neighbours.push_back(&made);
             const std::uint64_t side = random_.below(3);
             if (side != 0) {
-                made.how.peers.push_back("10.0.0." + std::to_string(other.how.id) + ":7000");
+                made.options.peers.push_back("10.0.0." + std::to_string(other.options.id) + ":7000");
             }
             if (side != 1) {
-                other.how.peers.push_back("10.0.0." + std::to_string(made.how.id) + ":7000");
+                other.options.peers.push_back("10.0.0." + std::to_string(made.options.id) + ":7000");
             }
         }
     }
 
     [[nodiscard]] net::task<> serve(net::sim::node* on, presence_machine* self) {
-        presence_process own(on->here(), self->how);
+        presence_process own(on->here(), self->options);
         const replication::subscription watching =
             own.room.on_change([this, self, &own](replication::presence_event what, const auto& entry) {
                 judge(*self, own.seen, what, entry);
@@ -204,7 +204,7 @@ private:
                     change(*on.running);
                 }
             } catch (const std::system_error& e) {
-                if (e.code() != replication::errc::overtaken) {
+                if (e.code() != replication::errc::fenced) {
                     throw;
                 }
             }
@@ -239,8 +239,8 @@ private:
     void schedule_cut(presence_machine& one, presence_machine& other, presence_cut kind,
                       net::nanoseconds from, net::nanoseconds until) {
         if (kind == presence_cut::by_operator) {
-            world_.after(from, [&] { one.running->peer.cut(other.how.id); });
-            world_.after(until, [&] { one.running->peer.heal(other.how.id); });
+            world_.after(from, [&] { one.running->peer.cut(other.options.id); });
+            world_.after(until, [&] { one.running->peer.heal(other.options.id); });
         } else if (kind == presence_cut::one_way) {
             world_.after(from, [&] { world_.cut_one_way(*one.node, *other.node); });
             world_.after(until, [&] { world_.heal_one_way(*one.node, *other.node); });
@@ -296,7 +296,7 @@ private:
         while (world_.elapsed() < deadline &&
                !(find_wrong_view().empty() && std::ranges::all_of(machines_, has_all_links))) {
             for (const presence_machine& each : machines_) {
-                if (each.running != nullptr && each.running->peer.is_overtaken()) {
+                if (each.running != nullptr && each.running->peer.is_fenced()) {
                     world_.kill(*each.node); // it started with a clock that was behind
                 }
                 world_.start(*each.node);
@@ -333,7 +333,7 @@ private:
 
     /// Adds the entries of all nodes that `from` can reach.
     void collect(const presence_machine& from, std::set<std::uint64_t>& visited, presence_view& into) const {
-        if (!visited.insert(from.how.id).second || from.running == nullptr) {
+        if (!visited.insert(from.options.id).second || from.running == nullptr) {
             return;
         }
         into.insert(from.running->own.begin(), from.running->own.end());
@@ -376,7 +376,7 @@ private:
     void expect_gone(const std::string& when, net::nanoseconds after) {
         world_.run_for(after);
         const auto is_of_owner = [this](const auto& entry) {
-            return entry.owner.node == owner_->how.id;
+            return entry.owner.node == owner_->options.id;
         };
         for (const presence_machine& each : machines_) {
             if (each.running != nullptr && std::ranges::any_of(each.running->room.entries(), is_of_owner)) {
@@ -414,8 +414,8 @@ private:
 
 } // namespace
 
-net::sim::outcome run_presence(const net::sim::run_options& how) {
-    return presence_cluster(how).run();
+net::sim::outcome run_presence(const net::sim::run_options& options) {
+    return presence_cluster(options).run();
 }
 
 } // namespace phoenix::simulation

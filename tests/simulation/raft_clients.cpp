@@ -34,25 +34,25 @@ net::task<> raft_clients::use(raft::group group, const register_file* state) {
     net::loop& here = co_await net::this_loop();
     while (is_running_) {
         const std::uint64_t luck = here.random() % 8;
-        const std::size_t place = here.random() % register_file::registers;
+        const std::size_t index = here.random() % register_file::registers;
         if (luck == 0) {
             co_await lock(group);
         } else if (luck < 4) {
-            co_await read(group, state, place);
+            co_await read(group, state, index);
         } else {
             const auto what = luck < 6 ? register_command::kind::write : register_command::kind::swap;
-            const register_command wanted{what, place, ++last_value_, state->values[place]};
+            const register_command wanted{what, index, ++last_value_, state->values[index]};
             co_await write(group, wanted);
         }
         co_await net::sleep_for(1ns + 1us * (here.random() % 40'000));
     }
 }
 
-net::task<> raft_clients::read(raft::group group, const register_file* state, std::size_t place) {
+net::task<> raft_clients::read(raft::group group, const register_file* state, std::size_t index) {
     const std::uint64_t begin = now();
     try {
         co_await group.catch_up(1s);
-        histories_[place].push_back({begin, now(), operation_kind::read, state->values[place]});
+        histories_[index].push_back({begin, now(), operation_kind::read, state->values[index]});
         ++operations_;
     } catch (const std::system_error& e) {
         if (net::is_canceled(e.code())) {
@@ -63,14 +63,14 @@ net::task<> raft_clients::read(raft::group group, const register_file* state, st
 
 net::task<> raft_clients::write(raft::group group, register_command wanted) {
     const bool is_swap = wanted.what == register_command::kind::swap;
-    std::vector<register_operation>& history = histories_[wanted.place];
+    std::vector<register_operation>& history = histories_[wanted.index];
     const std::size_t at = history.size();
     history.push_back(
         {now(), 0, is_swap ? operation_kind::swap : operation_kind::write, wanted.value, wanted.expected});
     // Short timeouts cause many unknown outcomes.
     const net::nanoseconds timeout = wanted.value % 4 == 0 ? 5ms : 1s;
     const raft::outcome found = co_await group.propose(wanted.encode(), timeout);
-    const open_write made{found.id, wanted.place, at};
+    const open_write made{found.id, wanted.index, at};
     if (found.kind == raft::outcome_kind::expired) {
         blame("the session of a running process has ended");
     }
@@ -91,7 +91,7 @@ net::task<> raft_clients::resolve(raft::group group) {
 }
 
 void raft_clients::record(const open_write& which, const raft::outcome& found) {
-    register_operation& done = histories_[which.place][which.at];
+    register_operation& done = histories_[which.index][which.at];
     if (found.is_committed()) {
         ++operations_;
         const auto before = crdt::decode<std::uint64_t>(found.result);
@@ -154,11 +154,11 @@ std::string raft_clients::judge() const {
         }
         last = &each;
     }
-    for (std::size_t place = 0; place < histories_.size(); ++place) {
-        if (!raft::testing::is_linearizable(histories_[place])) {
-            const register_operation found = raft::testing::first_contradiction(histories_[place]);
+    for (std::size_t position = 0; position < histories_.size(); ++position) {
+        if (!raft::testing::is_linearizable(histories_[position])) {
+            const register_operation found = raft::testing::first_contradiction(histories_[position]);
             constexpr std::array names{"read", "write", "swap"};
-            return "register " + std::to_string(place) + " was not linearizable: the " +
+            return "register " + std::to_string(position) + " was not linearizable: the " +
                    names.at(static_cast<std::size_t>(found.kind)) + " of " + std::to_string(found.value) +
                    " from " + std::to_string(found.begin) + " to " + std::to_string(found.end) +
                    " ns contradicts what clients had seen before";

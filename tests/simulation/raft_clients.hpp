@@ -45,7 +45,7 @@ public:
 private:
     struct open_write {
         replication::raft::operation_id id;
-        std::size_t place;
+        std::size_t index;
         /// The position in the register's history.
         std::size_t at;
     };
@@ -56,7 +56,7 @@ private:
     };
 
     [[nodiscard]] net::task<> read(replication::raft::group group, const register_file* state,
-                                   std::size_t place);
+                                   std::size_t index);
     [[nodiscard]] net::task<> write(replication::raft::group group, register_command wanted);
     [[nodiscard]] net::task<> lock(replication::raft::group group);
     void record(const open_write& which, const replication::raft::outcome& found);

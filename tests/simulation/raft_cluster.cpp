@@ -58,7 +58,7 @@ namespace {
 } // namespace
 
 struct raft_cluster::machine {
-    replication::node_options how;
+    replication::node_options options;
     net::sim::node* node = nullptr;
     /// The damage to inflict on the disk at the next start.
     bool has_empty_disk = false;
@@ -67,13 +67,13 @@ struct raft_cluster::machine {
 };
 
 struct raft_cluster::process {
-    process(raft_cluster& all, net::loop& here, const replication::node_options& how)
-        : id(how.id), state(all.shape_.filler_bytes,
-                            [&all, node = how.id](raft::log_index index, std::uint64_t hash) {
+    process(raft_cluster& all, net::loop& here, const replication::node_options& options)
+        : id(options.id), state(all.shape_.filler_bytes,
+                            [&all, node = options.id](raft::log_index index, std::uint64_t hash) {
                                 all.clients_.note_applied(node, index, hash);
                             }),
           service(here, id, all.shape_.service), group(service.open("registers", state)),
-          peer(here, {}, how) {
+          peer(here, {}, options) {
         peer.add(service);
     }
 
@@ -86,23 +86,23 @@ struct raft_cluster::process {
     net::event change_wanted;
 };
 
-raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& how, raft_shape shape,
+raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& options, raft_shape shape,
                            net::sim::journal_sink journal)
     : shape_(std::move(shape)), random_(seed, "raft"), clients_(world_),
-      world_(seed, how, std::move(journal)) {
+      world_(seed, options, std::move(journal)) {
     std::vector<std::string> addresses;
     for (std::size_t index = 1; index <= shape_.nodes; ++index) {
         addresses.push_back("10.0.0." + std::to_string(index) + ":7000");
     }
     for (std::size_t index = 1; index <= shape_.nodes; ++index) {
         machine& made = *machines_.emplace_back(std::make_unique<machine>());
-        made.how.id = index;
-        made.how.cluster = "raft";
-        made.how.secret = "a secret of some length";
-        made.how.security.frames = replication::frame_authentication::off;
-        made.how.listen = net::endpoint::any_v4(7000);
-        made.how.peers = addresses;
-        made.how.life.handover_max = 100ms;
+        made.options.id = index;
+        made.options.cluster = "raft";
+        made.options.secret = "a secret of some length";
+        made.options.security.frames = replication::frame_authentication::off;
+        made.options.listen = net::endpoint::any_v4(7000);
+        made.options.peers = addresses;
+        made.options.life.handover_max = 100ms;
         made.node = &world_.add_node([this, &made](net::sim::node& on) { return run(&on, &made); });
     }
 }
@@ -146,7 +146,7 @@ net::task<> raft_cluster::run(net::sim::node* on, machine* self) {
         co_await change_byte();
     }
     self->has_empty_disk = self->has_changed_byte = false;
-    process own(*this, on->here(), self->how);
+    process own(*this, on->here(), self->options);
     self->running = &own;
     const replication::scope_exit guard([self] { self->running = nullptr; });
     co_await net::with_scope(&raft_cluster::serve, this, &own);
@@ -167,9 +167,9 @@ net::task<> raft_cluster::serve(net::scope& children, raft_cluster* all, process
 net::task<> raft_cluster::administer(process* own) {
     for (;;) {
         co_await net::sleep_for(50ms);
-        if (own->id == 1 && !is_founded_) {
+        if (own->id == 1 && !is_bootstrapped_) {
             const std::error_code failure = co_await attempt(own->group.found());
-            is_founded_ = !failure || failure == replication::errc::invalid_request;
+            is_bootstrapped_ = !failure || failure == replication::errc::invalid_request;
         }
         for (std::uint64_t node = 1; node <= shape_.nodes && adds_members_; ++node) {
             const raft::consensus* const core = own->group.core();
@@ -202,9 +202,9 @@ net::task<> raft_cluster::make_change(process* own) {
 
 net::task<> raft_cluster::change_byte() {
     const std::vector<std::string> names = co_await net::list_directory("/");
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    net::file file = co_await net::file::open("/" + names.at(random_.below(names.size())), how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    net::file file = co_await net::file::open("/" + names.at(random_.below(names.size())), options);
     const std::uint64_t size = co_await file.size();
     std::vector<std::byte> content(size);
     co_await file.read_at(0, content);
@@ -265,7 +265,7 @@ raft_cluster::link_traffic raft_cluster::received_bytes() const {
         if (each->running != nullptr && each->running->service.is_running()) {
             const replication::node_status status = each->running->peer.status();
             for (const replication::link_status& link : status.links) {
-                found[{each->how.id, link.peer.node}] = link.received_bytes;
+                found[{each->options.id, link.peer.node}] = link.received_bytes;
             }
         }
     }
@@ -308,20 +308,20 @@ bool raft_cluster::is_settled() const {
 std::string raft_cluster::describe() const {
     std::string text;
     for (const auto& each : machines_) {
-        text += "node " + std::to_string(each->how.id);
+        text += "node " + std::to_string(each->options.id);
         if (each->running == nullptr || !each->running->service.is_running()) {
             text += " is down; ";
             continue;
         }
         const raft::group_status status = each->running->group.status();
-        text += "/" + std::to_string(status.self.disk % 100) + " " + std::string(to_text(status.role)) +
+        text += "/" + std::to_string(status.self.disk % 100) + " " + std::string(to_string(status.role)) +
                 " of term " + std::to_string(status.term.value) + ", led by " +
                 std::to_string(status.leader.node) + ", applied " + std::to_string(status.applied.value) +
                 " of " + std::to_string(status.last.value) + ", voters: " + names_of(status.members.voters) +
                 (status.members.is_joint() ? "old voters: " + names_of(status.members.old_voters) : "") +
                 "learners: " + names_of(status.members.learners);
         for (const raft::group_status::follower& other : status.followers) {
-            text += ", node " + std::to_string(other.id.node) + " is " + std::string(to_text(other.state)) +
+            text += ", node " + std::to_string(other.id.node) + " is " + std::string(to_string(other.state)) +
                     " after entry " + std::to_string(other.matched.value);
         }
         text += (status.failure.empty() ? "" : ", " + status.failure) + "; ";

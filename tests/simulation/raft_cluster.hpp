@@ -29,7 +29,7 @@ struct raft_shape {
 
 class raft_cluster {
 public:
-    raft_cluster(std::uint64_t seed, const net::sim::plan& how, raft_shape shape,
+    raft_cluster(std::uint64_t seed, const net::sim::plan& options, raft_shape shape,
                  net::sim::journal_sink journal);
 
     raft_cluster(const raft_cluster&) = delete;
@@ -107,7 +107,7 @@ private:
     raft_safety safety_;
     std::string violation_;
     mutable std::vector<raft_safety::member> running_;
-    bool is_founded_ = false;
+    bool is_bootstrapped_ = false;
     bool adds_members_ = true;
     net::sim::world world_;
 };

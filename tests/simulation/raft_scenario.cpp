@@ -26,16 +26,16 @@ constexpr std::array theme_texts{"", ", changing members", ", losing disks", ", 
     raft_shape shape;
     shape.nodes = 3 + 2 * random.below(3);
     shape.filler_bytes = random.below(8) == 0 ? 4000 : 0;
-    replication::raft::service_options& how = shape.service;
-    how.directory = random.below(8) != 0 ? "/" : "";
-    how.log.journal.segment_bytes = 4096 * random.between(1, 16);
-    how.log.checkpoint_after_bytes = random.between(2'000, 100'000);
-    how.snapshot_after_entries = random.between(10, 500);
-    how.group.trailing_entries = random.between(0, 200);
-    how.group.uses_leases = random.below(2) == 0;
+    replication::raft::service_options& options = shape.service;
+    options.directory = random.below(8) != 0 ? "/" : "";
+    options.log.journal.segment_bytes = 4096 * random.between(1, 16);
+    options.log.checkpoint_after_bytes = random.between(2'000, 100'000);
+    options.snapshot_after_entries = random.between(10, 500);
+    options.group.trailing_entries = random.between(0, 200);
+    options.group.uses_leases = random.below(2) == 0;
     if (random.below(3) == 0) {
-        how.group.append_bytes_max = 1; // one entry per message
-        how.group.in_flight_messages_max = random.between(2, 16);
+        options.group.append_bytes_max = 1; // one entry per message
+        options.group.in_flight_messages_max = random.between(2, 16);
     }
     return shape;
 }
@@ -99,13 +99,13 @@ void disturb(raft_cluster& nodes, theme chosen, net::sim::random_source& random)
 
 } // namespace
 
-net::sim::outcome run_raft(const net::sim::run_options& how) {
-    net::sim::random_source random(how.seed, "raft scenario");
+net::sim::outcome run_raft(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "raft scenario");
     const raft_shape shape = draw_raft_shape(random);
     const bool has_disks = !shape.service.directory.empty();
     const auto chosen =
         random.below(3) == 0 ? theme::changing_members : static_cast<theme>(random.below(has_disks ? 5 : 3));
-    raft_cluster nodes(how.seed, how.adjusted(draw_plan(how.seed, shape)), shape, how.journal);
+    raft_cluster nodes(options.seed, options.adjusted(draw_plan(options.seed, shape)), shape, options.journal);
     nodes.run_until([&] { return nodes.is_complete(); }, 10s);
     disturb(nodes, chosen, random);
     std::string wrong = recover(nodes, shape);

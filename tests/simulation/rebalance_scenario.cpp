@@ -41,7 +41,7 @@ constexpr double traffic_ratio_max = 1.3;
 
 class rebalance_cluster {
 public:
-    explicit rebalance_cluster(const net::sim::run_options& how) : world_(how.make_world(rebalance_plan())) {
+    explicit rebalance_cluster(const net::sim::run_options& options) : world_(options.make_world(rebalance_plan())) {
         while (machines_.size() < rebalance_founders) {
             add_machine();
         }
@@ -55,7 +55,7 @@ public:
 
     void add_machine() {
         placed_machine& made = machines_.emplace_back(machines_.size() + 1, rebalance_founders);
-        made.how.session.compression = replication::link_compression::none;
+        made.options.session.compression = replication::link_compression::none;
         made.start_in(world_);
     }
 
@@ -112,7 +112,7 @@ private:
     [[nodiscard]] net::task<> write(placed_service* on, std::string key) {
         const std::string value = value_for(key);
         const placement::write_result result =
-            co_await on->space.write(on->set, key, value, replication::level::majority, 2s);
+            co_await on->space.write(on->set, key, value, replication::consistency_level::majority, 2s);
         if (result) {
             acknowledged_.push_back(key);
         } else {
@@ -122,7 +122,7 @@ private:
 
     /// Writes on the holders themselves, which saves most of the simulator's work.
     void preload() {
-        const placement::key_space& space = machines_.front().placed->space;
+        const placement::keyspace& space = machines_.front().placed->space;
         while (started_ < preloaded_keys) {
             std::string key = next_key();
             placed_machine& holder = machines_[space.status(space.group_of(key)).holders[started_ % 3] - 1];
@@ -149,9 +149,9 @@ private:
     net::sim::world world_;
 };
 
-[[nodiscard]] std::uint64_t measure_control_run(net::sim::run_options how, net::nanoseconds time) {
-    how.journal = {};
-    rebalance_cluster control(how);
+[[nodiscard]] std::uint64_t measure_control_run(net::sim::run_options options, net::nanoseconds time) {
+    options.journal = {};
+    rebalance_cluster control(options);
     const std::uint64_t before = control.world().counted().bytes;
     control.world().run_for(time);
     return control.world().counted().bytes - before;
@@ -159,8 +159,8 @@ private:
 
 } // namespace
 
-net::sim::outcome run_rebalance(const net::sim::run_options& how) {
-    rebalance_cluster cluster(how);
+net::sim::outcome run_rebalance(const net::sim::run_options& options) {
+    rebalance_cluster cluster(options);
     net::sim::world& world = cluster.world();
     const net::nanoseconds began = world.elapsed();
     const std::uint64_t bytes_before = world.counted().bytes;
@@ -171,7 +171,7 @@ net::sim::outcome run_rebalance(const net::sim::run_options& how) {
     world.run_for(100ms);
     const std::uint64_t total = world.counted().bytes - bytes_before;
     const std::size_t written = cluster.acknowledged() - existing;
-    const std::uint64_t control = measure_control_run(how, world.elapsed() - began);
+    const std::uint64_t control = measure_control_run(options, world.elapsed() - began);
     const std::size_t misplaced = cluster.count_misplaced();
     const std::size_t moved = cluster.bytes_at_last_node(existing);
     const double ratio =

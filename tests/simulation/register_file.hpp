@@ -24,13 +24,13 @@ struct register_command {
     enum class kind : std::uint8_t { write, swap, lock };
 
     kind what = kind::write;
-    std::uint64_t place = 0;
+    std::uint64_t index = 0;
     std::uint64_t value = 0;
     /// A swap writes only if the register has this value.
     std::uint64_t expected = 0;
 
     [[nodiscard]] std::vector<std::byte> encode() const {
-        return crdt::encode(std::tuple(what, place, value, expected));
+        return crdt::encode(std::tuple(what, index, value, expected));
     }
 
     [[nodiscard]] static register_command decode(std::span<const std::byte> from) {
@@ -54,14 +54,14 @@ public:
 
     [[nodiscard]] std::vector<std::byte> apply(const replication::raft::command& next) override {
         const register_command wanted = register_command::decode(next.data);
-        std::uint64_t result = values.at(wanted.place);
+        std::uint64_t result = values.at(wanted.index);
         if (wanted.what == register_command::kind::lock) {
             result = leases_.holder("lock") ? 0 : 1;
             if (result == 1) {
                 leases_.acquire(next, leases_.grant(next, lock_time), "lock");
             }
         } else if (wanted.what == register_command::kind::write || result == wanted.expected) {
-            values.at(wanted.place) = wanted.value;
+            values.at(wanted.index) = wanted.value;
             std::string& text = filler_.edit(wanted.value % 40);
             hash += crdt::bytes_hash(text);
             text = std::string(filler_bytes_, 'x') + std::to_string(wanted.value);

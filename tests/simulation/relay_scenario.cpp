@@ -36,34 +36,34 @@ cluster_shape draw_relayed_shape(net::sim::random_source& random, bool uses_tls)
         drawn.session.compression = replication::link_compression::none;
     }
     const bool has_secret = !uses_tls || random.below(2) == 0;
-    drawn.adjust = [uses_tls, has_secret, relay = drawn.nodes + 1](replication::node_options& how) {
-        for (std::string& each : how.peers) {
+    drawn.adjust = [uses_tls, has_secret, relay = drawn.nodes + 1](replication::node_options& options) {
+        for (std::string& each : options.peers) {
             // "10.0.0.2:7000" becomes the relay's port 7002.
             each = "10.0.0." + std::to_string(relay) + ":700" + each[each.find(':') - 1];
         }
         // The default, which a relay must not be able to lower.
-        how.security.frames = replication::frame_authentication::preferred;
+        options.security.frames = replication::frame_authentication::preferred;
         if (uses_tls) {
-            how.security.tls = replication::tls_mode::required;
-            how.security.credentials = seeded_tls::credentials_of(how.id);
+            options.security.tls = replication::tls_mode::required;
+            options.security.credentials = seeded_tls::credentials_of(options.id);
         }
         if (!has_secret) {
-            how.secret.clear();
+            options.secret.clear();
         }
     };
     return drawn;
 }
 
-net::sim::outcome run_relayed(const net::sim::run_options& how, bool uses_tls) {
+net::sim::outcome run_relayed(const net::sim::run_options& options, bool uses_tls) {
     // TLS handshakes take most of the time of a run, so those runs are smaller.
     const net::nanoseconds faulty = uses_tls ? 1500ms : 3000ms;
-    net::sim::random_source random(how.seed, "relayed cluster");
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, faulty);
+    net::sim::random_source random(options.seed, "relayed cluster");
+    net::sim::plan plan = net::sim::plan::drawn_from(options.seed, faulty);
     // Without crashes, no write may be lost, and all counters must be exact.
     plan.faults = {};
     cluster_shape shape = draw_relayed_shape(random, uses_tls);
     // The beginning of some keys, and the name of the cluster. Shorter words would occur in encrypted bytes by chance.
-    hostile_relay attacker(how.seed, shape.nodes, {"count:", "simulated"}, !how.without_faults);
+    hostile_relay attacker(options.seed, shape.nodes, {"count:", "simulated"}, !options.without_faults);
     cluster_course course{.faulty = faulty};
     course.disturb = [&attacker](cluster& nodes) {
         net::sim::world& all = nodes.world();
@@ -79,7 +79,7 @@ net::sim::outcome run_relayed(const net::sim::run_options& how, bool uses_tls) {
         }
         return is_readable && !attacker.has_seen(0) ? "the relay finds no key, even without TLS" : "";
     };
-    net::sim::outcome found = run_cluster(how, how.adjusted(plan), std::move(shape), course);
+    net::sim::outcome found = run_cluster(options, options.adjusted(plan), std::move(shape), course);
     // Each attack can end a connection.
     found.counted.resets += attacker.attacks();
     return found;
@@ -87,13 +87,13 @@ net::sim::outcome run_relayed(const net::sim::run_options& how, bool uses_tls) {
 
 } // namespace
 
-net::sim::outcome run_relay(const net::sim::run_options& how) {
-    return run_relayed(how, false);
+net::sim::outcome run_relay(const net::sim::run_options& options) {
+    return run_relayed(options, false);
 }
 
-net::sim::outcome run_relay_tls(const net::sim::run_options& how) {
-    const seeded_tls repeatable(how.seed);
-    return run_relayed(how, true);
+net::sim::outcome run_relay_tls(const net::sim::run_options& options) {
+    const seeded_tls repeatable(options.seed);
+    return run_relayed(options, true);
 }
 
 } // namespace phoenix::simulation

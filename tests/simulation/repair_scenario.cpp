@@ -38,11 +38,11 @@ public:
             const replication::object_store& objects = self.objects();
             // If the node is suspended, this function runs later, perhaps after the end of the faults.
             const bool is_over = nodes.world().elapsed() >= repair_faulty_time;
-            if (kind_ == damage::none || is_over || objects.places() == 0) {
+            if (kind_ == damage::none || is_over || objects.indices() == 0) {
                 return;
             }
             if (kind_ == damage::flipped_bits) {
-                flip_bit(nodes, self, objects.at(random_.below(objects.places())));
+                flip_bit(nodes, self, objects.at(random_.below(objects.indices())));
             } else if (random_.below(2) == 0) {
                 back_up(nodes, self);
             } else {
@@ -64,8 +64,8 @@ private:
         std::vector<copy>& all = backups_[self.self()];
         all.clear();
         const replication::object_store& objects = self.objects();
-        for (std::size_t place = 0; place < objects.places(); ++place) {
-            const replication::stored_object& object = objects.at(place);
+        for (std::size_t index = 0; index < objects.indices(); ++index) {
+            const replication::stored_object& object = objects.at(index);
             crdt::byte_writer state;
             object.write_state(state);
             const std::string key(object.key());
@@ -147,11 +147,11 @@ std::string judge_agreement(const cluster& nodes, damage kind) {
     return {};
 }
 
-net::sim::outcome run_repair_by(replication::repair_method method, const net::sim::run_options& how) {
+net::sim::outcome run_repair_by(replication::repair_method method, const net::sim::run_options& options) {
     constexpr std::array kinds{damage::lost_changes, damage::flipped_bits, damage::none};
-    const damage kind = kinds[how.seed % kinds.size()];
+    const damage kind = kinds[options.seed % kinds.size()];
     const bool is_orderly = kind == damage::flipped_bits;
-    net::sim::random_source random(how.seed, "cluster");
+    net::sim::random_source random(options.seed, "cluster");
     cluster_shape shape =
         is_orderly ? cluster_shape::orderly_from(random) : cluster_shape::drawn_from(random);
     while (is_orderly && shape.nodes < 3) {
@@ -166,10 +166,10 @@ net::sim::outcome run_repair_by(replication::repair_method method, const net::si
     shape.repair.interval = 2s;
     shape.repair.scrub_interval = 3s;
     const net::sim::plan plan =
-        is_orderly ? draw_orderly_plan(how.seed) : net::sim::plan::drawn_from(how.seed, repair_faulty_time);
-    return run_cluster(how, how.adjusted(plan), shape,
+        is_orderly ? draw_orderly_plan(options.seed) : net::sim::plan::drawn_from(options.seed, repair_faulty_time);
+    return run_cluster(options, options.adjusted(plan), shape,
                        {.faulty = repair_faulty_time,
-                        .disturb = saboteur(how.seed, kind),
+                        .disturb = saboteur(options.seed, kind),
                         .judge = [kind](const cluster& nodes) {
                             return judge_agreement(nodes, kind);
                         }});
@@ -177,12 +177,12 @@ net::sim::outcome run_repair_by(replication::repair_method method, const net::si
 
 } // namespace
 
-net::sim::outcome run_repair(const net::sim::run_options& how) {
-    return run_repair_by(replication::repair_options().method, how);
+net::sim::outcome run_repair(const net::sim::run_options& options) {
+    return run_repair_by(replication::repair_options().method, options);
 }
 
-net::sim::outcome run_repair_tree(const net::sim::run_options& how) {
-    return run_repair_by(replication::repair_method::tree, how);
+net::sim::outcome run_repair_tree(const net::sim::run_options& options) {
+    return run_repair_by(replication::repair_method::tree, options);
 }
 
 } // namespace phoenix::simulation

@@ -47,14 +47,14 @@ private:
 
 } // namespace
 
-net::sim::outcome run_rolling(const net::sim::run_options& how) {
-    net::sim::random_source random(how.seed, "restarts");
+net::sim::outcome run_rolling(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "restarts");
     operator_of_nodes its(random);
     cluster_course course{.faulty = rolling_busy_time};
     course.disturb = [&its](cluster& nodes) {
         its.restart_next(nodes);
     };
-    return run_cluster(how, how.adjusted(draw_orderly_plan(how.seed)), cluster_shape::orderly_from(random),
+    return run_cluster(options, options.adjusted(draw_orderly_plan(options.seed)), cluster_shape::orderly_from(random),
                        course);
 }
 

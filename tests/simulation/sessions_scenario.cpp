@@ -4,7 +4,7 @@
 //
 // Some operations also wait for a majority. A majority read must see every write that a majority acknowledged before it
 // began: every durable write, and every other write unless a process has started since. After the faults, each node
-// must reach the tokens of all other nodes, and meet level::all. In half of the runs, the nodes have disks.
+// must reach the tokens of all other nodes, and meet consistency_level::all. In half of the runs, the nodes have disks.
 #include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -32,7 +32,7 @@ namespace {
 using namespace std::chrono_literals;
 using replication::acknowledgements;
 using replication::causal_token;
-using replication::level;
+using replication::consistency_level;
 using replication::testing::session_operation;
 
 /// A write adds an entry under its own number, and puts its number into the entry `winner_entry`.
@@ -42,8 +42,8 @@ class session_run {
 public:
     static constexpr net::nanoseconds faulty = 10s;
 
-    session_run(const net::sim::run_options& how, const net::sim::plan& plan, cluster_shape shape)
-        : shape_(std::move(shape)), nodes_(shape_.nodes), world_(how.seed, how.adjusted(plan), how.journal) {
+    session_run(const net::sim::run_options& options, const net::sim::plan& plan, cluster_shape shape)
+        : shape_(std::move(shape)), nodes_(shape_.nodes), world_(options.seed, options.adjusted(plan), options.journal) {
         types_.add<write_log>("log");
         for (std::size_t index = 0; index < nodes_.size(); ++index) {
             world_.add_node([this, index](net::sim::node& machine) { return serve(machine, index); });
@@ -81,7 +81,7 @@ private:
     struct session {
         /// 0 until the session's first operation.
         std::size_t id = 0;
-        std::string token = causal_token().to_text();
+        std::string token = causal_token().to_string();
         std::size_t timeouts = 0;
         bool is_busy = false;
     };
@@ -94,11 +94,11 @@ private:
     };
 
     net::task<> serve(net::sim::node& machine, std::size_t index) {
-        replication::node_options how = shape_.options_of(index + 1, shape_.dials[index]);
+        replication::node_options options = shape_.options_of(index + 1, shape_.dials[index]);
         for (std::uint64_t id = 1; id <= nodes_.size(); ++id) {
-            how.members.push_back(id);
+            options.members.push_back(id);
         }
-        replication::node self(machine.here(), types_, how);
+        replication::node self(machine.here(), types_, options);
         ++starts_;
         nodes_[index] = &self;
         const auto leave = [this, index] {
@@ -111,7 +111,7 @@ private:
     static net::task<> serve_sessions(net::scope& children, session_run* all, net::sim::node* machine,
                                       replication::node* self) {
         children.spawn(self->run());
-        while (!self->is_overtaken()) {
+        while (!self->is_fenced()) {
             co_await net::sleep_for(std::chrono::microseconds(machine->here().random() % 50'000));
             session& chosen = all->sessions_[machine->here().random() % all->sessions_.size()];
             if (!all->is_serving_) {
@@ -152,15 +152,15 @@ private:
         }
         if (choice < 4) {
             record(machine, observe(self, client, key));
-            client.token = self.token().to_text();
+            client.token = self.token().to_string();
         } else if (self.objects().can_change(types_.at<write_log>(), {})) {
-            const level wanted = choice == 4 ? level::majority : level::local;
+            const consistency_level wanted = choice == 4 ? consistency_level::majority : consistency_level::local;
             co_await write(machine, self, client, key, wanted);
         }
     }
 
     net::task<> write(net::sim::node& machine, replication::node& self, session& client, std::size_t key,
-                      level wanted) {
+                      consistency_level wanted) {
         session_operation done = observe(self, client, key);
         done.write = history_.size() + 1;
         const majority_write made{done.write, shape_.durability && done.write % 2 == 0, starts_};
@@ -172,7 +172,7 @@ private:
         net::task<acknowledgements> pending =
             log_of(self, key).edit(add, is_majority && made.is_durable ? wanted.durable() : wanted, patience);
         record(machine, std::move(done));
-        client.token = self.token().to_text();
+        client.token = self.token().to_string();
         const acknowledgements written = co_await std::move(pending);
         if (written && is_majority) {
             on_majority_[key].push_back(made);
@@ -181,7 +181,7 @@ private:
 
     net::task<> read_from_majority(replication::node& self, std::size_t key) {
         const std::vector<majority_write> earlier = on_majority_[key];
-        const acknowledgements fresh = co_await self.read_barrier(level::majority, patience);
+        const acknowledgements fresh = co_await self.read_barrier(consistency_level::majority, patience);
         for (const majority_write& each : earlier) {
             const bool is_kept = each.is_durable || each.starts == starts_;
             if (fresh && is_kept && !log_of(self, key)->contains(each.number) && wrong_.empty()) {
@@ -219,11 +219,11 @@ private:
         history_.push_back(std::move(done));
     }
 
-    /// Returns an error if the nodes do not reach each other's tokens and meet level::all in time.
+    /// Returns an error if the nodes do not reach each other's tokens and meet consistency_level::all in time.
     [[nodiscard]] std::string judge_recovery() {
         const auto has_recovered = [this](replication::node* self) {
             const causal_token token = self->token();
-            return self->acknowledged(self->mark(), level::all).is_met &&
+            return self->acknowledged(self->mark(), consistency_level::all).is_met &&
                    std::ranges::all_of(nodes_, [&](const auto* other) { return other->has_reached(token); });
         };
         while (std::ranges::count(nodes_, nullptr) > 0 || !std::ranges::all_of(nodes_, has_recovered)) {
@@ -254,11 +254,11 @@ private:
 
 } // namespace
 
-net::sim::outcome run_sessions(const net::sim::run_options& how) {
-    net::sim::random_source random(how.seed, "sessions");
+net::sim::outcome run_sessions(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "sessions");
     cluster_shape shape = cluster_shape::drawn_from(random);
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, session_run::faulty);
-    if (how.seed % 2 == 0) {
+    net::sim::plan plan = net::sim::plan::drawn_from(options.seed, session_run::faulty);
+    if (options.seed % 2 == 0) {
         replication::durability_options& disk = shape.durability.emplace();
         disk.journal.segment_bytes = 16'384;
         disk.snapshot_after_bytes = 32'768;
@@ -269,7 +269,7 @@ net::sim::outcome run_sessions(const net::sim::run_options& how) {
         plan.disk.misdirect_rate = 0;
         plan.disk.capacity_bytes = 0;
     }
-    return session_run(how, plan, std::move(shape)).run();
+    return session_run(options, plan, std::move(shape)).run();
 }
 
 } // namespace phoenix::simulation

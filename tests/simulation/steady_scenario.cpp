@@ -6,14 +6,14 @@
 
 namespace phoenix::simulation {
 
-net::sim::outcome run_steady(const net::sim::run_options& how) {
+net::sim::outcome run_steady(const net::sim::run_options& options) {
     constexpr net::nanoseconds faulty = std::chrono::minutes(1);
     cluster_shape shape;
     shape.nodes = 3;
     shape.dials = {{}, {0}, {0, 1}};
     shape.write_every = std::chrono::milliseconds(10);
     shape.keys = 100;
-    return run_cluster(how, how.adjusted(net::sim::plan::drawn_from(how.seed, faulty)), std::move(shape),
+    return run_cluster(options, options.adjusted(net::sim::plan::drawn_from(options.seed, faulty)), std::move(shape),
                        {.faulty = faulty});
 }
 

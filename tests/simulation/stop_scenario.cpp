@@ -21,8 +21,8 @@ constexpr net::nanoseconds stop_busy_time = std::chrono::seconds(10);
 
 } // namespace
 
-net::sim::outcome run_stop(const net::sim::run_options& how) {
-    net::sim::random_source random(how.seed, "stops");
+net::sim::outcome run_stop(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "stops");
     cluster_course course{.faulty = stop_busy_time};
     course.disturb = [&random](cluster& nodes) {
         const std::size_t who = random.below(nodes.size());
@@ -35,7 +35,7 @@ net::sim::outcome run_stop(const net::sim::run_options& how) {
         nodes.world().run_for(std::chrono::milliseconds(random.between(1, 1'000)));
     };
     course.finish = &cluster::start_all;
-    return run_cluster(how, how.adjusted(draw_orderly_plan(how.seed)), cluster_shape::orderly_from(random),
+    return run_cluster(options, options.adjusted(draw_orderly_plan(options.seed)), cluster_shape::orderly_from(random),
                        course);
 }
 

@@ -149,14 +149,14 @@ std::string heal(net::sim::world& all, const std::vector<std::unique_ptr<client_
 
 } // namespace
 
-net::sim::outcome run_streams(const net::sim::run_options& how) {
-    net::sim::random_source random(how.seed, "machines");
+net::sim::outcome run_streams(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "machines");
     const std::uint64_t machines = random.between(2, 4);
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, streams_faulty_time);
+    net::sim::plan plan = net::sim::plan::drawn_from(options.seed, streams_faulty_time);
     plan.connection_bytes = random.between(1'000, 300'000);
 
     std::vector<std::unique_ptr<client_state>> clients;
-    net::sim::world all = how.make_world(plan);
+    net::sim::world all = options.make_world(plan);
     for (std::uint64_t at = 0; at < machines; ++at) {
         client_state& own = *clients.emplace_back(std::make_unique<client_state>());
         all.add_node([&all, &own](net::sim::node& self) { return run_both(self, all, own); });
@@ -173,7 +173,7 @@ net::sim::outcome run_streams(const net::sim::run_options& how) {
         exchanges += each->exchanges;
         failures += each->failures + each->early_ends;
     }
-    if (wrong.empty() && how.without_faults && failures > 0) {
+    if (wrong.empty() && options.without_faults && failures > 0) {
         wrong = std::to_string(failures) + " exchanges failed without any fault";
     }
 

@@ -18,8 +18,8 @@ using namespace std::chrono_literals;
 
 namespace tiers {
 
-using namespace replication::state;
-using replication::level;
+using namespace replication::agents;
+using replication::consistency_level;
 using element_set = set<std::uint64_t>;
 
 constexpr policy replicated = policy::persistent.with_durability(durability_level::replicated);
@@ -184,7 +184,7 @@ void tiers_clients::count(success kind) noexcept {
 
 void tiers_clients::end_update(const process& own, const std::string& what,
                                const tiers::update_result& result, success kind) {
-    own.machine.note(what + ": " + to_text(result));
+    own.machine.note(what + ": " + to_string(result));
     last_update_ = witness_.now();
     if (result) {
         count(kind);
@@ -205,7 +205,7 @@ net::task<unit_ledger::units> tiers_clients::read_units(process* own, tiers::fie
     call.end = witness_.now();
     const tiers::field_status after = target->status();
     own->machine.note(ledger->name() + ": read " + std::to_string(present.count()) + " units in epoch " +
-                      std::to_string(after.epoch) + ", " + to_text(after));
+                      std::to_string(after.epoch) + ", " + to_string(after));
     // The reads at the end must show that the last move has settled.
     if (is_writing_ || (after.is_settled() && after.current != tiers::tier::local)) {
         ledger->check_read(call, present, tiers::was_agreed(before, after));
@@ -265,7 +265,7 @@ net::task<> tiers_clients::move(process* own, tiers::field_base* target, std::st
     net::task<tiers::update_result> moving =
         from < to ? target->promote(to, own->timeout()) : target->demote(to, own->timeout());
     const tiers::update_result result = co_await std::move(moving);
-    end_update(*own, name + ": move to " + std::string(to_text(to)), result, success::move);
+    end_update(*own, name + ": move to " + std::string(to_string(to)), result, success::move);
 }
 
 // --- Plain values.

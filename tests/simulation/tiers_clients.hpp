@@ -24,7 +24,7 @@ public:
     /// If `are_clocks_close`, the wall clocks of the world are right.
     tiers_clients(tiers_witness& witness, bool are_clocks_close);
 
-    [[nodiscard]] static replication::state::schema schema();
+    [[nodiscard]] static replication::agents::schema schema();
 
     /// Runs the clients of one process until it is cancelled.
     [[nodiscard]] net::task<> run(net::sim::node* machine, replication::state_node* self);
@@ -59,7 +59,7 @@ public:
 
 private:
     struct process;
-    using number_field = replication::state::field<std::uint64_t>;
+    using number_field = replication::agents::field<std::uint64_t>;
 
     /// The kinds of calls that must succeed after the faults.
     enum class success : std::uint8_t {
@@ -83,21 +83,21 @@ private:
                                      std::function<net::task<>()> step);
 
     template <class T>
-    [[nodiscard]] net::task<> use_units(process* own, replication::state::field<T>* target,
+    [[nodiscard]] net::task<> use_units(process* own, replication::agents::field<T>* target,
                                         unit_ledger* ledger, success kind);
     template <class T>
-    [[nodiscard]] net::task<unit_ledger::units> read_units(process* own, replication::state::field<T>* target,
+    [[nodiscard]] net::task<unit_ledger::units> read_units(process* own, replication::agents::field<T>* target,
                                                            unit_ledger* ledger);
     [[nodiscard]] net::task<> use_value(process* own, number_field* target, value_ledger* ledger,
                                         success kind);
     [[nodiscard]] net::task<> use_register(process* own);
     [[nodiscard]] net::task<> use_local(process* own);
-    [[nodiscard]] net::task<> move(process* own, replication::state::field_base* target, std::string name);
+    [[nodiscard]] net::task<> move(process* own, replication::agents::field_base* target, std::string name);
 
     [[nodiscard]] field_call begin_call(const process& own) const noexcept;
     /// Notes the end of an update, and counts it if it is done.
     void end_update(const process& own, const std::string& what,
-                    const replication::state::update_result& result, success kind);
+                    const replication::agents::update_result& result, success kind);
     void count(success kind) noexcept;
 
     tiers_witness& witness_;

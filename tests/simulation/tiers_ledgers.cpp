@@ -6,7 +6,7 @@
 namespace phoenix::simulation {
 
 using namespace std::chrono_literals;
-using replication::state::update_outcome;
+using replication::agents::update_outcome;
 
 namespace {
 

@@ -114,10 +114,10 @@ struct tiers_shape {
 
 class tiers_run {
 public:
-    tiers_run(const net::sim::run_options& how, tiers_shape shape, const net::sim::plan& plan)
-        : shape_(std::move(shape)), disk_(plan.disk), random_(how.seed, "tiers events"),
+    tiers_run(const net::sim::run_options& options, tiers_shape shape, const net::sim::plan& plan)
+        : shape_(std::move(shape)), disk_(plan.disk), random_(options.seed, "tiers events"),
           machines_(shape_.nodes), witness_(world_), clients_(witness_, shape_.are_clocks_close),
-          world_(how.seed, plan, how.journal) {
+          world_(options.seed, plan, options.journal) {
         for (std::size_t index = 0; index < machines_.size(); ++index) {
             machines_[index].node =
                 &world_.add_node([this, index](net::sim::node& on) { return run_process(&on, index); });
@@ -161,12 +161,12 @@ private:
     net::task<> run_process(net::sim::node* on, std::size_t index) {
         machine& own = machines_[index];
         const bool began_without_faults = world_.is_calm();
-        replication::node_options how = shape_.node;
-        how.id = index + 1;
-        how.directory = "/disk" + std::to_string(own.disks_lost);
-        co_await ensure_directory(how.directory);
+        replication::node_options options = shape_.node;
+        options.id = index + 1;
+        options.directory = "/disk" + std::to_string(own.disks_lost);
+        co_await ensure_directory(options.directory);
         try {
-            replication::state_node self(on->here(), tiers_clients::schema(), how, shape_.state);
+            replication::state_node self(on->here(), tiers_clients::schema(), options, shape_.state);
             own.running = &self;
             const replication::scope_exit at_end([&own] { own.running = nullptr; });
             co_await net::with_scope(&tiers_run::serve, this, &own);
@@ -183,12 +183,12 @@ private:
     static net::task<> serve(net::scope& children, tiers_run* all, machine* own) {
         children.spawn(own->running->run());
         children.spawn(all->clients_.run(own->node, own->running));
-        if (own == &all->machines_.front() && !all->is_founded_) {
+        if (own == &all->machines_.front() && !all->is_bootstrapped_) {
             co_await net::yield();
             co_await own->running->found(recovery_max);
-            all->is_founded_ = true;
+            all->is_bootstrapped_ = true;
         }
-        while (!own->running->base().is_overtaken()) {
+        while (!own->running->base().is_fenced()) {
             co_await net::sleep_for(250ms);
         }
         // A clock was set back. Restart the process, as supervisors do.
@@ -306,18 +306,18 @@ private:
     std::vector<machine> machines_;
     tiers_witness witness_;
     tiers_clients clients_;
-    bool is_founded_ = false;
+    bool is_bootstrapped_ = false;
     // Destroyed first, since its tasks use the other members.
     net::sim::world world_;
 };
 
 } // namespace
 
-net::sim::outcome run_tiers(const net::sim::run_options& how) {
-    net::sim::random_source random(how.seed, "tiers");
+net::sim::outcome run_tiers(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "tiers");
     tiers_shape shape = tiers_shape::drawn_from(random);
-    shape.has_damaging_disk = shape.has_damaging_disk && !how.without_faults;
-    return tiers_run(how, shape, how.adjusted(shape.draw_plan(how.seed))).run();
+    shape.has_damaging_disk = shape.has_damaging_disk && !options.without_faults;
+    return tiers_run(options, shape, options.adjusted(shape.draw_plan(options.seed))).run();
 }
 
 } // namespace phoenix::simulation

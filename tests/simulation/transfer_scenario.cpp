@@ -89,26 +89,26 @@ private:
 
 } // namespace
 
-net::sim::outcome run_transfer(const net::sim::run_options& how) {
+net::sim::outcome run_transfer(const net::sim::run_options& options) {
     constexpr net::nanoseconds faulty = 5s;
-    net::sim::random_source random(how.seed, "transfers");
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, faulty);
+    net::sim::random_source random(options.seed, "transfers");
+    net::sim::plan plan = net::sim::plan::drawn_from(options.seed, faulty);
     // Transfers must take long enough to be interrupted.
     plan.bytes_per_second = random.between(200'000, 2'000'000);
     cluster_shape shape = draw_transfer_shape(random);
     disturber its(random.next());
     cluster_course course{.faulty = faulty};
-    if (!how.without_faults) {
+    if (!options.without_faults) {
         course.disturb = [&its](cluster& nodes) {
             its.disturb(nodes);
         };
     }
     course.judge = [&](const cluster& nodes) {
         const bool was_any = its.fed() + nodes.transfers_joined() > 0;
-        return std::string(was_any || how.without_faults ? ""
+        return std::string(was_any || options.without_faults ? ""
                                                          : "no transfer occurred, so the run proves nothing");
     };
-    return run_cluster(how, how.adjusted(plan), std::move(shape), course);
+    return run_cluster(options, options.adjusted(plan), std::move(shape), course);
 }
 
 } // namespace phoenix::simulation

@@ -82,11 +82,11 @@ void access_control::replace_users(std::vector<acl_user> wanted) {
         }
     }
     for (acl_user& each : wanted) {
-        acl_user* const place = next.at(each.name()).get();
-        changes.emplace_back(place, std::move(each));
+        acl_user* const index = next.at(each.name()).get();
+        changes.emplace_back(index, std::move(each));
     }
-    for (auto& [place, value] : changes) {
-        *place = std::move(value);
+    for (auto& [index, value] : changes) {
+        *index = std::move(value);
     }
     users_ = std::move(next);
 }

@@ -82,10 +82,10 @@ void expect_acl_file_size(const std::string& path, std::uint64_t bytes) {
 
 /// Throws if the file exists but is read-only. Renaming would replace it regardless.
 [[nodiscard]] net::task<> expect_writable(std::string path) {
-    net::file_options how;
-    how.access = net::file_access::read_write;
+    net::file_options options;
+    options.access = net::file_access::read_write;
     try {
-        const net::file present = co_await net::file::open(path, how);
+        const net::file present = co_await net::file::open(path, options);
     } catch (const std::system_error& e) {
         if (e.code() != std::errc::no_such_file_or_directory) {
             throw;
@@ -111,11 +111,11 @@ void expect_acl_file_size(const std::string& path, std::uint64_t bytes) {
 [[nodiscard]] net::task<> replace_private_file(std::string path, std::string text) {
     co_await expect_writable(path);
     const std::string temporary = path + ".tmp-" + random_hex_digits(16);
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::must_be_new;
-    how.permissions = 0600;
-    net::file made = co_await net::file::open(temporary, how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::must_be_new;
+    options.permissions = 0600;
+    net::file made = co_await net::file::open(temporary, options);
     std::exception_ptr failure;
     try {
         co_await made.write_at(0, text);

@@ -66,7 +66,7 @@ private:
 void write(reply_writer& reply, const crdt::version_vector& vector) {
     pairs entries(reply.protocol());
     for (const auto& [replica, number] : vector) {
-        entries.add(replication::to_text(replica), number);
+        entries.add(replication::to_string(replica), number);
     }
     entries.write_to(reply);
 }
@@ -77,7 +77,7 @@ void write(reply_writer& reply, const crdt::version_vector& vector) {
 
 void write(reply_writer& reply, const replication::lag_status& lag) {
     pairs(reply.protocol())
-        .add("reason", replication::to_text(lag.reason))
+        .add("reason", replication::to_string(lag.reason))
         .add("backlog_batches", lag.batches)
         .add("backlog_changes", lag.changes)
         .add("backlog_bytes", lag.bytes)
@@ -101,14 +101,14 @@ void write(reply_writer& reply, const replication::link_status& link) {
         .add("address", std::string_view(link.address))
         .add("software", std::string_view(link.software))
         .add("dialled", link.dialled)
-        .add("protection", replication::to_text(link.protection))
+        .add("protection", replication::to_string(link.protection))
         .add("round_trip_us", static_cast<std::uint64_t>(link.round_trip.count() / 1000))
         .add("received_bytes", link.received_bytes)
         .add("sent_bytes", link.sent_bytes)
         .add("queued_bytes", std::uint64_t{link.queued_bytes})
         .add("unacknowledged_bytes", std::uint64_t{link.unacknowledged_bytes})
         .add("window_bytes", link.window_bytes)
-        .add("compression", phoenix::codec::to_text(link.packing.method))
+        .add("compression", phoenix::codec::to_string(link.packing.method))
         .add("compressed_from_bytes", link.packing.raw_bytes)
         .add("compressed_to_bytes", link.packing.packed_bytes)
         .add("compression_us", static_cast<std::uint64_t>(link.packing.time.count() / 1000));
@@ -169,13 +169,13 @@ void write(reply_writer& reply, const replication::peer_convergence& peer) {
         .write_to(reply);
 }
 
-void write(reply_writer& reply, const replication::forgetting_status& status) {
+void write(reply_writer& reply, const replication::gc_status& status) {
     pairs out(reply.protocol());
     out.add("pinned_bytes", std::uint64_t{status.pinned_bytes})
         .add("blocked_by", status.blocked_by)
         .add("waiting_ms", static_cast<std::uint64_t>(status.waiting.count() / 1'000'000))
         .add("fold_blocked_by", status.fold_blocked_by)
-        .add("forgotten_keys", status.forgotten_objects)
+        .add("forgotten_keys", status.collected_objects)
         .add("folded_keys", status.folded_objects)
         .add("reloads", status.reloads)
         .add("unsent_keys", std::uint64_t{status.unsent_deltas});
@@ -199,8 +199,8 @@ void write(reply_writer& reply, const replication::memory_status& status, std::u
         .add("batches_used", std::uint64_t{status.batches.used})
         .add("journal_share", std::uint64_t{status.journal.share})
         .add("journal_used", std::uint64_t{status.journal.used})
-        .add("forgetting_share", std::uint64_t{status.forgetting.share})
-        .add("forgetting_used", std::uint64_t{status.forgetting.used})
+        .add("forgetting_share", std::uint64_t{status.gc.share})
+        .add("forgetting_used", std::uint64_t{status.gc.used})
         .add("keys_share", std::uint64_t{status.objects_share})
         .write_to(reply);
 }
@@ -208,8 +208,8 @@ void write(reply_writer& reply, const replication::memory_status& status, std::u
 void write(reply_writer& reply, const replication::member_lag& lag) {
     pairs(reply.protocol())
         .add("peer", lag.node)
-        .add("text", std::string_view(replication::to_text(lag)))
-        .add("route", replication::to_text(lag.reached))
+        .add("text", std::string_view(replication::to_string(lag)))
+        .add("route", replication::to_string(lag.reached))
         .add("changes_behind", lag.changes)
         .add("behind_us", microseconds_of(lag.age))
         .add("differing_keys", lag.differing_objects)
@@ -217,7 +217,7 @@ void write(reply_writer& reply, const replication::member_lag& lag) {
 }
 
 void write(reply_writer& reply, const replication::logged_update& update) {
-    const std::string clock = replication::to_text(update.origin) + ":" + std::to_string(update.batch);
+    const std::string clock = replication::to_string(update.origin) + ":" + std::to_string(update.batch);
     pairs(reply.protocol())
         .add("number", update.number)
         .add("command", std::string_view(update.operation))
@@ -262,7 +262,7 @@ void write_all(reply_writer& reply, const All& all) {
 
 } // namespace
 
-std::string to_text(const std::vector<net::endpoint>& addresses) {
+std::string to_string(const std::vector<net::endpoint>& addresses) {
     std::string text;
     for (const net::endpoint& each : addresses) {
         text += (text.empty() ? "" : " ") + each.to_string();
@@ -277,8 +277,8 @@ void run_phoenix_status(call& c) {
         .add("incarnation", status.self.incarnation)
         .add("cluster", std::string_view(status.cluster))
         .add("driver", std::string_view(status.driver))
-        .add("listens", std::string_view(to_text(status.listens)))
-        .add("overtaken", status.is_overtaken)
+        .add("listens", std::string_view(to_string(status.listens)))
+        .add("overtaken", status.is_fenced)
         .add("time_provisional", status.is_time_provisional)
         .add("loading", c.owner.is_loading())
         .add("keys", std::uint64_t{c.keys().size()})
@@ -300,7 +300,7 @@ void run_phoenix_status(call& c) {
         .add("repaired_keys", status.convergence.repaired)
         .add("repair_us", static_cast<std::uint64_t>(status.convergence.busy.count() / 1000));
     out.name("converged_ratio").real(status.convergence.converged_ratio());
-    write(out.name("forgetting"), status.forgetting);
+    write(out.name("forgetting"), status.gc);
     write(out.name("memory"), status.memory, c.owner.peers().used_memory());
     write(out.name("vector"), status.has);
     write_all(out.name("links"), status.links);
@@ -346,7 +346,7 @@ std::string describe_peers(const replication::node_status& status) {
     for (const replication::peer_status& each : status.peers) {
         text += "phoenix_peer" + std::to_string(number++) + ":peer=" + std::to_string(each.replica.node) +
                 info_field("linked", each.is_linked ? 1 : 0) +
-                ",reason=" + std::string(replication::to_text(each.lag.reason)) +
+                ",reason=" + std::string(replication::to_string(each.lag.reason)) +
                 info_field("backlog_batches", each.lag.batches) +
                 info_field("backlog_bytes", each.lag.bytes) +
                 info_field("backlog_age_us", microseconds_of(each.lag.age));
@@ -554,7 +554,7 @@ void run_phoenix_token(call& c) {
         // token() would send the block's changes so far, but peers must receive all its changes together.
         refuse("ERR PHOENIX.TOKEN is not allowed in a block: send it after EXEC");
     }
-    c.reply.bulk(c.owner.peers().token().to_text());
+    c.reply.bulk(c.owner.peers().token().to_string());
 }
 
 void run_phoenix_reach(call& c) {

@@ -85,7 +85,7 @@ struct call {
 /// Number of elements that a command handles between two pauses. Such a step takes less than a millisecond.
 inline constexpr std::size_t elements_a_step = 512;
 /// Number of places that a command scans between two pauses. A place is a slot for one key in the store.
-inline constexpr std::size_t places_a_step = 4096;
+inline constexpr std::size_t indices_per_step = 4096;
 
 template <class Handle, class Finish>
 steps handle_in_steps(call c, std::size_t next, std::size_t width, Handle handle, Finish finish) {
@@ -283,7 +283,7 @@ void run_wait(call& c);
 void run_waitaof(call& c);
 
 /// Returns the addresses, separated by spaces; "nowhere" if there are none.
-[[nodiscard]] std::string to_text(const std::vector<net::endpoint>& addresses);
+[[nodiscard]] std::string to_string(const std::vector<net::endpoint>& addresses);
 /// Makes a text safe as a value in a line of INFO.
 [[nodiscard]] std::string field_value(const std::string& text);
 /// Returns a line of INFO for each row of `status.peers`, with the peer's lag and link.

@@ -70,7 +70,7 @@ template <class Number>
     }
 }
 
-void reply_conflict(const replication::state::field_conflict& conflict, reply_writer& reply) {
+void reply_conflict(const replication::agents::field_conflict& conflict, reply_writer& reply) {
     const auto text = [&](std::string_view name, std::string_view value) {
         reply.bulk(name);
         reply.bulk(value);
@@ -103,7 +103,7 @@ void reply_conflict(const replication::state::field_conflict& conflict, reply_wr
     reply.map(2);
     reply.bulk("conflicts");
     reply.array(found.conflicts.size());
-    for (const replication::state::field_conflict& each : found.conflicts) {
+    for (const replication::agents::field_conflict& each : found.conflicts) {
         reply_conflict(each, reply);
     }
     reply.bulk("omitted");
@@ -115,10 +115,10 @@ void reply_conflict(const replication::state::field_conflict& conflict, reply_wr
     const auto ticket = listed_number<std::uint64_t>(request[5], "a ticket");
     const auto write = listed_number<std::uint32_t>(request[6], "the number of a write");
     replication::conflict_client client = co_await visit_host(agents, std::string(request[2]));
-    const replication::state::update_result result =
+    const replication::agents::update_result result =
         co_await client.resolve(std::string(request[3]), std::string(request[4]), ticket, write);
     switch (result.outcome) {
-        using enum replication::state::update_outcome;
+        using enum replication::agents::update_outcome;
     case done:
         reply.ok();
         break;

@@ -270,18 +270,18 @@ namespace {
         if (is_revision_request(request)) {
             return key_kind::agreed;
         }
-        return is_agreed_command(what.name) ? key_kind::none : key_kind::ordinary;
+        return is_raft_command(what.name) ? key_kind::none : key_kind::ordinary;
     }
     const auto first = static_cast<std::size_t>(what.first_key);
     const auto step = static_cast<std::size_t>(what.key_step);
     const std::size_t end = what.last_key < 0 ? request.size() : static_cast<std::size_t>(what.last_key) + 1;
-    const bool is_agreed = request[first].starts_with(agreed_prefix);
+    const bool is_agreed = request[first].starts_with(raft_prefix);
     for (std::size_t at = first + step; at < end; at += step) {
-        if (request[at].starts_with(agreed_prefix) != is_agreed) {
+        if (request[at].starts_with(raft_prefix) != is_agreed) {
             refuse("ERR a command can use either keys that begin with raft: or other keys");
         }
     }
-    if (is_agreed && what.name != "watch" && !is_agreed_command(what.name)) {
+    if (is_agreed && what.name != "watch" && !is_raft_command(what.name)) {
         refuse("ERR '" + std::string(what.name) + "' is not supported for keys that begin with raft:");
     }
     return is_agreed ? key_kind::agreed : key_kind::ordinary;

@@ -64,7 +64,7 @@ public:
 
     virtual void cut(std::uint64_t node) = 0;
     virtual void heal(std::uint64_t node) = 0;
-    virtual bool forget(std::uint64_t node, replication::departure how) = 0;
+    virtual bool forget(std::uint64_t node, replication::departure kind) = 0;
     virtual void repair_now() = 0;
     virtual bool repair_now(std::uint64_t peer) = 0;
     virtual bool dial(const std::string& address) = 0;
@@ -131,7 +131,7 @@ struct client_state {
     /// True from a refused SELECT until SELECT 0 or RESET. The client may believe that it uses another database.
     bool has_wrong_database = false;
     /// A block of requests on "raft:" keys. It is kept here from EXEC until agreement::answer() takes it.
-    std::unique_ptr<transaction> agreed_block;
+    std::unique_ptr<transaction> raft_block;
     /// A command that has paused, and the offset of its reply in the reply buffer.
     steps under_way;
     std::size_t reply_begin = 0;

@@ -69,7 +69,7 @@ using namespace std::chrono_literals;
     return bytes <= bytes_max;
 }
 
-/// Moves some small keys to new memory, from the place `from` on. Returns the next place, or replication::no_place.
+/// Moves some small keys to new memory, from the place `from` on. Returns the next place, or replication::no_index.
 [[nodiscard]] std::size_t relocate_some(replication::object_store& objects, std::size_t from) noexcept {
     // The old copies are freed together, and glibc's lists of small free blocks (fastbins) are switched off. Otherwise,
     // each key would get the blocks of the previous key, and the gaps would stay.
@@ -78,21 +78,21 @@ using namespace std::chrono_literals;
     const replication::object_table& all = objects.table();
     std::array<std::unique_ptr<replication::stored_object>, keys_max> old;
     ::mallopt(M_MXFAST, 0);
-    std::size_t place = all.find_present(from);
+    std::size_t index = all.find_present(from);
     try {
-        for (std::size_t count = 0; count < keys_max && place != replication::no_place; ++count) {
-            const redis_value* const value = objects.find<redis_value>(all.at(place).key());
+        for (std::size_t count = 0; count < keys_max && index != replication::no_index; ++count) {
+            const redis_value* const value = objects.find<redis_value>(all.at(index).key());
             if (value != nullptr && is_small(*value)) {
-                old[count] = objects.relocate(place);
+                old[count] = objects.relocate(index);
             }
-            place = all.find_present(place + 1);
+            index = all.find_present(index + 1);
         }
     } catch (const std::bad_alloc&) {
-        place = replication::no_place;
+        index = replication::no_index;
     }
     old = {};
     ::mallopt(M_MXFAST, default_fastbin_bytes);
-    return place;
+    return index;
 }
 
 /// True if the number of keys has changed by at most 1/16.
@@ -108,12 +108,12 @@ net::task<net::nanoseconds> defragment(replication::object_store* objects,
     net::nanoseconds spent{0};
     std::size_t wasted = wasted_bytes(*buffers);
     for (bool has_gained = true; has_gained;) {
-        for (std::size_t place = 0; place != replication::no_place;) {
+        for (std::size_t index = 0; index != replication::no_index;) {
             if (!is_steady(keys, objects->size())) {
                 co_return spent;
             }
             const net::nanoseconds began = thread_time();
-            place = relocate_some(*objects, place);
+            index = relocate_some(*objects, index);
             const net::nanoseconds took = thread_time() - began;
             spent += took;
             co_await net::sleep_for(9 * took);

@@ -28,10 +28,10 @@ void reply_found(call& c) {
 /// Deletes all keys. Pauses more often than a scan, since deleting takes longer than reading.
 steps remove_all(call c) {
     // `end` is not updated after a pause. Otherwise, the loop might never end while clients keep adding keys.
-    const std::size_t end = c.keys().places();
+    const std::size_t end = c.keys().indices();
     std::size_t visited = 0;
-    for (std::size_t place = c.keys().next_place(0); place < end; place = c.keys().next_place(place + 1)) {
-        if (const auto [key, value] = c.keys().at(place);
+    for (std::size_t index = c.keys().next_index(0); index < end; index = c.keys().next_index(index + 1)) {
+        if (const auto [key, value] = c.keys().at(index);
             value != nullptr || c.keys().is_time_provisional()) {
             (void)c.keys().remove(key);
         }
@@ -46,14 +46,14 @@ steps list_keys(call c) {
     reply_writer found = c.reply.for_elements();
     std::size_t count = 0;
     std::size_t visited = 0;
-    for (std::size_t place = c.keys().next_place(0); place != replication::no_place;
-         place = c.keys().next_place(place + 1)) {
-        const auto [key, value] = c.keys().at(place);
+    for (std::size_t index = c.keys().next_index(0); index != replication::no_index;
+         index = c.keys().next_index(index + 1)) {
+        const auto [key, value] = c.keys().at(index);
         if (value != nullptr && matches_glob(c[1], key)) {
             found.bulk(key);
             ++count;
         }
-        if (++visited % places_a_step == 0) {
+        if (++visited % indices_per_step == 0) {
             co_await steps::pause();
         }
     }

@@ -11,7 +11,7 @@ namespace resp {
 
 namespace {
 
-void reply_members(const replication::members_status& now, const replication::forgetting_status& forgetting,
+void reply_members(const replication::members_status& now, const replication::gc_status& gc,
                    reply_writer& reply) {
     const auto number = [&](std::string_view name, std::uint64_t value) {
         reply.bulk(name);
@@ -33,8 +33,8 @@ void reply_members(const replication::members_status& now, const replication::fo
         reply.integer(static_cast<std::int64_t>(each));
     }
     number("leader", now.leader);
-    number("blocked_by", forgetting.blocked_by);
-    number("pinned_bytes", forgetting.pinned_bytes);
+    number("blocked_by", gc.blocked_by);
+    number("pinned_bytes", gc.pinned_bytes);
 }
 
 [[nodiscard]] net::task<replication::list_outcome> change_members(replication::member_service& members,
@@ -84,7 +84,7 @@ net::task<> answer_members(replication::member_service* members, const replicati
         refuse("ERR expected a peer with --agreed-members");
     }
     if (request.size() == 2 && equals_nocase(request[1], "list")) {
-        reply_members(members->status(), self.brief_status().forgetting, reply);
+        reply_members(members->status(), self.brief_status().gc, reply);
         co_return;
     }
     if (request.size() == 2 && equals_nocase(request[1], "leave") && !keys.follows_members()) {

@@ -61,18 +61,18 @@ steps scan_elements(call c, std::string_view pattern, std::size_t width, Collect
 void run_scan(call& c) {
     // The cursor is an index into the store. A key keeps its index, so a scan returns every key that exists from the
     // start of the scan to its end.
-    std::size_t place = c.keys().next_place(cursor_argument(c[1]));
+    std::size_t index = c.keys().next_index(cursor_argument(c[1]));
     const scan_options options(c.arguments, 2);
     std::vector<std::string_view> found;
-    for (std::size_t left = std::min(options.count, places_a_step);
-         left > 0 && place != replication::no_place; --left, place = c.keys().next_place(place + 1)) {
-        const auto [key, value] = c.keys().at(place);
+    for (std::size_t left = std::min(options.count, indices_per_step);
+         left > 0 && index != replication::no_index; --left, index = c.keys().next_index(index + 1)) {
+        const auto [key, value] = c.keys().at(index);
         if (value != nullptr && matches_glob(options.pattern, key) &&
             (!options.type || equals_nocase(*options.type, name_of(value->visible())))) {
             found.push_back(key);
         }
     }
-    reply_with(c, place != replication::no_place ? place : 0, found);
+    reply_with(c, index != replication::no_index ? index : 0, found);
 }
 
 void run_sscan(call& c) {

@@ -221,7 +221,7 @@ void run_info(call& c) {
         text += line("phoenix_id", status.self.node);
         text += line("phoenix_cluster", field_value(status.cluster));
         text += line("phoenix_incarnation", status.self.incarnation);
-        text += line("phoenix_overtaken", status.is_overtaken ? 1U : 0U);
+        text += line("phoenix_overtaken", status.is_fenced ? 1U : 0U);
         text += line("phoenix_clients", status.clients.linked);
         text += line("phoenix_time_provisional", status.is_time_provisional ? 1U : 0U);
         text += line("phoenix_driver", status.driver);
@@ -235,9 +235,9 @@ void run_info(call& c) {
         text += line("used_memory", c.owner.peers().used_memory());
         text += line("maxmemory", c.owner.options().memory_max);
         text += line("maxmemory_policy", "noeviction");
-        text += line("phoenix_deleted_keys", status.forgetting.removed_objects);
-        text += line("phoenix_pinned_bytes", status.forgetting.pinned_bytes);
-        text += line("phoenix_forgetting_blocked_by", status.forgetting.blocked_by);
+        text += line("phoenix_deleted_keys", status.gc.removed_objects);
+        text += line("phoenix_pinned_bytes", status.gc.pinned_bytes);
+        text += line("phoenix_forgetting_blocked_by", status.gc.blocked_by);
     }
     if (section("Persistence")) {
         text += line("loading", c.owner.is_loading() ? 1U : 0U);

@@ -3,7 +3,7 @@
 //   steps count_all(call c) {            // the request and the client to which `c` refers stay valid
 //       for (std::size_t place = 0; place < c.keys().places(); ++place) {
 //           ...
-//           if (place % places_a_step == 0) {
+//           if (place % indices_per_step == 0) {
 //               co_await steps::pause();
 //           }
 //       }

@@ -10,7 +10,7 @@ namespace resp {
 namespace {
 
 /// The other peers do not know this peer's users, so the whole block is checked before it is proposed.
-void authorize_agreed_block(call& c, const transaction& block) {
+void authorize_raft_block(call& c, const transaction& block) {
     const replication::scope_exit at_end([&c] { c.client.runs_block = false; });
     c.client.runs_block = true;
     try {
@@ -50,8 +50,8 @@ void run_exec(call& c) {
     const bool is_agreed =
         block->keys() == key_kind::agreed || (has_watched && block->keys() == key_kind::none);
     if (is_agreed && !block->has_failed() && !block->is_too_large()) {
-        authorize_agreed_block(c, *block);
-        c.client.agreed_block = std::move(block);
+        authorize_raft_block(c, *block);
+        c.client.raft_block = std::move(block);
         c.then.what = outcome::kind::agree;
         return;
     }

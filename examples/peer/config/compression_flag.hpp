@@ -18,7 +18,7 @@ inline CLI::Option* add_snapshot_compression(CLI::App& app, phoenix::codec::comp
     for (const compression each :
          {compression::none, compression::zlib, compression::lz4, compression::snappy, compression::zstd}) {
         if (is_available(each)) {
-            available.emplace(to_text(each), each);
+            available.emplace(to_string(each), each);
         }
     }
     const auto store = [available, &algorithm](const std::string& name) {
@@ -29,7 +29,7 @@ inline CLI::Option* add_snapshot_compression(CLI::App& app, phoenix::codec::comp
             "--snapshot-compression", store,
             "The algorithm for snapshots and backups. Every build can read zlib; the others are faster")
         ->check(CLI::IsMember(available))
-        ->default_str(std::string(to_text(algorithm)));
+        ->default_str(std::string(to_string(algorithm)));
 }
 
 } // namespace resp

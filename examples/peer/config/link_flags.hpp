@@ -3,7 +3,7 @@
 //   link_flags links(app, "--node", "this node's certificate");
 //   links.add_modes(app);                           // only for a node; a visitor uses TLS if it has a certificate
 //   app.parse(argc, argv);
-//   how.security = links.read(!secret_file.empty(), "--secret-file");
+//   options.security = links.read(!secret_file.empty(), "--secret-file");
 #pragma once
 
 #include <phoenix/replication/transport/security_options.hpp>

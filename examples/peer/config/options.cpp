@@ -87,7 +87,7 @@ void validate_node_flags(const peer_options& options) {
 
 phoenix::replication::member_options complete_member_options(phoenix::replication::member_options given,
                                                              const peer_options& of) {
-    if (of.groups.is_founder(of.id) && of.data.empty()) {
+    if (of.groups.is_initial_member(of.id) && of.data.empty()) {
         throw std::runtime_error("--bootstrap-expect: expected --data on the peers 1 to " +
                                  std::to_string(of.groups.bootstrap_expect) +
                                  ", which must remember that they have created the cluster");
@@ -110,34 +110,34 @@ phoenix::replication::member_options complete_member_options(phoenix::replicatio
 } // namespace
 
 phoenix::replication::node_options peer_options::to_node_options() const {
-    phoenix::replication::node_options how;
-    how.id = id;
-    how.cluster = cluster;
+    phoenix::replication::node_options options;
+    options.id = id;
+    options.cluster = cluster;
     if (!secrets.empty()) {
-        how.secret = secrets.front();
-        how.secret_fallbacks.assign(secrets.begin() + 1, secrets.end());
+        options.secret = secrets.front();
+        options.secret_fallbacks.assign(secrets.begin() + 1, secrets.end());
     }
-    how.security = security;
-    how.listen = listen;
-    how.peers = peers;
-    how.members = members;
-    how.admits_restrictive_nodes = admits_restrictive_nodes;
-    how.software = "phoenix-peer " PHOENIX_VERSION_STRING;
-    how.session.compression = compression;
-    how.repair.interval = repair_interval;
+    options.security = security;
+    options.listen = listen;
+    options.peers = peers;
+    options.members = members;
+    options.admits_restrictive_nodes = admits_restrictive_nodes;
+    options.software = "phoenix-peer " PHOENIX_VERSION_STRING;
+    options.session.compression = compression;
+    options.repair.interval = repair_interval;
     if (repairs_by_tree_only) {
-        how.repair.method = phoenix::replication::repair_method::tree;
+        options.repair.method = phoenix::replication::repair_method::tree;
     }
-    how.directory = data;
-    how.durability.snapshot_compression = snapshot_compression;
-    how.memory_max = memory_max;
-    how.forgetting.on_absence = on_absence;
-    how.updates_kept = updates_kept;
-    how.recording = recording;
+    options.directory = data;
+    options.durability.snapshot_compression = snapshot_compression;
+    options.memory_max = memory_max;
+    options.gc.on_absence = on_absence;
+    options.updates_kept = updates_kept;
+    options.recording = recording;
     if (delta_buffer_bytes > 0) {
-        how.delta.buffer_bytes_max = delta_buffer_bytes;
+        options.delta.buffer_bytes_max = delta_buffer_bytes;
     }
-    return how;
+    return options;
 }
 
 void peer_options::announce(net::log_level level, std::string_view event, std::string_view message) const {
@@ -366,7 +366,7 @@ parsed_options parse_options(int argc, char** argv) {
             check_peer(each);
         }
         if (is_agreed || made.groups.bootstrap_expect != 0) {
-            made.agreed_members = complete_member_options(std::move(listed), made);
+            made.raft_members = complete_member_options(std::move(listed), made);
         } else if (const CLI::Option* const given = voters->empty() ? advertise : voters; !given->empty()) {
             throw std::invalid_argument(given->get_name() +
                                         " requires --agreed-members or --bootstrap-expect");

@@ -28,7 +28,7 @@ struct peer_options {
     std::vector<std::uint64_t> members;
     bool admits_restrictive_nodes = false;
     /// Set by --agreed-members and by --bootstrap-expect.
-    std::optional<phoenix::replication::member_options> agreed_members;
+    std::optional<phoenix::replication::member_options> raft_members;
     /// Without the directory.
     phoenix::replication::raft::service_options groups;
     phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;

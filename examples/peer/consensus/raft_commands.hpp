@@ -9,14 +9,14 @@
 
 namespace resp {
 
-class agreed_keys;
+class raft_keys;
 class reply_writer;
 
 /// The maximum size of a string after APPEND, in bytes.
-inline constexpr std::size_t agreed_value_bytes_max = 1024UL * 1024;
+inline constexpr std::size_t raft_value_bytes_max = 1024UL * 1024;
 
-struct agreed_call {
-    agreed_keys& keys;
+struct raft_call {
+    raft_keys& keys;
     /// The command's name, followed by its arguments.
     std::span<const std::string_view> arguments;
     /// The time of the request, in milliseconds since 1970.
@@ -28,13 +28,13 @@ struct agreed_call {
     [[nodiscard]] std::string_view operator[](std::size_t index) const noexcept { return arguments[index]; }
 };
 
-/// Runs a command. Errors become the reply. Only agreed_keys::apply() may run a command that changes keys.
-void run_agreed(const agreed_call& c);
+/// Runs a command. Errors become the reply. Only raft_keys::apply() may run a command that changes keys.
+void run_raft(const raft_call& c);
 
-/// True if run_agreed() supports all forms of a command. `name` is in lower case.
-[[nodiscard]] bool is_agreed_command(std::string_view name) noexcept;
+/// True if run_raft() supports all forms of a command. `name` is in lower case.
+[[nodiscard]] bool is_raft_command(std::string_view name) noexcept;
 
-/// True for the request `PHOENIX.RAFT REVISION key`. run_agreed() supports this request, too.
+/// True for the request `PHOENIX.RAFT REVISION key`. run_raft() supports this request, too.
 [[nodiscard]] bool is_revision_request(std::span<const std::string_view> request) noexcept;
 
 } // namespace resp

@@ -55,7 +55,7 @@ void reply_outcome(const raft::outcome& found, reply_writer& reply) {
 
 using named_number = std::pair<std::string_view, std::uint64_t>;
 
-[[nodiscard]] std::vector<named_number> numbers_of(const raft::group_status& now, const agreed_keys& keys) {
+[[nodiscard]] std::vector<named_number> numbers_of(const raft::group_status& now, const raft_keys& keys) {
     const raft::group_counters& total = now.counters;
     return {
         {"node", now.self.node},
@@ -81,13 +81,13 @@ using named_number = std::pair<std::string_view, std::uint64_t>;
 }
 
 [[nodiscard]] std::string_view role_of(const raft::group_status& now) {
-    return now.is_running ? to_text(now.role) : "starting";
+    return now.is_running ? to_string(now.role) : "starting";
 }
 
 [[nodiscard]] std::string_view leader_reason(const raft::group_status& now) {
     std::string_view latest;
     for (const raft::group_event& each : now.events) {
-        latest = each.cause ? to_text(*each.cause) : latest;
+        latest = each.cause ? to_string(*each.cause) : latest;
     }
     return latest;
 }
@@ -99,11 +99,11 @@ using named_number = std::pair<std::string_view, std::uint64_t>;
 
 } // namespace
 
-agreed_request agreement::new_request(const reply_writer& reply) const {
+raft_request raft_frontend::new_request(const reply_writer& reply) const {
     return {reply.protocol(), static_cast<std::int64_t>(self_.cluster_time() / 1000)};
 }
 
-net::task<> agreement::answer(client_state& client, std::span<const std::string_view> request,
+net::task<> raft_frontend::answer(client_state& client, std::span<const std::string_view> request,
                               reply_writer& reply) {
     const std::size_t begin = reply.size();
     try {
@@ -115,11 +115,11 @@ net::task<> agreement::answer(client_state& client, std::span<const std::string_
         } else if (what.name == "watch") {
             co_await watch(client, request, reply);
         } else if (what.name == "exec" || what.has(command_flag::write)) {
-            agreed_request wanted = new_request(reply);
+            raft_request wanted = new_request(reply);
             wanted.is_block = what.name == "exec";
             if (wanted.is_block) {
                 wanted.watched = std::exchange(client.watched, {});
-                const std::unique_ptr<transaction> block = std::move(client.agreed_block);
+                const std::unique_ptr<transaction> block = std::move(client.raft_block);
                 block->for_each([&](std::span<const std::string_view> each) { wanted.add(each); });
             } else {
                 wanted.add(request);
@@ -139,20 +139,20 @@ net::task<> agreement::answer(client_state& client, std::span<const std::string_
     }
 }
 
-net::task<> agreement::read(std::span<const std::string_view> request, bool may_be_stale,
+net::task<> raft_frontend::read(std::span<const std::string_view> request, bool may_be_stale,
                             reply_writer& reply) {
     if (may_be_stale) {
         co_await group_.allow_stale_read();
     } else {
         co_await group_.catch_up();
     }
-    agreed_request wanted = new_request(reply);
+    raft_request wanted = new_request(reply);
     // A local read uses the time of the last log entry, which can be a second old. TTL and PTTL would then overstate
     // how long a lock remains valid, so these commands are proposed as new log entries.
     const bool needs_time = equals_nocase(request[0], "ttl") || equals_nocase(request[0], "pttl");
-    const agreed_value* const timed = needs_time && !may_be_stale ? keys_.find(request[1]) : nullptr;
+    const raft_value* const timed = needs_time && !may_be_stale ? keys_.find(request[1]) : nullptr;
     if (timed == nullptr || !timed->expiry) {
-        run_agreed({keys_, request, wanted.since_1970, reply});
+        run_raft({keys_, request, wanted.since_1970, reply});
         co_return;
     }
     wanted.add(request);
@@ -163,7 +163,7 @@ net::task<> agreement::read(std::span<const std::string_view> request, bool may_
     reply_outcome(found, reply);
 }
 
-net::task<raft::outcome> agreement::propose(const agreed_request& wanted) {
+net::task<raft::outcome> raft_frontend::propose(const raft_request& wanted) {
     std::vector<std::byte> command = wanted.encode();
     // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
     if (command.size() > raft::command_bytes_max) {
@@ -174,7 +174,7 @@ net::task<raft::outcome> agreement::propose(const agreed_request& wanted) {
     return group_.propose(std::move(command));
 }
 
-net::task<> agreement::watch(client_state& client, std::span<const std::string_view> request,
+net::task<> raft_frontend::watch(client_state& client, std::span<const std::string_view> request,
                              reply_writer& reply) {
     // A client may send its MULTI block without waiting for the reply to WATCH. That block must not run if catch_up()
     // fails, so the keys first get a version that never matches.
@@ -191,7 +191,7 @@ net::task<> agreement::watch(client_state& client, std::span<const std::string_v
 
 // --- PHOENIX.RAFT
 
-net::task<> agreement::administer(std::span<const std::string_view> request, reply_writer& reply) {
+net::task<> raft_frontend::administer(std::span<const std::string_view> request, reply_writer& reply) {
     const std::string_view wanted = request[1];
     const bool has_argument = request.size() == 3;
     if (equals_nocase(wanted, "status") && request.size() == 2) {
@@ -222,7 +222,7 @@ net::task<> agreement::administer(std::span<const std::string_view> request, rep
     reply.ok();
 }
 
-net::task<> agreement::add_member(std::span<const std::string_view> request) {
+net::task<> raft_frontend::add_member(std::span<const std::string_view> request) {
     raft::member_kind kind = raft::member_kind::voter;
     std::int64_t priority = 0;
     for (std::size_t at = 3; at < request.size(); ++at) {
@@ -240,7 +240,7 @@ net::task<> agreement::add_member(std::span<const std::string_view> request) {
     return group_.add_member(node_argument(request[2]), kind, static_cast<std::uint32_t>(priority));
 }
 
-std::string agreement::backup_path(std::string_view name) const {
+std::string raft_frontend::backup_path(std::string_view name) const {
     constexpr std::string_view allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
     if (backups_.empty()) {
         refuse("ERR expected a peer with --data: backups are stored in the --data directory");
@@ -251,7 +251,7 @@ std::string agreement::backup_path(std::string_view name) const {
     return backups_ + "/" + std::string(name) + ".raft";
 }
 
-net::task<> agreement::resolve(std::string_view token, reply_writer& reply) {
+net::task<> raft_frontend::resolve(std::string_view token, reply_writer& reply) {
     raft::operation_id id;
     const char* const end = token.data() + token.size();
     const auto [middle, error] = std::from_chars(token.data(), end, id.session);
@@ -264,7 +264,7 @@ net::task<> agreement::resolve(std::string_view token, reply_writer& reply) {
     reply_outcome(found, reply);
 }
 
-void agreement::reply_status(reply_writer& reply) const {
+void raft_frontend::reply_status(reply_writer& reply) const {
     const raft::group_status now = group_.status();
     const std::vector<named_number> numbers = numbers_of(now, keys_);
     reply_writer fields = reply.for_elements();
@@ -287,7 +287,7 @@ void agreement::reply_status(reply_writer& reply) const {
     field("leader_reason").bulk(leader_reason(now));
     // These ids are unsigned 64-bit numbers, which do not fit into RESP's signed integers.
     field("disk").bulk(std::to_string(now.self.disk));
-    field("founding").bulk(std::to_string(now.members.founding));
+    field("founding").bulk(std::to_string(now.members.cluster_id));
     for (const auto& [name, value] : numbers) {
         field(name).integer(static_cast<std::int64_t>(value));
     }
@@ -296,7 +296,7 @@ void agreement::reply_status(reply_writer& reply) const {
     members("learners", now.members.learners);
     field("followers").array(now.followers.size());
     for (const raft::group_status::follower& each : now.followers) {
-        fields.bulk(name_of(each.id) + " state=" + std::string(to_text(each.state)) +
+        fields.bulk(name_of(each.id) + " state=" + std::string(to_string(each.state)) +
                     " matched=" + std::to_string(each.matched.value));
     }
     field("events").array(now.events.size());
@@ -307,13 +307,13 @@ void agreement::reply_status(reply_writer& reply) const {
     reply.append(fields);
 }
 
-bool agreement::is_outside_list() const {
+bool raft_frontend::is_outside_list() const {
     const replication::members_status now =
         members_ != nullptr ? members_->status() : replication::members_status();
     return now.number != 0 && !now.is_member;
 }
 
-std::string agreement::describe() const {
+std::string raft_frontend::describe() const {
     const raft::group_status now = group_.status();
     std::vector<named_number> numbers = numbers_of(now, keys_);
     numbers.emplace_back("voters", now.members.voters.size());

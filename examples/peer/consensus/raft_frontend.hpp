@@ -19,11 +19,11 @@
 
 namespace resp {
 
-class agreement {
+class raft_frontend {
 public:
     /// `backups` is the directory for backups, or empty if there is none. `members` may be null. All other arguments
     /// must outlive this object.
-    agreement(const replication::node& self, raft::group agreed, agreed_keys& keys, std::string backups,
+    raft_frontend(const replication::node& self, raft::group agreed, raft_keys& keys, std::string backups,
               replication::member_service* members)
         : self_(self), group_(agreed), keys_(keys), backups_(std::move(backups)), members_(members) {}
 
@@ -40,7 +40,7 @@ public:
 private:
     [[nodiscard]] net::task<> read(std::span<const std::string_view> request, bool may_be_stale,
                                    reply_writer& reply);
-    [[nodiscard]] net::task<raft::outcome> propose(const agreed_request& wanted);
+    [[nodiscard]] net::task<raft::outcome> propose(const raft_request& wanted);
     [[nodiscard]] net::task<> watch(client_state& client, std::span<const std::string_view> request,
                                     reply_writer& reply);
     [[nodiscard]] net::task<> administer(std::span<const std::string_view> request, reply_writer& reply);
@@ -48,11 +48,11 @@ private:
     [[nodiscard]] net::task<> resolve(std::string_view token, reply_writer& reply);
     [[nodiscard]] std::string backup_path(std::string_view name) const;
     void reply_status(reply_writer& reply) const;
-    [[nodiscard]] agreed_request new_request(const reply_writer& reply) const;
+    [[nodiscard]] raft_request new_request(const reply_writer& reply) const;
 
     const replication::node& self_;
     raft::group group_;
-    agreed_keys& keys_;
+    raft_keys& keys_;
     const std::string backups_;
     replication::member_service* members_;
 };

@@ -1,7 +1,7 @@
 // The keys that begin with "raft:". All peers of a Raft group apply the same commands to them, in the same order.
 //
-//   agreed_keys keys;                                     // the state machine of the group
-//   const auto command = agreed_request{...}.encode();
+//   raft_keys keys;                                     // the state machine of the group
+//   const auto command = raft_request{...}.encode();
 //   // apply() returns the reply to the client
 //
 // This class keeps the values and their deadlines. The commands are in raft_commands.hpp.
@@ -31,30 +31,30 @@ namespace resp {
 namespace raft = phoenix::replication::raft;
 
 /// A key's expiry on two clocks, in milliseconds. They differ: the group's clock stops while there is no leader.
-struct agreed_expiry {
+struct raft_expiry {
     /// The expiry time on the group's clock.
     std::uint64_t deadline = 0;
     /// The expiry time as a Unix time, for EXPIRETIME.
     std::uint64_t since_1970 = 0;
 };
 
-using agreed_hash = std::map<std::string, std::string, std::less<>>;
+using raft_hash = std::map<std::string, std::string, std::less<>>;
 
-struct agreed_value {
+struct raft_value {
     /// A hash is never empty.
-    std::variant<std::string, agreed_hash> content;
+    std::variant<std::string, raft_hash> content;
     /// The Raft log index of the last change to this value. It can serve as a fencing number.
     std::uint64_t revision = 0;
-    std::optional<agreed_expiry> expiry;
+    std::optional<raft_expiry> expiry;
 
     void write(phoenix::crdt::byte_writer& out) const;
-    [[nodiscard]] static agreed_value read(phoenix::crdt::byte_reader& in);
+    [[nodiscard]] static raft_value read(phoenix::crdt::byte_reader& in);
 };
 
-class agreed_keys final : public raft::state_machine {
+class raft_keys final : public raft::state_machine {
 public:
     /// Returns null if the key is missing.
-    [[nodiscard]] const agreed_value* find(std::string_view key) const { return values_.find(key); }
+    [[nodiscard]] const raft_value* find(std::string_view key) const { return values_.find(key); }
 
     [[nodiscard]] key_version version(std::string_view key) const;
 
@@ -66,10 +66,10 @@ public:
     // --- Changes, for the commands that apply() runs.
 
     /// Returns the key's content, for the caller to modify. A missing key is created with an empty string.
-    [[nodiscard]] std::variant<std::string, agreed_hash>& change(std::string_view key);
+    [[nodiscard]] std::variant<std::string, raft_hash>& change(std::string_view key);
 
     /// Sets or removes the deadline of a key that exists.
-    void set_expiry(std::string_view key, std::optional<agreed_expiry> expiry);
+    void set_expiry(std::string_view key, std::optional<raft_expiry> expiry);
 
     /// Returns false if the key was missing.
     bool erase(std::string_view key);
@@ -92,7 +92,7 @@ private:
 
     [[nodiscard]] static std::size_t bucket_of(std::string_view key) noexcept;
 
-    raft::snapshot_map<std::string, agreed_value> values_;
+    raft::snapshot_map<std::string, raft_value> values_;
     /// One entry for each value that expires.
     std::set<std::pair<std::uint64_t, std::string>> deadlines_;
     /// The number of deleted keys per hash bucket. Deleted keys leave no other trace, so WATCH needs these

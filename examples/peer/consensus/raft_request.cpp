@@ -4,7 +4,7 @@
 
 namespace resp {
 
-std::vector<std::byte> agreed_request::encode() const {
+std::vector<std::byte> raft_request::encode() const {
     phoenix::crdt::byte_writer out;
     out.write_byte(static_cast<std::uint8_t>(protocol));
     out.write_byte(is_block ? 1 : 0);
@@ -25,9 +25,9 @@ std::vector<std::byte> agreed_request::encode() const {
     return out.take();
 }
 
-agreed_request agreed_request::decode(std::span<const std::byte> from) {
+raft_request raft_request::decode(std::span<const std::byte> from) {
     phoenix::crdt::byte_reader in(from);
-    agreed_request made;
+    raft_request made;
     made.protocol = in.read_byte();
     if (made.protocol != 2 && made.protocol != 3) {
         in.fail("version 2 or 3 of RESP, found " + std::to_string(made.protocol));

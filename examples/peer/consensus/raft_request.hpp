@@ -13,7 +13,7 @@
 
 namespace resp {
 
-inline constexpr std::string_view agreed_prefix = "raft:";
+inline constexpr std::string_view raft_prefix = "raft:";
 
 /// A value that changes whenever a key is written or deleted.
 struct key_version {
@@ -32,7 +32,7 @@ inline constexpr key_version unknown_version{std::numeric_limits<std::uint64_t>:
 using watched_keys = std::map<std::string, key_version, std::less<>>;
 
 /// One command, or the commands of a MULTI block.
-struct agreed_request {
+struct raft_request {
     /// The version of RESP in which the client expects the reply.
     int protocol = 2;
     /// The time of the request in milliseconds, on the clock that all peers share. Commands such as EXPIREAT need it.
@@ -47,7 +47,7 @@ struct agreed_request {
 
     [[nodiscard]] std::vector<std::byte> encode() const;
     /// Throws crdt::decode_error.
-    [[nodiscard]] static agreed_request decode(std::span<const std::byte> from);
+    [[nodiscard]] static raft_request decode(std::span<const std::byte> from);
 };
 
 } // namespace resp

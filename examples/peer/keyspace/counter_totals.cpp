@@ -94,27 +94,27 @@ decltype(auto) field_counters::change(std::string_view field, Change&& change) {
     if (counters_ == nullptr) {
         counters_ = std::make_unique<counters>();
     }
-    auto place = counters_->by_field.find(field);
-    if (place == counters_->by_field.end()) {
-        place = counters_->by_field.emplace(std::string(field), counter_totals()).first;
+    auto index = counters_->by_field.find(field);
+    if (index == counters_->by_field.end()) {
+        index = counters_->by_field.emplace(std::string(field), counter_totals()).first;
     }
 
     /// A scope guard for a change. Updates the count `present` and removes an empty counter, even after an exception.
     struct keep_count {
         ~keep_count() {
-            all.present = all.present - (was_present ? 1 : 0) + (place->second.is_present() ? 1 : 0);
-            if (place->second.is_bottom()) {
-                all.by_field.erase(place);
+            all.present = all.present - (was_present ? 1 : 0) + (index->second.is_present() ? 1 : 0);
+            if (index->second.is_bottom()) {
+                all.by_field.erase(index);
             }
         }
 
         counters& all;
-        table::iterator place;
+        table::iterator index;
         bool was_present;
     };
 
-    const keep_count counted{*counters_, place, place->second.is_present()};
-    return std::forward<Change>(change)(place->second);
+    const keep_count counted{*counters_, index, index->second.is_present()};
+    return std::forward<Change>(change)(index->second);
 }
 
 bool field_counters::count(std::string_view field, const crdt::replica_id& here, std::int64_t amount,

@@ -41,17 +41,17 @@ const deadlines::entry* deadlines::find(const crdt::replica_id& replica) const n
     if (entries_ == nullptr) {
         return nullptr;
     }
-    const auto place = std::ranges::lower_bound(*entries_, replica, {}, &entry::replica);
-    return place != entries_->end() && place->replica == replica ? &*place : nullptr;
+    const auto index = std::ranges::lower_bound(*entries_, replica, {}, &entry::replica);
+    return index != entries_->end() && index->replica == replica ? &*index : nullptr;
 }
 
 deadlines::entry& deadlines::entry_of(const crdt::replica_id& replica) {
     if (entries_ == nullptr) {
         entries_ = std::make_unique<table>();
     }
-    const auto place = std::ranges::lower_bound(*entries_, replica, {}, &entry::replica);
-    return place != entries_->end() && place->replica == replica ? *place
-                                                                 : *entries_->insert(place, entry{replica});
+    const auto index = std::ranges::lower_bound(*entries_, replica, {}, &entry::replica);
+    return index != entries_->end() && index->replica == replica ? *index
+                                                                 : *entries_->insert(index, entry{replica});
 }
 
 unix_milliseconds deadlines::find(const crdt::replica_id& replica, std::uint64_t number) const noexcept {

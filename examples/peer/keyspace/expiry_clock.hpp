@@ -18,7 +18,7 @@ public:
     [[nodiscard]] virtual unix_milliseconds now() const = 0;
 
     /// A past cluster time. Every known node has received all changes made by known nodes before this time.
-    [[nodiscard]] virtual unix_milliseconds settled_until() const = 0;
+    [[nodiscard]] virtual unix_milliseconds stable_time() const = 0;
 
     /// The time of this machine's own clock. Absolute times in the commands of clients refer to this clock.
     [[nodiscard]] virtual unix_milliseconds wall_time() const = 0;

@@ -33,8 +33,8 @@ void write_deadline_us(replication::object_store& objects, std::string_view key,
 
 keyspace::keyspace(replication::object_store& objects, const expiry_clock& clock)
     : objects_(objects), type_(objects.types().at<redis_value>()), clock_(clock), clients_(clock) {
-    for (std::size_t place = next_place(0); place != replication::no_place; place = next_place(place + 1)) {
-        note_object(objects_.at(place));
+    for (std::size_t index = next_index(0); index != replication::no_index; index = next_index(index + 1)) {
+        note_object(objects_.at(index));
     }
     objects_.add_observer(*this);
     objects_.add_erasure_observer(*this);
@@ -94,7 +94,7 @@ bool keyspace::remove(std::string_view key) {
     return is_visible;
 }
 
-void keyspace::changed_elsewhere(const replication::stored_object& object) noexcept {
+void keyspace::changed_remotely(const replication::stored_object& object) noexcept {
     try {
         note_object(object);
     } catch (const std::bad_alloc&) {
@@ -104,28 +104,28 @@ void keyspace::changed_elsewhere(const replication::stored_object& object) noexc
 
 void keyspace::erasing(const replication::stored_object& object) noexcept {
     // If the update after this object's last change failed, the counts may still include the object.
-    if (object.place() < noted_.size()) {
-        changed_elsewhere(object);
+    if (object.index() < noted_.size()) {
+        changed_remotely(object);
     }
 }
 
 void keyspace::note_object(const replication::stored_object& object) {
     if (const redis_value* const value = value_of(object)) {
-        note(object.place(), summary(*value));
+        note(object.index(), summary(*value));
     }
 }
 
-keyspace::item keyspace::at(std::size_t place) const {
+keyspace::item keyspace::at(std::size_t index) const {
     // Callers visit the places in order, but after many deletions, successive keys can lie anywhere in memory. So
     // prefetch a later key, and avoid reading the current value if possible.
     constexpr std::size_t distance = 16;
-    if (const replication::stored_object* const later = objects_.table().find_at(place + distance)) {
+    if (const replication::stored_object* const later = objects_.table().find_at(index + distance)) {
         __builtin_prefetch(later);
         __builtin_prefetch(later + 1);
     }
-    const replication::stored_object& object = objects_.at(place);
+    const replication::stored_object& object = objects_.at(index);
     const redis_value* const value = value_of(object);
-    const bool is_lasting = place < noted_.size() && noted_[place].types > 0 && !noted_[place].is_indexed;
+    const bool is_lasting = index < noted_.size() && noted_[index].types > 0 && !noted_[index].is_indexed;
     const bool is_visible = value != nullptr && (is_lasting || (value->types() > 0 && !has_expired(*value)));
     return {object.key(), is_visible ? value : nullptr};
 }
@@ -136,21 +136,21 @@ const redis_value* keyspace::value_of(const replication::stored_object& object) 
                : nullptr;
 }
 
-void keyspace::note(std::size_t place, const summary& now) {
-    if (place >= noted_.size()) {
-        noted_.resize(std::max(place + 1, 2 * noted_.size()));
+void keyspace::note(std::size_t index, const summary& now) {
+    if (index >= noted_.size()) {
+        noted_.resize(std::max(index + 1, 2 * noted_.size()));
     }
-    noted_key& noted = noted_[place];
+    noted_key& noted = noted_[index];
     const bool is_indexed = now.types > 0 && now.deadline != never;
     const bool is_hidden = is_indexed && now.deadline <= hidden_until_;
     if (is_indexed || noted.is_indexed) {
         replication::deadline_index& right = is_hidden ? expired_ : waiting_;
         replication::deadline_index& wrong = is_hidden ? waiting_ : expired_;
-        wrong.erase(place);
+        wrong.erase(index);
         if (is_indexed) {
-            right.set(place, now.deadline);
+            right.set(index, now.deadline);
         } else {
-            right.erase(place);
+            right.erase(index);
         }
     }
     const std::size_t types = is_hidden ? 0 : now.types;
@@ -171,28 +171,28 @@ std::size_t keyspace::hide_expired(std::size_t most) {
     if (now < hidden_until_) {
         // The cluster time was set back, so some keys in `expired_` may no longer be expired.
         swept_until_ = sweep_until_ = sweep_at_ = 0;
-        while (const auto place = expired_.pop(never)) {
-            back.push_back(*place);
+        while (const auto index = expired_.pop(never)) {
+            back.push_back(*index);
         }
     }
     hidden_until_ = now;
-    for (const std::size_t place : back) {
-        note_object(objects_.at(place));
+    for (const std::size_t index : back) {
+        note_object(objects_.at(index));
     }
     std::size_t hidden = 0;
     for (; hidden < most; ++hidden) {
-        const auto place = waiting_.pop(now);
-        if (!place) {
+        const auto index = waiting_.pop(now);
+        if (!index) {
             break;
         }
-        note_object(objects_.at(*place));
+        note_object(objects_.at(*index));
     }
     return hidden;
 }
 
 unix_milliseconds keyspace::sweep_limit() {
     const unix_milliseconds now = clock_.now();
-    const unix_milliseconds settled = clock_.settled_until();
+    const unix_milliseconds settled = clock_.stable_time();
     if (sweep_until_ <= swept_until_ && settled > swept_until_) {
         // Peers sweep at staggered times. Most of them receive the first peer's deletions before their own turn, and
         // need not delete the same keys again. The order of the peers changes each minute.
@@ -205,13 +205,13 @@ unix_milliseconds keyspace::sweep_limit() {
     if (now >= sweep_at_) {
         swept_until_ = sweep_until_;
     }
-    // settled_until() can go backwards when a peer restarts, so `settled` may be less than `swept_until_`.
+    // stable_time() can go backwards when a peer restarts, so `settled` may be less than `swept_until_`.
     return std::min(swept_until_, settled);
 }
 
 bool keyspace::sweep() {
-    if (noted_.size() > 4 * places() + sweep_size) {
-        noted_.resize(places());
+    if (noted_.size() > 4 * indices() + sweep_size) {
+        noted_.resize(indices());
         noted_.shrink_to_fit();
     }
     std::size_t done = hide_expired(sweep_size);
@@ -220,24 +220,24 @@ bool keyspace::sweep() {
     }
     const unix_milliseconds limit = sweep_limit();
     while (done < sweep_size) {
-        const auto place = expired_.pop(limit);
-        if (!place) {
+        const auto index = expired_.pop(limit);
+        if (!index) {
             return false;
         }
-        const replication::stored_object& object = objects_.at(*place);
+        const replication::stored_object& object = objects_.at(*index);
         const redis_value* const value = value_of(object);
         if (!objects_.can_change(type_, object.key())) {
             // The key is too long for some node of the cluster, so its deletion cannot be sent now. The key stays
             // hidden, and the deletion is tried again in a minute.
             constexpr unix_milliseconds pause = 60'000;
-            expired_.set(*place, clock_.now() + pause);
+            expired_.set(*index, clock_.now() + pause);
             ++done;
         } else if (value->types() > 0 && has_expired(*value) && value->deadline() <= limit) {
             done += 1 + value->set().size() + value->field_count();
             change<false>(object.key(), [](redis_value::editor& gone) { gone.remove(); });
         } else {
             ++done;
-            note(*place, summary(*value));
+            note(*index, summary(*value));
         }
     }
     return true;

@@ -136,10 +136,10 @@ public:
 
     /// Number of places (slots for one key each) in the store; some are empty. A key stays in place until it is
     /// forgotten.
-    [[nodiscard]] std::size_t places() const noexcept { return objects_.places(); }
+    [[nodiscard]] std::size_t indices() const noexcept { return objects_.indices(); }
 
-    /// Returns the first place `>= from` that may hold a key, or replication::no_place. Skips deleted keys quickly.
-    [[nodiscard]] std::size_t next_place(std::size_t from) const noexcept {
+    /// Returns the first place `>= from` that may hold a key, or replication::no_index. Skips deleted keys quickly.
+    [[nodiscard]] std::size_t next_index(std::size_t from) const noexcept {
         return objects_.table().find_present(from);
     }
 
@@ -148,8 +148,8 @@ public:
         const redis_value* value;
     };
 
-    /// The value is null if the key is not visible. Precondition: next_place() has just returned the place.
-    [[nodiscard]] item at(std::size_t place) const;
+    /// The value is null if the key is not visible. Precondition: next_index() has just returned the place.
+    [[nodiscard]] item at(std::size_t index) const;
 
 private:
     /// Maximum number of expired keys that a command removes from the counts. Removing them takes about a millisecond.
@@ -176,7 +176,7 @@ private:
             }
             std::forward<Edit>(edit)(value);
             if (const summary after(value.value()); after != before) {
-                note(objects_.find_object(type_, key)->place(), after);
+                note(objects_.find_object(type_, key)->index(), after);
                 if (after.deadline != before.deadline && objects_.deadlines().is_recording()) [[unlikely]] {
                     record_deadline(key);
                 }
@@ -194,18 +194,18 @@ private:
     void record_deadline(std::string_view key);
 
     /// change() updates the counts itself. Other local changes are corrections of deadlines.
-    void changed_here(const phoenix::replication::stored_object& object) noexcept override {
+    void changed_locally(const phoenix::replication::stored_object& object) noexcept override {
         if (is_time_provisional()) [[unlikely]] {
-            changed_elsewhere(object);
+            changed_remotely(object);
         }
     }
 
-    void changed_elsewhere(const phoenix::replication::stored_object& object) noexcept override;
+    void changed_remotely(const phoenix::replication::stored_object& object) noexcept override;
     void erasing(const phoenix::replication::stored_object& object) noexcept override;
     /// Brings the counts up to date after a change of this object.
     void note_object(const phoenix::replication::stored_object& object);
     [[nodiscard]] const redis_value* value_of(const phoenix::replication::stored_object& object) const;
-    void note(std::size_t place, const summary& now);
+    void note(std::size_t index, const summary& now);
     void count(std::size_t before, std::size_t now);
     /// Removes expired keys from the counts. Checks no more than `most` keys, and returns how many it checked.
     std::size_t hide_expired(std::size_t most);

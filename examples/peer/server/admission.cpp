@@ -71,7 +71,7 @@ std::string admission::try_to_admit(const net::endpoint& address, net::loop& her
         ++protected_refusals_;
         return "-" + std::string(protected_mode_error) + "\r\n";
     }
-    if (run_.clients().size() >= clients_max_ && !strangers_.evict_for(client_source(address), here.now())) {
+    if (run_.clients().size() >= clients_max_ && !unauthenticated_.evict_for(client_source(address), here.now())) {
         here.log(net::log_level::warning, "resp.server", "too_many_clients",
                  "refused a client: there are " + std::to_string(clients_max_) + " already");
         ++refused_clients_;

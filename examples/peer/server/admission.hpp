@@ -44,7 +44,7 @@ public:
                                                                 const net::tls_context* tls);
 
     /// An admitted client must have a seat here until its first login.
-    [[nodiscard]] waiting_room& strangers() noexcept { return strangers_; }
+    [[nodiscard]] waiting_room& strangers() noexcept { return unauthenticated_; }
 
     /// Logs and counts an error of net::tls_category().
     void report_tls_failure(const std::system_error& failure, const net::endpoint& address, net::loop& here);
@@ -66,7 +66,7 @@ private:
     const std::size_t clients_max_;
     const std::size_t handshakes_max_;
     waiting_room handshakes_{grace};
-    waiting_room strangers_{grace};
+    waiting_room unauthenticated_{grace};
     net::semaphore lingering_{lingering_max};
     /// The number of clients that were refused because of `clients_max_`.
     std::uint64_t refused_clients_ = 0;

@@ -9,22 +9,22 @@ namespace resp {
 
 client_ports::client_ports(port_options options) : options_(std::move(options)) {
     if (!options_.tls.empty()) {
-        net::tls_options how = options_.handshakes;
+        net::tls_options settings = options_.handshakes;
         // A resumed session lacks the client's chain, so its certificate could not be verified again.
-        how.resumes_sessions = how.client_certificates == net::tls_client_certificates::ignored;
-        context_.emplace(options_.credentials, how);
+        settings.resumes_sessions = settings.client_certificates == net::tls_client_certificates::ignored;
+        context_.emplace(options_.credentials, settings);
     }
 }
 
-void client_ports::open(net::loop& here, const net::listener_options& how) {
+void client_ports::open(net::loop& here, const net::listener_options& options) {
     while (secure_.size() < options_.tls.size()) {
-        secure_.emplace_back(here, options_.tls[secure_.size()], how);
+        secure_.emplace_back(here, options_.tls[secure_.size()], options);
     }
     while (plain_.size() < options_.plain.size()) {
-        plain_.emplace_back(here, options_.plain[plain_.size()], how);
+        plain_.emplace_back(here, options_.plain[plain_.size()], options);
     }
     if (options_.unix_socket && plain_.size() == options_.plain.size()) {
-        net::listener_options local = how;
+        net::listener_options local = options;
         local.unlink_existing = true;
         local.permissions = options_.unix_permissions;
         plain_.emplace_back(here, *options_.unix_socket, local);

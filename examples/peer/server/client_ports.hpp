@@ -1,7 +1,7 @@
 // The listeners at which clients connect: plain ports, TLS ports and a Unix socket.
 //
 //   client_ports ports(options);
-//   co_await net::until_free([&] { ports.open(here, how); });
+//   co_await net::until_free([&] { ports.open(here, options); });
 //   co_await serve_clients(ports.plain(), run, self, {}, nullptr, ports.secure());
 #pragma once
 
@@ -50,7 +50,7 @@ public:
 
     /// Opens the listeners that are not open yet. Replaces a Unix socket at which nobody listens. Throws like the
     /// constructor of net::listener.
-    void open(net::loop& here, const net::listener_options& how);
+    void open(net::loop& here, const net::listener_options& options);
 
     /// Closes all listeners, and removes the Unix socket.
     void close() noexcept;

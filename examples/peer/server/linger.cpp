@@ -29,13 +29,13 @@ net::task<std::optional<std::size_t>> discard_some(client_stream& peer, net::nan
 
 } // namespace
 
-net::task<bool> discard_input(client_stream& peer, linger how, const std::uint64_t& sent_bytes) {
+net::task<bool> discard_input(client_stream& peer, linger setting, const std::uint64_t& sent_bytes) {
     net::loop& here = co_await net::this_loop();
     net::monotonic_time began = here.now();
     std::uint64_t sent_before = sent_bytes;
     std::size_t discarded = 0;
-    while (discarded < how.bytes && here.now() - began < how.total) {
-        const auto input = co_await discard_some(peer, how.silence);
+    while (discarded < setting.bytes && here.now() - began < setting.total) {
+        const auto input = co_await discard_some(peer, setting.silence);
         if (!input) {
             co_return true;
         }

@@ -31,7 +31,7 @@ void reply_backlog::unmap::operator()(char* block) const noexcept {
 void reply_backlog::leave_pool() noexcept {
     if (backlog_pool* const left = std::exchange(pool_, nullptr)) {
         left->bytes_ -= bytes_;
-        left->all_.erase(place_);
+        left->all_.erase(index_);
     }
 }
 

@@ -58,7 +58,7 @@ private:
 class reply_backlog {
 public:
     reply_backlog(backlog_pool& pool, std::size_t bytes_max)
-        : pool_(&pool), bytes_max_(bytes_max), place_(pool.all_.insert(pool.all_.end(), this)) {}
+        : pool_(&pool), bytes_max_(bytes_max), index_(pool.all_.insert(pool.all_.end(), this)) {}
 
     reply_backlog(const reply_backlog&) = delete;
     reply_backlog& operator=(const reply_backlog&) = delete;
@@ -111,7 +111,7 @@ private:
 
     backlog_pool* pool_;
     const std::size_t bytes_max_;
-    const std::list<reply_backlog*>::iterator place_;
+    const std::list<reply_backlog*>::iterator index_;
     std::size_t bytes_ = 0;
     std::deque<std::unique_ptr<char, unmap>> blocks_;
     /// Position of the first byte in the first block.

@@ -82,7 +82,7 @@ struct service {
     executor& run;
     replication::node& self;
     /// Null if this server does not support keys that begin with "raft:".
-    agreement* agreed;
+    raft_frontend* agreed;
     const server_options& options;
     /// Until this time, a request that arrives during loading waits, instead of being refused.
     net::monotonic_time opening_until;
@@ -481,7 +481,7 @@ net::task<> connection::answer_sync(std::uint64_t peer) {
     if (result) {
         reply_.integer(static_cast<std::int64_t>(result.transfer.objects));
     } else {
-        reply_.error("ERR " + replication::to_text(result));
+        reply_.error("ERR " + replication::to_string(result));
     }
 }
 
@@ -525,8 +525,8 @@ net::task<> connection::watch_presence() {
 net::task<bool> connection::wait_for_copies(const outcome& asked) {
     replication::node& self = all_.self;
     const bool is_durable = asked.what == outcome::kind::wait_durable;
-    const replication::level joined = replication::level::others(asked.nodes);
-    const replication::level wanted = is_durable ? joined.durable() : joined;
+    const replication::consistency_level joined = replication::consistency_level::others(asked.nodes);
+    const replication::consistency_level wanted = is_durable ? joined.durable() : joined;
     // Every member has all writes of a client that has made none. As in Redis, the peers that are gone do not count.
     const bool counts_peers = asked.mark.origin.node == 0 && !is_durable;
     std::size_t copies = 0;
@@ -833,7 +833,7 @@ net::listener_options client_listener_options(std::chrono::seconds keepalive) {
 }
 
 net::task<> serve_clients(std::span<net::listener> doors, executor& run, replication::node& self,
-                          server_options options, agreement* agreed, tls_doors secure) {
+                          server_options options, raft_frontend* agreed, tls_doors secure) {
     net::loop& here = co_await net::this_loop();
     service all{run,
                 self,

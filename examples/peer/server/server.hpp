@@ -68,6 +68,6 @@ struct tls_doors {
 /// is null, requests on keys that begin with "raft:" are refused.
 [[nodiscard]] net::task<> serve_clients(std::span<net::listener> doors, executor& run,
                                         replication::node& self, server_options options,
-                                        agreement* agreed = nullptr, tls_doors secure = {});
+                                        raft_frontend* agreed = nullptr, tls_doors secure = {});
 
 } // namespace resp

@@ -22,7 +22,7 @@ namespace json = boost::json;
 
 // --- Input ---
 
-std::string to_text(const json::value& value) {
+std::string to_string(const json::value& value) {
     if (value.is_string()) {
         return std::string(value.get_string());
     }
@@ -52,13 +52,13 @@ void add_total_cpu(run& read) {
 }
 
 run read_run(const json::object& document, const std::string& source) {
-    run read{source, to_text(document.at("started")), {}};
-    const std::string workload = to_text(document.at("workload"));
-    const std::string loop = to_text(document.at("loop"));
+    run read{source, to_string(document.at("started")), {}};
+    const std::string workload = to_string(document.at("workload"));
+    const std::string loop = to_string(document.at("loop"));
     read.settings = {{"workload", workload}, {"loop", loop}};
     if (const json::value* const options = document.if_contains("options"); options && options->is_object()) {
         for (const auto& option : options->get_object()) {
-            read.settings.emplace_back(option.key(), to_text(option.value()));
+            read.settings.emplace_back(option.key(), to_string(option.value()));
         }
     }
     const std::string_view other_rate = workload == "stream" ? "messages_per_s" : "bits_per_s";
@@ -128,7 +128,7 @@ std::string summarize(const comparison& found) {
                 : "");
 }
 
-std::string_view to_text(const difference& found) {
+std::string_view to_string(const difference& found) {
     switch (found.about_b) {
     case verdict::worse:
         return found.what->worse;
@@ -149,7 +149,7 @@ json::object to_json(const comparison& found) {
                          {"median_a", each.median_a},
                          {"median_b", each.median_b},
                          {"ratio", each.ratio},
-                         {"verdict", to_text(each)}};
+                         {"verdict", to_string(each)}};
         if (each.about_b != verdict::too_few_runs) {
             row["ratio_min"] = each.ratio_min;
             row["ratio_max"] = each.ratio_max;
@@ -177,7 +177,7 @@ void print_table(const comparison& found, std::ostream& out) {
                 : with_decimals(each.ratio_min, digits) + " to " + with_decimals(each.ratio_max, digits);
         rows.push_back({std::string(each.what->name), with_unit(each.median_a, *each.what),
                         with_unit(each.median_b, *each.what), with_decimals(each.ratio, digits), range,
-                        std::string(to_text(each))});
+                        std::string(to_string(each))});
     }
     for (const row& cells : rows) {
         for (std::size_t column = 0; column + 1 < cells.size(); ++column) {

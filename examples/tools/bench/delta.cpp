@@ -174,7 +174,7 @@ private:
 net::task<> watch_values(net::scope& children, client_run* run, replication::node* self,
                          clock_difference* clocks, net::stream* server, watcher* seen) {
     const replication::subscription watching =
-        self->on_change_elsewhere([seen](const replication::change& change) { seen->see(change); });
+        self->on_remote_change([seen](const replication::change& change) { seen->see(change); });
     children.spawn(self->run());
     children.spawn(clocks->keep_measuring());
     children.spawn(seen->report());
@@ -210,13 +210,13 @@ public:
     }
 
     [[nodiscard]] net::task<> answer(server_run* run) override {
-        replication::node_options how = server_node(*run);
+        replication::node_options options = server_node(*run);
         if (!run->wanted.is_open_loop()) {
             // Each writer waits until its last write is visible. With a minimum interval between batches, the benchmark
             // would measure only that interval.
-            how.delta.batch_interval_min = {};
+            options.delta.batch_interval_min = {};
         }
-        replication::node self(run->here, node_types(), how);
+        replication::node self(run->here, node_types(), options);
         const link_bytes counted(run->seen, self);
         co_await net::with_scope(&write_values, run, &self);
     }

@@ -20,7 +20,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr replication::level both_disks = replication::level::nodes(2).durable();
+constexpr replication::consistency_level both_disks = replication::consistency_level::nodes(2).durable();
 constexpr net::nanoseconds patience = 1min;
 
 [[nodiscard]] replication::type_registry durable_types() {
@@ -29,9 +29,9 @@ constexpr net::nanoseconds patience = 1min;
     return made;
 }
 
-[[nodiscard]] replication::node_options keep_in(const data_folder& data, replication::node_options how) {
-    how.directory = data.path();
-    return how;
+[[nodiscard]] replication::node_options keep_in(const data_folder& data, replication::node_options options) {
+    options.directory = data.path();
+    return options;
 }
 
 net::task<> write_durably(client_run* run, replication::node* self, std::uint64_t number) {
@@ -50,7 +50,7 @@ net::task<> write_durably(client_run* run, replication::node* self, std::uint64_
         };
         const replication::acknowledgements on_disk = co_await object.change(set, both_disks, patience);
         if (!on_disk) {
-            throw std::runtime_error("a write did not reach both disks: " + to_text(on_disk));
+            throw std::runtime_error("a write did not reach both disks: " + to_string(on_disk));
         }
         run->seen.took(run->now() - due);
         run->seen.completed(1);

@@ -45,9 +45,9 @@ void for_moved(const plan& wanted, std::uint64_t round, Use&& use) {
     }
 }
 
-[[nodiscard]] replication::node_options without_regular_repairs(replication::node_options how) {
-    how.repair.interval = {};
-    return how;
+[[nodiscard]] replication::node_options without_regular_repairs(replication::node_options options) {
+    options.repair.interval = {};
+    return options;
 }
 
 // --- The server
@@ -75,7 +75,7 @@ net::task<> serve_requests(net::scope& children, server_run* run, replication::n
         } else {
             const replication::write_mark all = self->mark();
             [[maybe_unused]] const auto sent =
-                co_await self->until_acknowledged(all, replication::level::others(1), 1h);
+                co_await self->until_acknowledged(all, replication::consistency_level::others(1), 1h);
         }
         co_await client->write(bytes);
     }

@@ -75,10 +75,10 @@ public:
     }
 
     [[nodiscard]] net::task<> answer(server_run* run) override {
-        replication::node_options how = server_node(*run);
+        replication::node_options options = server_node(*run);
         // Forces a state transfer to every new node. A large buffer would let the first node catch up without one.
-        how.delta.buffer_bytes_max = how.delta.frames.frame_bytes_max;
-        replication::node self(run->here, node_types(), how);
+        options.delta.buffer_bytes_max = options.delta.frames.frame_bytes_max;
+        replication::node self(run->here, node_types(), options);
         const link_bytes counted(run->seen, self);
         co_await net::with_scope(&offer_objects, run, &self);
     }

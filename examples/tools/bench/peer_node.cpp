@@ -22,23 +22,23 @@ namespace {
 
 replication::node_options node_with(std::uint64_t id, std::string secret, const plan& wanted,
                                     const net::tls_credentials& credentials) {
-    replication::node_options how;
-    how.id = id;
-    how.cluster = "phoenix-bench";
-    how.secret = std::move(secret);
+    replication::node_options options;
+    options.id = id;
+    options.cluster = "phoenix-bench";
+    options.secret = std::move(secret);
     // The output states the protection, so the link must not fall back to a weaker one.
-    how.security.frames = wanted.links.authenticates_frames ? replication::frame_authentication::required
+    options.security.frames = wanted.links.authenticates_frames ? replication::frame_authentication::required
                                                             : replication::frame_authentication::off;
     if (wanted.links.uses_tls) {
-        how.security.tls = replication::tls_mode::required;
-        how.security.credentials = credentials;
+        options.security.tls = replication::tls_mode::required;
+        options.security.credentials = credentials;
     }
-    how.session.compression =
-        replication::link_compression_of(wanted.links.compression).value_or(how.session.compression);
-    how.software = "phoenix-bench " PHOENIX_VERSION_STRING;
+    options.session.compression =
+        replication::link_compression_of(wanted.links.compression).value_or(options.session.compression);
+    options.software = "phoenix-bench " PHOENIX_VERSION_STRING;
     // The data is not needed after the test, so the node does not wait for a peer to take it over.
-    how.life.handover_max = std::chrono::milliseconds(1);
-    return how;
+    options.life.handover_max = std::chrono::milliseconds(1);
+    return options;
 }
 
 } // namespace
@@ -50,19 +50,19 @@ replication::type_registry node_types() {
 }
 
 replication::node_options server_node(const server_run& run) {
-    replication::node_options how = node_with(1, run.secret, run.wanted, run.credentials);
-    how.listen = run.listens.with_port(static_cast<std::uint16_t>(run.listens.port() + 1));
-    return how;
+    replication::node_options options = node_with(1, run.secret, run.wanted, run.credentials);
+    options.listen = run.listens.with_port(static_cast<std::uint16_t>(run.listens.port() + 1));
+    return options;
 }
 
 replication::node_options client_node(const client_run& run) {
     const auto& server = dynamic_cast<const controlled_server&>(run.server);
-    replication::node_options how =
+    replication::node_options options =
         node_with(2, boost::json::value_to<std::string>(server.hello().at("connection")), run.wanted,
                   run.wanted.credentials);
     const net::endpoint control = server.peer();
-    how.peers = {control.with_port(static_cast<std::uint16_t>(control.port() + 1)).to_string()};
-    return how;
+    options.peers = {control.with_port(static_cast<std::uint16_t>(control.port() + 1)).to_string()};
+    return options;
 }
 
 net::task<> create_objects(const server_run* run, replication::node* self) {

@@ -49,10 +49,10 @@ net::task<> serve_tests(const command* wanted) {
     net::loop& here = co_await net::this_loop();
     const net::endpoint address = net::endpoint::parse(with_port(wanted->host, wanted->port));
     std::optional<net::listener> door;
-    net::listener_options how;
-    how.accepted = connection_options();
+    net::listener_options options;
+    options.accepted = connection_options();
     const auto open = [&] {
-        door.emplace(here, address, how);
+        door.emplace(here, address, options);
     };
     try {
         co_await net::until_free(open);
@@ -151,11 +151,11 @@ int run_program(const command& wanted) {
     // By default, the kernel delays timers by up to 50 us. That would delay messages that are sent at a fixed rate.
     ::prctl(PR_SET_TIMERSLACK, 1);
     (void)std::signal(SIGPIPE, SIG_IGN);
-    net::loop_options how;
-    how.driver = wanted.driver;
+    net::loop_options options;
+    options.driver = wanted.driver;
     // A node logs a warning if it stops before its peers have its data. This is normal at the end of a test.
-    how.log.level = net::log_level::error;
-    net::loop here(how);
+    options.log.level = net::log_level::error;
+    net::loop here(options);
     if (wanted.what == action::measure) {
         run_client(here, wanted);
         return 0;

@@ -35,9 +35,9 @@ class empty_state final : public raft::state_machine {
 /// One side's member of the group.
 class member {
 public:
-    member(net::loop& here, const replication::node_options& how)
-        : data_(here), service_(here, how.id, options(data_)), group_(service_.open("bench", state_)),
-          self_(here, {}, how) {
+    member(net::loop& here, const replication::node_options& settings)
+        : data_(here), service_(here, settings.id, options(data_)), group_(service_.open("bench", state_)),
+          self_(here, {}, settings) {
         self_.add(service_);
     }
 
@@ -53,9 +53,9 @@ public:
 
 private:
     [[nodiscard]] static raft::service_options options(const data_folder& data) {
-        raft::service_options how;
-        how.directory = data.path();
-        return how;
+        raft::service_options settings;
+        settings.directory = data.path();
+        return settings;
     }
 
     const data_folder data_;

@@ -16,12 +16,12 @@ namespace {
 /// get 0. In trials on a busy machine, with ten runs of 0.3 s on each side, these scores detected a 10 % slowdown 85 %
 /// of the time. Wilcoxon's equally spaced scores detected it only 37 % of the time. A paired test, with runs paired by
 /// start time, reported false differences when the machine switched between two speeds.
-std::vector<int> scores_of_places(std::size_t places) {
+std::vector<int> scores_of_places(std::size_t indices) {
     constexpr double highest = 100;
     constexpr double share = 0.7;
     std::vector<int> scores;
-    for (std::size_t place = 0; place < places; ++place) {
-        const double rest = 1 - static_cast<double>(place) / (share * static_cast<double>(places));
+    for (std::size_t index = 0; index < indices; ++index) {
+        const double rest = 1 - static_cast<double>(index) / (share * static_cast<double>(indices));
         scores.push_back(rest > 0 ? static_cast<int>(std::lround(highest * rest * rest)) : 0);
     }
     return scores;
@@ -88,11 +88,11 @@ ratio_range rank_test::estimate(std::span<const double> a, std::span<const doubl
     // Divides B's costs by `ratio`, and returns the sum of B's scores. In a tie, B's run ranks first.
     const auto sum_beyond = [&](double ratio) {
         int sum = 0;
-        for (std::size_t place = 0; place < sorted_b.size(); ++place) {
+        for (std::size_t index = 0; index < sorted_b.size(); ++index) {
             const auto is_before = [&](double cost_a) {
-                return sorted_b[place] / cost_a > ratio;
+                return sorted_b[index] / cost_a > ratio;
             };
-            sum += scores_[place + static_cast<std::size_t>(std::ranges::count_if(a, is_before))];
+            sum += scores_[index + static_cast<std::size_t>(std::ranges::count_if(a, is_before))];
         }
         return sum;
     };
@@ -107,9 +107,9 @@ ratio_range rank_test::estimate(std::span<const double> a, std::span<const doubl
     // estimate is the ratio for which sum_beyond() returns that sum. If a whole range of ratios gives that sum, the
     // estimate is the geometric mean of the range's ends.
     const std::size_t expected_times_places = static_cast<std::size_t>(sum_of(scores_)) * b.size();
-    const std::size_t places = scores_.size();
-    const double from = first_with((expected_times_places + places - 1) / places);
-    const double to = first_with(expected_times_places / places + 1);
+    const std::size_t indices = scores_.size();
+    const double from = first_with((expected_times_places + indices - 1) / indices);
+    const double to = first_with(expected_times_places / indices + 1);
     ratio_range found{std::sqrt(from * to), 0, std::numeric_limits<double>::infinity()};
     if (has_enough_runs_) {
         found.min = first_with(static_cast<std::size_t>(low_));

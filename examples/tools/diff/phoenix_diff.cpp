@@ -165,7 +165,7 @@ void print(const replication::comparison& all, const replication::differing_obje
 }
 
 /// Tries all addresses of a host.
-net::task<> connect(replication::visitor* to, std::string name) {
+net::task<> connect(replication::admin_client* to, std::string name) {
     std::string failure;
     const std::vector<net::endpoint> found = co_await net::resolve_address(name);
     for (const net::endpoint& each : found) {
@@ -180,20 +180,20 @@ net::task<> connect(replication::visitor* to, std::string name) {
                              " (expected the address at which a node listens for other nodes)");
 }
 
-net::task<> compare(net::loop& here, diff_options how, exit_code* code) {
+net::task<> compare(net::loop& here, diff_options options, exit_code* code) {
     const std::string secret =
-        how.secret_file.empty() ? "" : resp::read_secrets("--secret-file", how.secret_file).front();
-    const replication::visitor_options access{
-        .cluster = how.cluster, .secret = secret, .security = how.security};
-    replication::visitor first(here, access);
-    replication::visitor second(here, access);
-    co_await connect(&first, how.nodes[0]);
-    co_await connect(&second, how.nodes[1]);
+        options.secret_file.empty() ? "" : resp::read_secrets("--secret-file", options.secret_file).front();
+    const replication::admin_options access{
+        .cluster = options.cluster, .secret = secret, .security = options.security};
+    replication::admin_client first(here, access);
+    replication::admin_client second(here, access);
+    co_await connect(&first, options.nodes[0]);
+    co_await connect(&second, options.nodes[1]);
     replication::type_registry types;
     resp::add_redis_value(types);
     const replication::comparison found = co_await replication::compare_nodes(&first, &second, &types);
     for (const replication::differing_object& each : found.differing) {
-        print(found, each, how.explains);
+        print(found, each, options.explains);
     }
     for (const replication::compared_node* const each : {&found.first, &found.second}) {
         std::cout << "Merkle root of " << name_of(*each) << ": " << replication::to_hex(each->root) << '\n';
@@ -208,23 +208,23 @@ net::task<> compare(net::loop& here, diff_options how, exit_code* code) {
 } // namespace
 
 int main(int argc, char** argv) {
-    diff_options how;
+    diff_options options;
     CLI::App app("phoenix-diff: lists the keys in which two running nodes differ.\n"
                  "Exits with 0 if there are none, with 1 if there are some, and with 2 after an error.");
     app.set_version_flag("--version", "phoenix-diff " PHOENIX_VERSION_STRING);
-    app.add_option("NODES", how.nodes, "HOST:PORT at which each of the two nodes listens for peers")
+    app.add_option("NODES", options.nodes, "HOST:PORT at which each of the two nodes listens for peers")
         ->required()
         ->expected(2);
-    app.add_option("--cluster", how.cluster, "The cluster's name")->required();
-    app.add_option("--secret-file", how.secret_file, "A file whose first line is the secret of the cluster");
+    app.add_option("--cluster", options.cluster, "The cluster's name")->required();
+    app.add_option("--secret-file", options.secret_file, "A file whose first line is the secret of the cluster");
     resp::link_flags links(app, "--node", "a certificate with the URI phoenix://CLUSTER/visitor");
-    app.add_flag("--explain", how.explains, "Print the reason for each difference, and both values");
+    app.add_flag("--explain", options.explains, "Print the reason for each difference, and both values");
     exit_code code = failed;
     try {
         resp::parse_command_line(app, argc, argv);
-        how.security = links.read(!how.secret_file.empty(), "--secret-file");
+        options.security = links.read(!options.secret_file.empty(), "--secret-file");
         net::loop here({.log = {.level = net::log_level::off}});
-        here.run(compare(here, how, &code));
+        here.run(compare(here, options, &code));
     } catch (const CLI::ParseError& e) {
         return app.exit(e) == 0 ? equal : failed;
     } catch (const std::exception& e) {

@@ -80,7 +80,7 @@ struct peer {
     peer(std::string its_address, const reply& status)
         : address(std::move(its_address)), id{status["node"].text, status["disk"].text},
           role(status["role"].text), failure(status["failure"].text), alarm(status["alarm"].text),
-          leader(status["leader"].text), term(status["term"].text), founding(status["founding"].text),
+          leader(status["leader"].text), term(status["term"].text), cluster_id(status["founding"].text),
           last(std::stoull(status["last_term"].text), std::stoull(status["last_entry"].text)),
           voters(members_of(status["voters"])), old_voters(members_of(status["old_voters"])),
           learners(members_of(status["learners"])) {}
@@ -103,7 +103,7 @@ struct peer {
     std::string leader;
     std::string term;
     /// The id of the group. A recovery (`phoenix-raft recover`) changes it.
-    std::string founding;
+    std::string cluster_id;
     /// The term and the index of the last entry. The peer with the highest pair has the most recent log.
     std::pair<std::uint64_t, std::uint64_t> last;
     std::vector<member> voters;
@@ -222,7 +222,7 @@ const peer& choose_survivor(const survey& found) {
             "), so the group needs no recovery. If it has no leader, check the links between the peers");
     }
     for (const peer& each : found.peers) {
-        if (each.is_listed(false) && each.founding != best->founding) {
+        if (each.is_listed(false) && each.cluster_id != best->cluster_id) {
             throw refusal(each.name() + " and " + best->name() +
                           " belong to different groups: list the peers of only one");
         }

@@ -41,8 +41,8 @@ struct poll_failure {
 class host_watcher {
 public:
     /// `peers` must outlive the watcher.
-    host_watcher(std::string address, const watch_options& how, const resp_client::connector& peers)
-        : address_(std::move(address)), options_(how), peers_(&peers) {}
+    host_watcher(std::string address, const watch_options& options, const resp_client::connector& peers)
+        : address_(std::move(address)), options_(options), peers_(&peers) {}
 
     /// Polls until it is cancelled.
     [[nodiscard]] phoenix::net::task<> run();

@@ -93,9 +93,9 @@ struct top_options {
 }
 
 /// Prints the view at each interval. The first view waits for two samples of each host, so that it can show rates.
-net::task<> print_views(const std::vector<host_watcher>* hosts, const top_options* how) {
+net::task<> print_views(const std::vector<host_watcher>* hosts, const top_options* options) {
     while (!std::ranges::all_of(*hosts, &host_watcher::is_settled)) {
-        co_await net::sleep_for(std::min(frame_interval, how->watch.interval) / 2);
+        co_await net::sleep_for(std::min(frame_interval, options->watch.interval) / 2);
     }
     for (std::uint64_t printed = 1;; ++printed) {
         for (const line& each : view_of(*hosts, std::numeric_limits<std::size_t>::max())) {
@@ -105,21 +105,21 @@ net::task<> print_views(const std::vector<host_watcher>* hosts, const top_option
         if (!std::cout) {
             throw std::runtime_error("cannot write to standard output");
         }
-        if (printed == how->iterations) {
+        if (printed == options->iterations) {
             co_return;
         }
-        co_await net::sleep_for(how->watch.interval);
+        co_await net::sleep_for(options->watch.interval);
     }
 }
 
 /// Updates the terminal until the user quits. Returns true if --iterations ended the updates instead.
-net::task<bool> show_views(const std::vector<host_watcher>* hosts, const top_options* how) {
+net::task<bool> show_views(const std::vector<host_watcher>* hosts, const top_options* options) {
     net::loop& here = co_await net::this_loop();
     screen terminal;
     const net::monotonic_time began = here.now();
     while (terminal.handle_input()) {
         terminal.draw(view_of(*hosts, terminal.width()));
-        if (how->iterations != 0 && (here.now() - began) / how->watch.interval >= how->iterations) {
+        if (options->iterations != 0 && (here.now() - began) / options->watch.interval >= options->iterations) {
             co_return true;
         }
         co_await net::sleep_for(frame_interval);
@@ -127,16 +127,16 @@ net::task<bool> show_views(const std::vector<host_watcher>* hosts, const top_opt
     co_return false;
 }
 
-net::task<> watch(net::scope& children, std::vector<host_watcher>* hosts, const top_options* how,
+net::task<> watch(net::scope& children, std::vector<host_watcher>* hosts, const top_options* options,
                   exit_code* result) {
     for (host_watcher& each : *hosts) {
         children.spawn(each.run());
     }
     bool is_complete = true;
-    if (how->is_batch) {
-        co_await print_views(hosts, how);
+    if (options->is_batch) {
+        co_await print_views(hosts, options);
     } else {
-        is_complete = co_await show_views(hosts, how);
+        is_complete = co_await show_views(hosts, options);
     }
     if (is_complete && std::ranges::any_of(*hosts, [](const host_watcher& each) { return !each.latest(); })) {
         *result = host_failed;
@@ -146,25 +146,25 @@ net::task<> watch(net::scope& children, std::vector<host_watcher>* hosts, const 
 } // namespace
 
 int main(int count, char** values) try {
-    top_options how;
-    if (const std::optional<int> code = parse_options(count, values, how)) {
+    top_options options;
+    if (const std::optional<int> code = parse_options(count, values, options)) {
         return *code;
     }
     // Log lines would garble the screen.
     net::loop here({.log = {.level = net::log_level::off}});
-    const resp_client::connector peers = here.run(resp_client::connector::make(how.login));
+    const resp_client::connector peers = here.run(resp_client::connector::make(options.login));
     std::vector<host_watcher> hosts;
-    hosts.reserve(how.hosts.size());
-    for (const std::string& each : how.hosts) {
-        hosts.emplace_back(each, how.watch, peers);
+    hosts.reserve(options.hosts.size());
+    for (const std::string& each : options.hosts) {
+        hosts.emplace_back(each, options.watch, peers);
     }
     exit_code result = succeeded;
-    if (how.is_batch) {
+    if (options.is_batch) {
         // Signals keep their default action, so they end the program even while a full pipe blocks its output.
-        here.run(net::with_scope(&watch, &hosts, &how, &result));
+        here.run(net::with_scope(&watch, &hosts, &options, &result));
     } else {
         here.run(net::when_any(net::until_signal({SIGINT, SIGTERM, SIGHUP}),
-                               net::with_scope(&watch, &hosts, &how, &result)));
+                               net::with_scope(&watch, &hosts, &options, &result)));
     }
     return result;
 } catch (const std::exception& e) {

@@ -15,12 +15,12 @@ connection_end::connection_end(sim_driver& owner, const endpoint& local, const e
                                const stream_options& options) noexcept
     : local(local), remote(remote), owner_(owner),
       holds_(options.receive_buffer_bytes != 0 ? 2 * options.receive_buffer_bytes
-                                               : owner.around().how().connection_bytes),
+                                               : owner.around().options().connection_bytes),
       options_(options) {}
 
 nanoseconds connection_end::send_timeout() const noexcept {
     return options_.user_timeout.count() != 0 ? nanoseconds(options_.user_timeout)
-                                              : owner_.around().how().retransmit_timeout;
+                                              : owner_.around().options().retransmit_timeout;
 }
 
 void connection_end::join(connection_end& asking, connection_end& accepting) {
@@ -70,22 +70,22 @@ void connection_end::probe_after(nanoseconds time) {
 
 void connection_end::probe() {
     const nanoseconds silent = owner_.around().now() - heard_;
-    const keepalive_options& how = *options_.keepalive;
+    const keepalive_options& options = *options_.keepalive;
     if (out_->is_standing_still()) {
         // The kernel is retransmitting unacknowledged data, and these retransmissions serve as probes.
-        return probe_after(how.idle);
+        return probe_after(options.idle);
     }
-    if (silent < how.idle) {
-        return probe_after(how.idle - silent);
+    if (silent < options.idle) {
+        return probe_after(options.idle - silent);
     }
     const bool is_over = options_.user_timeout.count() != 0 ? probes_ > 0 && silent >= options_.user_timeout
-                                                            : probes_ >= how.count;
+                                                            : probes_ >= options.count;
     if (is_over) {
         return fail(-ETIMEDOUT);
     }
     if (!out_->is_answered()) {
         ++probes_;
-        return probe_after(how.interval);
+        return probe_after(options.interval);
     }
     if (is_forgotten()) {
         return fail(-ECONNRESET);

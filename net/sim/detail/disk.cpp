@@ -18,14 +18,14 @@ bool is_too_far(std::uint64_t offset, std::uint64_t bytes) {
 
 } // namespace
 
-disk::disk(std::uint64_t seed, const disk_plan& how) : random_(seed) {
-    behave(how);
+disk::disk(std::uint64_t seed, const disk_plan& options) : random_(seed) {
+    behave(options);
 }
 
-void disk::behave(const disk_plan& how) {
-    how.validate();
-    plan_ = how;
-    room_->all = (how.capacity_bytes + sector_bytes - 1) / sector_bytes;
+void disk::behave(const disk_plan& options) {
+    options.validate();
+    plan_ = options;
+    room_->all = (options.capacity_bytes + sector_bytes - 1) / sector_bytes;
 }
 
 void disk::calm() noexcept {
@@ -93,7 +93,7 @@ int disk::open(std::string_view path, const file_options& options, descriptor& o
     if (const int refused = refuse_name(false); refused < 0) {
         return refused;
     }
-    disk_names::place where;
+    disk_names::position where;
     disk_entry there;
     int result = names_.locate(path, where);
     if (result == 0 && options.creation != file_creation::never && where.wants_directory &&

@@ -31,12 +31,12 @@ namespace phoenix::net::sim {
 class disk {
 public:
     /// Throws std::system_error(errc::invalid_options).
-    explicit disk(std::uint64_t seed, const disk_plan& how = {});
+    explicit disk(std::uint64_t seed, const disk_plan& options = {});
     disk(const disk&) = delete;
     disk& operator=(const disk&) = delete;
 
     /// Changes speed, capacity and faults, but keeps the content. Throws std::system_error(errc::invalid_options).
-    void behave(const disk_plan& how);
+    void behave(const disk_plan& options);
 
     /// Prevents further faults, and removes the capacity limit. Does not end a stall or repair damaged content.
     void calm() noexcept;

@@ -67,7 +67,7 @@ int disk_names::step(std::string_view name, std::vector<disk_directory*>& way) c
     return 0;
 }
 
-int disk_names::locate(std::string_view path, place& found) {
+int disk_names::locate(std::string_view path, position& found) {
     if (path.size() > path_bytes_max) {
         return -ENAMETOOLONG;
     }
@@ -98,7 +98,7 @@ int disk_names::locate(std::string_view path, place& found) {
     return 0;
 }
 
-int disk_names::look(const place& where, disk_entry& found) const {
+int disk_names::look(const position& where, disk_entry& found) const {
     if (where.name.empty()) {
         found = {.file = nullptr, .directory = &where.parent()};
         return 0;
@@ -115,7 +115,7 @@ int disk_names::look(const place& where, disk_entry& found) const {
 }
 
 int disk_names::find(std::string_view path, disk_entry& found) {
-    place where;
+    position where;
     const int result = locate(path, where);
     return result < 0 ? result : look(where, found);
 }
@@ -135,7 +135,7 @@ void disk_names::change(name_change what) {
     }
 }
 
-void disk_names::add_file(change_number number, const place& where, const std::shared_ptr<disk_file>& file) {
+void disk_names::add_file(change_number number, const position& where, const std::shared_ptr<disk_file>& file) {
     change({.number = number,
             .from = nullptr,
             .old_name = {},
@@ -145,7 +145,7 @@ void disk_names::add_file(change_number number, const place& where, const std::s
 }
 
 int disk_names::make_directory(change_number number, std::string_view path) {
-    place where;
+    position where;
     disk_entry there;
     const int result = locate(path, where);
     if (result < 0) {
@@ -164,7 +164,7 @@ int disk_names::make_directory(change_number number, std::string_view path) {
 }
 
 int disk_names::remove(change_number number, std::string_view path) {
-    place where;
+    position where;
     disk_entry there;
     int result = locate(path, where);
     if (result == 0) {
@@ -187,8 +187,8 @@ int disk_names::remove(change_number number, std::string_view path) {
 
 int disk_names::rename(change_number number, std::string_view from, std::string_view to) {
     // The checks have the same order as in Linux, so that the same error is returned if several apply.
-    place origin;
-    place goal;
+    position origin;
+    position goal;
     int result = locate(from, origin);
     if (result == 0) {
         result = locate(to, goal);

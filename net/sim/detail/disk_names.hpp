@@ -50,7 +50,7 @@ public:
     disk_names& operator=(const disk_names&) = delete;
 
     /// The place that a path refers to. The parent directory exists, but the entry itself may not.
-    struct place {
+    struct position {
         /// The directories from the root to the one that contains `name`.
         std::vector<disk_directory*> way;
         /// Empty if the path refers to the last directory of `way` itself, as "/" and "a/.." do.
@@ -61,12 +61,12 @@ public:
         [[nodiscard]] disk_directory& parent() const noexcept { return *way.back(); }
     };
 
-    [[nodiscard]] int locate(std::string_view path, place& found);
+    [[nodiscard]] int locate(std::string_view path, position& found);
     /// Returns -ENOENT if the place has no entry.
-    [[nodiscard]] int look(const place& where, disk_entry& found) const;
+    [[nodiscard]] int look(const position& where, disk_entry& found) const;
     [[nodiscard]] int find(std::string_view path, disk_entry& found);
 
-    void add_file(change_number change, const place& where, const std::shared_ptr<disk_file>& file);
+    void add_file(change_number change, const position& where, const std::shared_ptr<disk_file>& file);
     [[nodiscard]] int make_directory(change_number change, std::string_view path);
     [[nodiscard]] int remove(change_number change, std::string_view path);
     [[nodiscard]] int rename(change_number change, std::string_view from, std::string_view to);

@@ -11,18 +11,18 @@ namespace phoenix::net::sim {
 fault_injector::fault_injector(world& all, world_core& core)
     // Faults have their own generator, so that they do not affect other random draws.
     : all_(all), core_(core), random_(random_source::mix(core.seed() ^ 0x6661'756c'7473'0000U)) {
-    const fault_plan& how = core_.how().faults;
-    expect(how.partitions, &fault_injector::partition, 2);
-    expect(how.cuts, &fault_injector::cut, 2);
-    expect(how.one_way_cuts, &fault_injector::cut_one_way, 2);
-    expect(how.clogs, &fault_injector::clog, 2);
-    expect(how.resets, &fault_injector::reset);
-    expect(how.silences, &fault_injector::silence);
-    expect(how.kills, &fault_injector::kill);
-    expect(how.power_losses, &fault_injector::lose_power);
-    expect(how.pauses, &fault_injector::pause);
-    expect(how.slow_readers, &fault_injector::slow_reader);
-    expect(how.clock_jumps, &fault_injector::jump_clock);
+    const fault_plan& options = core_.options().faults;
+    expect(options.partitions, &fault_injector::partition, 2);
+    expect(options.cuts, &fault_injector::cut, 2);
+    expect(options.one_way_cuts, &fault_injector::cut_one_way, 2);
+    expect(options.clogs, &fault_injector::clog, 2);
+    expect(options.resets, &fault_injector::reset);
+    expect(options.silences, &fault_injector::silence);
+    expect(options.kills, &fault_injector::kill);
+    expect(options.power_losses, &fault_injector::lose_power);
+    expect(options.pauses, &fault_injector::pause);
+    expect(options.slow_readers, &fault_injector::slow_reader);
+    expect(options.clock_jumps, &fault_injector::jump_clock);
 }
 
 void fault_injector::expect(const fault_rate& rate, fault what, std::size_t nodes) {
@@ -74,11 +74,11 @@ nanoseconds fault_injector::draw_either_way(nanoseconds most) {
 }
 
 nanoseconds fault_injector::draw_clock_skew() {
-    return draw_either_way(core_.how().faults.clock_skew);
+    return draw_either_way(core_.options().faults.clock_skew);
 }
 
 std::int32_t fault_injector::draw_clock_drift() {
-    const std::int64_t most = core_.how().faults.clock_drift;
+    const std::int64_t most = core_.options().faults.clock_drift;
     return static_cast<std::int32_t>(most == 0 ? 0 : draw_either_way(nanoseconds(most)).count());
 }
 
@@ -161,7 +161,7 @@ std::function<void()> fault_injector::lose_power(nanoseconds) {
 
 std::function<void()> fault_injector::take_down(bool loses_power) {
     node& who = any_node();
-    if (down_ >= core_.how().faults.down_max || !who.is_up()) {
+    if (down_ >= core_.options().faults.down_max || !who.is_up()) {
         return {};
     }
     ++down_;
@@ -180,21 +180,21 @@ std::function<void()> fault_injector::slow_reader(nanoseconds lasts) {
     return hold_up(&machine::slow_reader, lasts);
 }
 
-std::function<void()> fault_injector::hold_up(spells machine::* how, nanoseconds lasts) {
+std::function<void()> fault_injector::hold_up(spells machine::* options, nanoseconds lasts) {
     const node& befallen = any_node();
     if (!befallen.is_up()) {
         return {};
     }
     const node_number who = befallen.number();
-    return [this, who, how, number = core_.begin_spell(who, how, lasts)] {
-        core_.end_spell(who, how, number);
+    return [this, who, options, number = core_.begin_spell(who, options, lasts)] {
+        core_.end_spell(who, options, number);
     };
 }
 
 std::function<void()> fault_injector::jump_clock(nanoseconds) {
     const node& who = any_node();
     nanoseconds& error = clock_errors_[who.number()];
-    const nanoseconds next = draw_either_way(core_.how().faults.clock_jump);
+    const nanoseconds next = draw_either_way(core_.options().faults.clock_jump);
     all_.jump_clock(who, next - error);
     error = next;
     return {};

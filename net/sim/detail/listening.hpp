@@ -15,15 +15,15 @@ class connection_end;
 
 class listening {
 public:
-    listening(const endpoint& local, const listener_options& options) noexcept : local(local), how(options) {}
+    listening(const endpoint& local, const listener_options& options) noexcept : local(local), settings(options) {}
 
     [[nodiscard]] bool is_full() const noexcept {
-        return arrived.size() >= static_cast<std::size_t>(how.backlog);
+        return arrived.size() >= static_cast<std::size_t>(options.backlog);
     }
 
     /// The port is 0 until one is assigned.
     endpoint local;
-    const listener_options how;
+    const listener_options options;
     /// Connections that were not accepted yet.
     std::deque<std::shared_ptr<connection_end>> arrived;
     accept_op* accepting = nullptr;

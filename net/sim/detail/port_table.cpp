@@ -14,7 +14,7 @@ constexpr std::uint16_t first_free = 32'768;
 constexpr std::uint16_t last_free = 60'999;
 
 bool hears_v4(const listening& who) noexcept {
-    return who.local.family() == address_family::v4 || (is_any(who.local) && !who.how.v6_only);
+    return who.local.family() == address_family::v4 || (is_any(who.local) && !who.options.v6_only);
 }
 
 /// True if both listeners could receive the same connection. Precondition: they have the same port.
@@ -44,7 +44,7 @@ int closeness(const listening& who, const endpoint& to) noexcept {
 bool port_table::is_free(node_number node, const listening& who, bool may_share) const {
     const auto found = listening_.find({node, who.local.port()});
     return found == listening_.end() || std::ranges::none_of(found->second, [&](const listening* other) {
-               const bool both_share = may_share && who.how.reuse_port && other->how.reuse_port;
+               const bool both_share = may_share && who.options.reuse_port && other->options.reuse_port;
                return !both_share && meet(who, *other);
            });
 }

@@ -31,13 +31,13 @@ public:
     [[nodiscard]] listening* listener_at(node_number node, const endpoint& to, const endpoint& from) const;
 
 private:
-    using place = std::pair<node_number, std::uint16_t>;
+    using position = std::pair<node_number, std::uint16_t>;
 
     [[nodiscard]] bool is_free(node_number node, const listening& who, bool may_share) const;
 
     const std::uint64_t seed_;
     /// The listeners of each port, in order of registration.
-    std::map<place, std::vector<listening*>> listening_;
+    std::map<position, std::vector<listening*>> listening_;
     /// The port assigned last, on each machine.
     std::map<node_number, std::uint16_t> last_;
 };

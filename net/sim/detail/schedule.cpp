@@ -9,14 +9,14 @@ bool schedule::is_later(const event& a, const event& b) noexcept {
     return std::tie(a.when, a.tie, a.number) > std::tie(b.when, b.tie, b.number);
 }
 
-std::size_t schedule::free_place() {
-    if (free_places_.empty()) {
+std::size_t schedule::free_index() {
+    if (free_indices_.empty()) {
         calls_.emplace_back();
         return calls_.size() - 1;
     }
-    const std::size_t place = free_places_.back();
-    free_places_.pop_back();
-    return place;
+    const std::size_t position = free_indices_.back();
+    free_indices_.pop_back();
+    return position;
 }
 
 void schedule::push(const event& added) {
@@ -26,11 +26,11 @@ void schedule::push(const event& added) {
 
 void schedule::run_next() {
     std::ranges::pop_heap(events_, &is_later);
-    const std::size_t place = events_.back().place;
+    const std::size_t position = events_.back().position;
     events_.pop_back();
     // deferred_call moves the function out before running it, so the slot is free for events added during the call.
-    free_places_.push_back(place);
-    calls_[place]();
+    free_indices_.push_back(position);
+    calls_[position]();
 }
 
 } // namespace phoenix::net::sim

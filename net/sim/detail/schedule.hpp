@@ -25,9 +25,9 @@ public:
 
     template <class F>
     void add(monotonic_time when, F what) {
-        const std::size_t place = free_place();
-        calls_[place].emplace(detail::make_deferrable(std::move(what)));
-        push({when, ties_.next(), added_++, place});
+        const std::size_t position = free_index();
+        calls_[position].emplace(detail::make_deferrable(std::move(what)));
+        push({when, ties_.next(), added_++, position});
     }
 
     /// Removes the next event and runs it. Precondition: not empty.
@@ -39,18 +39,18 @@ private:
         std::uint64_t tie;
         std::uint64_t number;
         /// Index in `calls_`.
-        std::size_t place;
+        std::size_t position;
     };
 
     [[nodiscard]] static bool is_later(const event& a, const event& b) noexcept;
 
-    [[nodiscard]] std::size_t free_place();
+    [[nodiscard]] std::size_t free_index();
     void push(const event& added);
 
     std::vector<event> events_;
     /// The functions of the events. They never move; the heap `events_` holds only their indices.
     std::deque<detail::deferred_call> calls_;
-    std::vector<std::size_t> free_places_;
+    std::vector<std::size_t> free_indices_;
     random_source ties_;
     std::uint64_t added_ = 0;
 };

@@ -220,7 +220,7 @@ std::shared_ptr<connection_end> sim_driver::arrive(const endpoint& to, const end
     }
     const bool is_v6 = door->local.family() == address_family::v6;
     auto made = std::make_shared<connection_end>(*this, is_v6 ? mapped(to) : to, is_v6 ? mapped(from) : from,
-                                                 door->how.accepted);
+                                                 door->options.accepted);
     door->arrived.push_back(made);
     if (door->accepting != nullptr) {
         accept_op& waiting = *std::exchange(door->accepting, nullptr);
@@ -244,7 +244,7 @@ int sim_driver::begin_connect(connect_op& operation) {
         return -ENETUNREACH;
     }
     end->connecting = &operation;
-    send_request(end, around_.now() + around_.how().connect_timeout);
+    send_request(end, around_.now() + around_.options().connect_timeout);
     return -EAGAIN;
 }
 
@@ -260,7 +260,7 @@ void sim_driver::send_request(const std::weak_ptr<connection_end>& from, monoton
         all.at(all.due_over(number_, there, 0), [&all, from, there] { hear_request(all, from, there); });
     }
     // Repeats the request, in case the request or the answer is lost.
-    const monotonic_time again = all.now() + all.how().connect_retry;
+    const monotonic_time again = all.now() + all.options().connect_retry;
     all.at(std::min(again, give_up), [self = self_, from, give_up, is_last = again >= give_up, there] {
         sim_driver* const here = *self;
         const std::shared_ptr<connection_end> waiting = from.lock();
@@ -365,7 +365,7 @@ std::size_t sim_driver::part_to_read(std::size_t most) {
 }
 
 std::size_t sim_driver::part_to_send(std::size_t most) {
-    return most > 1 && random_.chance(around_.how().short_rate) ? random_.between(1, most) : most;
+    return most > 1 && random_.chance(around_.options().short_rate) ? random_.between(1, most) : most;
 }
 
 int sim_driver::try_now(op& operation) {
@@ -449,7 +449,7 @@ bool sim_driver::submit(op& operation) noexcept {
     const bool is_slow = operation.kind == op_kind::recv && is_slow_now();
     // A kernel reports a failed send immediately, but may report a failed read later.
     const bool is_refused = operation.kind == op_kind::send && result < 0;
-    if (!waits && !is_slow && (!random_.chance(around_.how().late_rate) || is_refused)) {
+    if (!waits && !is_slow && (!random_.chance(around_.options().late_rate) || is_refused)) {
         operation.result = result;
         operation.state = op_state::done;
         return true;

@@ -119,7 +119,7 @@ void sim_files::end(std::uint64_t number) {
 
 int sim_files::run(disk& its, request& of) const {
     file_op& operation = *of.operation;
-    const std::uint32_t short_rate = around_.how().short_rate;
+    const std::uint32_t short_rate = around_.options().short_rate;
     switch (operation.kind) {
     case op_kind::open_file: {
         const auto& opening = static_cast<const open_file_op&>(operation);

@@ -30,8 +30,8 @@ bool host_name_less::operator()(std::string_view one, std::string_view other) co
     return std::ranges::lexicographical_compare(one, other, {}, lower, lower);
 }
 
-world_core::world_core(std::uint64_t seed, const plan& how, journal_sink journal)
-    : plan_(how), seed_(seed), random_(random_source::mix(seed)), schedule_(seed),
+world_core::world_core(std::uint64_t seed, const plan& options, journal_sink journal)
+    : plan_(options), seed_(seed), random_(random_source::mix(seed)), schedule_(seed),
       journal_(std::move(journal)) {
     plan_.validate();
 }
@@ -74,9 +74,9 @@ void world_core::when_over(std::function<void()> what) {
 }
 
 void world_core::touch(node_number who) {
-    const auto place = std::ranges::lower_bound(touched_, who);
-    if (place == touched_.end() || *place != who) {
-        touched_.insert(place, who);
+    const auto position = std::ranges::lower_bound(touched_, who);
+    if (position == touched_.end() || *position != who) {
+        touched_.insert(position, who);
     }
     trace(who);
 }

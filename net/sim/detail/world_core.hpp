@@ -44,7 +44,7 @@ public:
     /// negative times.
     static constexpr monotonic_time first_time{std::chrono::hours(1)};
 
-    world_core(std::uint64_t seed, const plan& how, journal_sink journal);
+    world_core(std::uint64_t seed, const plan& options, journal_sink journal);
 
     world_core(const world_core&) = delete;
     world_core& operator=(const world_core&) = delete;
@@ -55,7 +55,7 @@ public:
 
     [[nodiscard]] nanoseconds elapsed() const noexcept { return now_ - first_time; }
 
-    [[nodiscard]] const plan& how() const noexcept { return plan_; }
+    [[nodiscard]] const plan& options() const noexcept { return plan_; }
 
     [[nodiscard]] std::uint64_t seed() const noexcept { return seed_; }
 

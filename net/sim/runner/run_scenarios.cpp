@@ -57,7 +57,7 @@ struct command {
     std::string program;
     std::string scenario;
     seed_range seeds{1, 100};
-    runner_options how;
+    runner_options options;
     bool stops_at_red = false;
     bool traces = false;
     /// Folder for event logs and diagrams. Without this option, files of red seeds go to a temporary folder.
@@ -76,10 +76,10 @@ struct command {
 
     /// Returns the arguments of that command.
     [[nodiscard]] std::string words_for(std::uint64_t seed) const {
-        const bool has_own_timeout = how.seed_time_max != runner_options().seed_time_max;
-        return " --scenario " + scenario + (how.run.without_faults ? " --no-faults" : "") +
-               (how.twice ? " --twice" : "") + (plan.empty() ? "" : " --plan " + shell_word(plan)) +
-               (has_own_timeout ? " --timeout " + std::to_string(how.seed_time_max.count()) : "") +
+        const bool has_own_timeout = options.seed_time_max != runner_options().seed_time_max;
+        return " --scenario " + scenario + (options.run.without_faults ? " --no-faults" : "") +
+               (options.twice ? " --twice" : "") + (plan.empty() ? "" : " --plan " + shell_word(plan)) +
+               (has_own_timeout ? " --timeout " + std::to_string(options.seed_time_max.count()) : "") +
                " --seeds " + std::to_string(seed);
     }
 };
@@ -183,7 +183,7 @@ public:
                    " seeds were run";
         }
         // A single seed may have no faults, and a plan file or --no-faults may disable faults.
-        const bool expects_faults = !asked.is_one() && asked.plan.empty() && !asked.how.run.without_faults;
+        const bool expects_faults = !asked.is_one() && asked.plan.empty() && !asked.options.run.without_faults;
         return !expects_faults || faults_ > 0 ? "" : "no run had any faults, so the result proves nothing";
     }
 
@@ -222,7 +222,7 @@ void print_one(const seed_result& one, bool is_twice) {
 void write_journal(journal_files& journals, const scenario& what, const command& asked,
                    const seed_result& one) {
     try {
-        const auto written = journals.write(what, asked.how, one, asked.replay(one.seed));
+        const auto written = journals.write(what, asked.options, one, asked.replay(one.seed));
         std::cout << "    event log: " << written.log.string()
                   << "\n    diagram: " << written.diagram.string() << std::endl;
     } catch (const std::system_error& e) {
@@ -273,13 +273,13 @@ int run(const scenario& what, const command& asked) {
     journal_files journals(asked.journal.empty() ? folder_of(asked.program)
                                                  : std::filesystem::path(asked.journal));
     red_seeds red;
-    run_seeds(what, asked.seeds, asked.how, [&](const seed_result& one) {
+    run_seeds(what, asked.seeds, asked.options, [&](const seed_result& one) {
         all.add(one);
         journals.remove(what, one.seed, asked.words_for(one.seed));
         const bool is_red = !one.failure.empty();
         // A seed that crashed has no counters.
         if (asked.is_one() && one.found.trace != 0) {
-            print_one(one, asked.how.twice && !is_red);
+            print_one(one, asked.options.twice && !is_red);
         } else if (asked.traces) {
             std::cout << "seed " << one.seed << " trace " << one.found.trace << '\n';
         }
@@ -344,8 +344,8 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
     asked.program = arguments[0];
     asked.scenario = all.front().name;
     std::string seeds = "1..100";
-    std::string jobs = std::to_string(asked.how.jobs);
-    std::string timeout = std::to_string(asked.how.seed_time_max.count());
+    std::string jobs = std::to_string(asked.options.jobs);
+    std::string timeout = std::to_string(asked.options.seed_time_max.count());
     bool shows_log = false;
     CLI::App app(
         "Runs scenarios in simulated worlds, one per seed. A seed that fails is called red. Scenarios:" +
@@ -368,10 +368,10 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
     app.add_option("--timeout", timeout, "time limit for each seed, in seconds; a slower seed fails")
         ->capture_default_str()
         ->type_name("INTEGER");
-    app.add_flag("--twice", asked.how.twice, "run each seed twice, and compare the traces");
+    app.add_flag("--twice", asked.options.twice, "run each seed twice, and compare the traces");
     app.add_option("--plan", asked.plan,
                    "a file with settings that override those drawn from the seed, see below");
-    app.add_flag("--no-faults", asked.how.run.without_faults, "disable all faults");
+    app.add_flag("--no-faults", asked.options.run.without_faults, "disable all faults");
     app.add_flag("--stop", asked.stops_at_red, "stop at the first red seed");
     app.add_flag("--traces", asked.traces,
                  "print a hash of each seed's events; the hash is the same for all machines and compilers");
@@ -382,17 +382,17 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
     try {
         app.parse(count, arguments);
         asked.seeds = to_range(seeds);
-        asked.how.seed_time_max = std::chrono::seconds(parse_positive("--timeout", timeout, 86'400));
-        asked.how.jobs = parse_positive("--jobs", jobs, 1024);
+        asked.options.seed_time_max = std::chrono::seconds(parse_positive("--timeout", timeout, 86'400));
+        asked.options.jobs = parse_positive("--jobs", jobs, 1024);
     } catch (const CLI::ParseError& e) {
         return app.exit(e) == 0 ? 0 : 2;
     }
     try {
-        asked.how.run.adjust =
-            adjustment(asked.how.run.without_faults,
+        asked.options.run.adjust =
+            adjustment(asked.options.run.without_faults,
                        asked.plan.empty() ? std::vector<plan_setting>() : read_plan(asked.plan));
         if (shows_log) {
-            asked.how.run.journal = &show;
+            asked.options.run.journal = &show;
         }
         return run(*std::ranges::find(all, asked.scenario, &scenario::name), asked);
     } catch (const std::exception& e) {

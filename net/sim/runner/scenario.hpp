@@ -1,8 +1,8 @@
 // Runs a service in simulated worlds, one per seed, to find a seed that breaks it.
 //
-//   sim::outcome sell(const sim::run_options& how) {
+//   sim::outcome sell(const sim::run_options& options) {
 //       std::vector<int> shown(3);                       // objects that nodes use must outlive the world
-//       sim::world all = how.make_world(10s);
+//       sim::world all = options.make_world(10s);
 //       for (int& each : shown) {
 //           all.add_node([&each](sim::node& self) { return auction(self, each); });
 //       }
@@ -87,7 +87,7 @@ struct scenario {
     std::string about;
     /// Called for each seed. A worker process runs many seeds, one after the other. An exception makes the seed
     /// red.
-    std::function<outcome(const run_options& how)> run;
+    std::function<outcome(const run_options& options)> run;
 };
 
 /// Implements main(): parses the command line, runs the seeds of a scenario, and prints the results. Returns 0 if all

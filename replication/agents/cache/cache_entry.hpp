@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <vector>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 struct cache_entry {
     /// Identifies the put that stored the value; never 0. Versions have no order. Each process counts on from a random
@@ -16,4 +16,4 @@ struct cache_entry {
     friend bool operator==(const cache_entry&, const cache_entry&) = default;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

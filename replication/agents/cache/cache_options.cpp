@@ -4,7 +4,7 @@
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/agents/cache/detail/cache_store.hpp>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 void cache_options::validate() const {
     using namespace std::chrono_literals;
@@ -20,4 +20,4 @@ void cache_options::validate() const {
     expect(requests_max > 0, "requests_max", "at least 1");
 }
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -6,7 +6,7 @@
 #include <chrono>
 #include <cstddef>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 struct cache_options {
     /// The longest lease that this node grants or uses: 10 ms to 1 h, and at least four round trips. An update waits
@@ -37,4 +37,4 @@ struct cache_options {
     void validate() const;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

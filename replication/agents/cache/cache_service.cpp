@@ -11,12 +11,12 @@
 #include <iterator>
 #include <utility>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 static_assert(cache_service::key_bytes_max == codec::cache_key_bytes_max);
 
 struct cache_service::parts {
-    parts(net::loop& loop, const cache_options& how) : shared(loop, how) {}
+    parts(net::loop& loop, const cache_options& options) : shared(loop, options) {}
 
     /// True if a later process with the same node id is known.
     [[nodiscard]] bool is_replaced(const crdt::replica_id& process) const noexcept {
@@ -45,9 +45,9 @@ struct cache_service::parts {
     std::uint64_t misses = 0;
 };
 
-cache_service::cache_service(net::loop& owner, const cache_options& how) {
-    how.validate();
-    parts_ = std::make_unique<parts>(owner, how);
+cache_service::cache_service(net::loop& owner, const cache_options& options) {
+    options.validate();
+    parts_ = std::make_unique<parts>(owner, options);
     parts_->shared.request_tick = [this] {
         request_tick();
     };
@@ -146,7 +146,7 @@ void cache_service::parts::observe_node() {
 
 void cache_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     parts_->shared.links.try_emplace(
-        link, detail::cache_link{peer.replica, lowered(detail::any_frame, peer.abilities)});
+        link, detail::cache_link{peer.replica, lowered(detail::any_frame, peer.capabilities)});
     parts_->shared.send(link, codec::cache_promise{codec::promise_step::hello});
 }
 
@@ -251,4 +251,4 @@ void cache_service::write_metrics(telemetry::metric_writer& out) const {
     out.counter("phoenix_cache_flushes_total", "Times that all entries were dropped.").add(now.flushes);
 }
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -35,7 +35,7 @@ namespace phoenix::net {
 class loop;
 } // namespace phoenix::net
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 class cache_service final : public protocol, public membership_client, public telemetry::metric_source {
 public:
@@ -43,7 +43,7 @@ public:
     static constexpr std::size_t key_bytes_max = 512;
 
     /// Throws errc::invalid_options.
-    cache_service(net::loop& owner, const cache_options& how);
+    cache_service(net::loop& owner, const cache_options& options);
     ~cache_service() override;
 
     /// Returns this node's own entry or its leased copy, and marks it as recently used; null if there is none, or if
@@ -94,4 +94,4 @@ private:
     std::unique_ptr<parts> parts_;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -4,7 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 struct cache_status {
     std::size_t own_entries = 0;
@@ -29,4 +29,4 @@ struct cache_status {
     std::uint64_t flushes = 0;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -21,7 +21,7 @@
 #include <span>
 #include <utility>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 /// Only removable states can have a deadline.
 template <class State>
@@ -139,7 +139,7 @@ public:
     }
 
     [[nodiscard]] bool has_garbage() const
-        requires crdt::forgetful<body>
+        requires crdt::collectable<body>
     {
         return !mark_ && body_.has_garbage();
     }
@@ -151,7 +151,7 @@ public:
     }
 
     void forget(const cell& stable, const crdt::replica_id& here)
-        requires crdt::forgetful<body>
+        requires crdt::collectable<body>
     {
         if (!mark_) {
             body_.forget(stable.body_, here);
@@ -224,4 +224,4 @@ private:
     body body_;
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 /// A state in the form of crdt::encode(). No bytes stand for bottom.
 using encoded_state = std::vector<std::byte>;
@@ -100,4 +100,4 @@ public:
     }
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -8,7 +8,7 @@
 #include <optional>
 #include <utility>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 template <crdt::delta_crdt T>
 class crdt_slot final : public field_slot {
@@ -44,20 +44,20 @@ private:
             change(slot_.local_, unused, slot_.local_writer());
         }
 
-        void apply_to_cell(const cell_change& how) final {
-            how.store.edit<cell<T>>(slot_.key(), [&](const typename cell<T>::editor& target) {
-                target.change(how.now, how.deadline,
+        void apply_to_cell(const cell_change& kind) final {
+            kind.store.edit<cell<T>>(slot_.key(), [&](const typename cell<T>::editor& target) {
+                target.change(kind.now, kind.deadline,
                               [&](T& state, T& delta) { change(state, delta, target.here); });
             });
         }
 
-        [[nodiscard]] encoded_state apply_to_agreed(encoded_view bytes,
+        [[nodiscard]] encoded_state apply_to_raft(encoded_view bytes,
                                                     const crdt::replica_id& writer) final {
             T state = decode_state<T>(bytes);
             T unused;
             change(state, unused, writer);
             // A removable type keeps no record for each removal.
-            if constexpr (crdt::forgetful<T> && !crdt::removable<T>) {
+            if constexpr (crdt::collectable<T> && !crdt::removable<T>) {
                 if (state.has_garbage() && !slot_.has_copies()) {
                     state.forget(T(state), writer);
                 }

@@ -19,7 +19,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 inline constexpr net::nanoseconds default_timeout = std::chrono::seconds(5);
 
@@ -99,4 +99,4 @@ struct detail::field_access {
     [[nodiscard]] static const auto& strategy(const field_base& field) noexcept { return field.strategy_; }
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -19,7 +19,7 @@
 #include <memory>
 #include <string>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 class field_slot;
 
@@ -29,7 +29,7 @@ struct field_context {
 
     net::loop& loop;
     field_host& host;
-    const agreed_fields& agreed;
+    const raft_fields& agreed;
     raft::group group;
     cache_service& cache;
     const schema_exchange& schema;
@@ -50,4 +50,4 @@ struct field_context {
     }
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

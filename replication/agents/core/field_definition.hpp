@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 class field_slot;
 struct field_context;
@@ -32,4 +32,4 @@ struct field_definition {
                                              std::string_view agent) = nullptr;
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

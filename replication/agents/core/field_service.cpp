@@ -12,7 +12,7 @@
 #include <tuple>
 #include <utility>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 namespace {
 
@@ -25,7 +25,7 @@ constexpr std::size_t cells_per_turn = 256;
 [[nodiscard]] std::vector<field_description> describe(const schema& declared) {
     std::vector<field_description> all;
     for (const auto& each : declared.fields()) {
-        std::string rules = to_text(each->declared);
+        std::string rules = to_string(each->declared);
         if (each->declared.conflicts() == conflict_strategy::custom) {
             rules += ", strategy " + each->values.strategy.name;
         }
@@ -111,10 +111,10 @@ net::task<> field_service::excuse_former_members() {
     const std::vector<std::uint64_t> members = announcements_.members();
     std::vector<std::vector<std::byte>> commands;
     for (const std::string& key : agreed_.moving()) {
-        const agreed_field& field = *agreed_.find(key);
+        const raft_field& field = *agreed_.find(key);
         for (const std::uint64_t node : field.awaited) {
             if (!std::ranges::binary_search(members, node)) {
-                commands.push_back(agreed_fields::encode(confirm_command{key, field.epoch.number, node}));
+                commands.push_back(raft_fields::encode(confirm_command{key, field.epoch.number, node}));
             }
         }
     }
@@ -176,7 +176,7 @@ net::task<> field_service::confirm_moves() {
 }
 
 net::task<bool> field_service::confirm_move(std::string key) {
-    const agreed_field* const found = agreed_.find(key);
+    const raft_field* const found = agreed_.find(key);
     if (found == nullptr || !std::ranges::binary_search(found->awaited, context_.store->self().node)) {
         co_return true;
     }
@@ -212,11 +212,11 @@ bool field_service::may_have_conflict(const stored_object& object) const {
 net::task<std::vector<field_conflict>> field_service::conflicts() {
     co_await net::with_deadline(context_.host.caught_up(), default_timeout);
     std::vector<field_conflict> all;
-    for (std::size_t place = 0; place < context_.store->places(); ++place) {
-        if (place % cells_per_turn == cells_per_turn - 1) {
+    for (std::size_t index = 0; index < context_.store->indices(); ++index) {
+        if (index % cells_per_turn == cells_per_turn - 1) {
             co_await net::yield();
         }
-        const stored_object* const object = context_.store->table().find_at(place);
+        const stored_object* const object = context_.store->table().find_at(index);
         const std::shared_ptr<field_slot> slot =
             object != nullptr && may_have_conflict(*object) ? open_key(object->key()) : nullptr;
         if (slot == nullptr) {
@@ -252,7 +252,7 @@ void field_service::write_metrics(telemetry::metric_writer& out) const {
     for (std::size_t where = 0; where < field_context::tiers; ++where) {
         for (std::size_t outcome = 0; outcome < outcomes.size(); ++outcome) {
             updates.add(
-                {{"tier", std::string(to_text(static_cast<tier>(where)))}, {"outcome", outcomes[outcome]}},
+                {{"tier", std::string(to_string(static_cast<tier>(where)))}, {"outcome", outcomes[outcome]}},
                 context_.updates[where][outcome]);
         }
     }
@@ -262,4 +262,4 @@ void field_service::write_metrics(telemetry::metric_writer& out) const {
         .add(agreed_.moving().size());
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -18,7 +18,7 @@
 #include <string_view>
 #include <vector>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 class field_service final : public conflict_source {
 public:
@@ -68,7 +68,7 @@ private:
     net::event has_moved_;
     /// The keys of the fields that have moved while they were open, until their local changes are handed over.
     std::set<std::string> moved_slots_;
-    agreed_fields agreed_;
+    raft_fields agreed_;
     raft::group group_;
     cache_service cache_;
     schema_exchange announcements_;
@@ -77,4 +77,4 @@ private:
     field_context context_;
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

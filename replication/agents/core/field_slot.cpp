@@ -12,28 +12,28 @@
 #include <system_error>
 #include <utility>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 namespace {
 
-void check_disk(const field_context& with, const level& promised) {
-    if (promised.is_durable() && !with.has_disk) {
+void check_disk(const field_context& context, const consistency_level& promised) {
+    if (promised.is_durable() && !context.has_disk) {
         throw refusal("the tier persistent needs a disk: set node_options::directory");
     }
-    if (promised.is_durable() && with.store->is_disk_full()) {
+    if (promised.is_durable() && context.store->is_disk_full()) {
         throw refusal("the disk of this node is full or has failed");
     }
 }
 
 } // namespace
 
-field_slot::field_slot(field_context& with, const field_definition& field, std::string_view agent)
-    : with_(with), field_(field), key_(key_of(field.name, agent)), epoch_{0, field.declared.consistency()} {
+field_slot::field_slot(field_context& context, const field_definition& field, std::string_view agent)
+    : context_(context), field_(field), key_(key_of(field.name, agent)), epoch_{0, field.declared.consistency()} {
     choose_local_writer();
 }
 
 field_slot::~field_slot() {
-    with_.slots.erase(key_);
+    context_.slots.erase(key_);
 }
 
 std::string field_slot::key_of(std::string_view field, std::string_view agent) {
@@ -41,21 +41,21 @@ std::string field_slot::key_of(std::string_view field, std::string_view agent) {
 }
 
 std::uint64_t field_slot::node() const noexcept {
-    return with_.store->self().node;
+    return context_.store->self().node;
 }
 
 crdt::byte_writer& field_slot::buffer() noexcept {
-    return with_.buffer;
+    return context_.buffer;
 }
 
 crdt::timestamp field_slot::stamp() {
-    return epoch_.where == tier::consensus ? next_agreed_stamp() : with_.store->stamp();
+    return epoch_.where == tier::consensus ? next_agreed_stamp() : context_.store->stamp();
 }
 
 crdt::timestamp field_slot::last_local_change() const {
     const auto age =
-        std::chrono::duration_cast<std::chrono::microseconds>(with_.loop.now() - local_changed_at_);
-    const std::uint64_t now = with_.store->wall_time();
+        std::chrono::duration_cast<std::chrono::microseconds>(context_.loop.now() - local_changed_at_);
+    const std::uint64_t now = context_.store->wall_time();
     return {now - std::min(now, static_cast<std::uint64_t>(age.count())), 0};
 }
 
@@ -65,16 +65,16 @@ bool field_slot::is_in_store() const noexcept {
     return epoch_.where == tier::crdt || epoch_.where == tier::persistent;
 }
 
-level field_slot::promised_level() const noexcept {
+consistency_level field_slot::promised_level() const noexcept {
     const policy& rules = field_.declared;
     // A field is demoted to `crdt` so that its updates need not wait.
     const bool keeps_declared = epoch_.where == tier::persistent || epoch_.where == rules.consistency();
     const durability_level declared = keeps_declared ? rules.durability() : durability_level::memory;
     if (declared == durability_level::replicated) {
-        return level::nodes(rules.factor()).durable();
+        return consistency_level::nodes(rules.factor()).durable();
     }
     const bool needs_disk = declared == durability_level::disk || epoch_.where == tier::persistent;
-    return needs_disk ? level::local.durable() : level::local;
+    return needs_disk ? consistency_level::local.durable() : consistency_level::local;
 }
 
 void field_slot::learn(const tier_epoch& seen) noexcept {
@@ -86,12 +86,12 @@ void field_slot::learn(const tier_epoch& seen) noexcept {
 }
 
 void field_slot::find_cell() {
-    object_ = with_.store->find_object(*field_.stored, key_);
+    object_ = context_.store->find_object(*field_.stored, key_);
     if (object_ == nullptr) {
         summary_ = {std::nullopt, never};
         return;
     }
-    place_ = object_->place();
+    index_ = object_->index();
     seen_change_ = object_->changed();
     summary_ = field_.cells->summarize(*object_);
     if (summary_.mark) {
@@ -104,13 +104,13 @@ void field_slot::refresh() {
         return;
     }
     // No two objects have the same change number.
-    object_ = with_.store->table().find_at(place_);
+    object_ = context_.store->table().find_at(index_);
     if (object_ == nullptr || object_->changed() != seen_change_) {
         find_cell();
     }
-    if (seen_moves_ != with_.agreed.moves()) [[unlikely]] {
-        seen_moves_ = with_.agreed.moves();
-        if (const agreed_field* const found = with_.agreed.find_lasting(key_)) {
+    if (seen_moves_ != context_.agreed.moves()) [[unlikely]] {
+        seen_moves_ = context_.agreed.moves();
+        if (const raft_field* const found = context_.agreed.find_lasting(key_)) {
             learn(found->epoch);
         }
     }
@@ -118,12 +118,12 @@ void field_slot::refresh() {
 
 bool field_slot::is_ready() {
     refresh();
-    return is_adopted_ && !(is_in_store() && with_.host.is_loading());
+    return is_adopted_ && !(is_in_store() && context_.host.is_loading());
 }
 
 net::task<> field_slot::until_loaded(net::monotonic_time deadline) {
     try {
-        co_await net::with_deadline(with_.host.caught_up(), deadline);
+        co_await net::with_deadline(context_.host.caught_up(), deadline);
     } catch (const std::system_error& e) {
         if (net::is_canceled(e.code())) {
             throw;
@@ -137,11 +137,11 @@ net::task<> field_slot::until_loaded(net::monotonic_time deadline) {
 
 net::task<> field_slot::until_ready(net::monotonic_time deadline) {
     while (!is_ready()) {
-        if (with_.host.is_loading() && epoch_.where != tier::consensus) {
+        if (context_.host.is_loading() && epoch_.where != tier::consensus) {
             co_await until_loaded(deadline);
-        } else if (!with_.group.is_readable() && summary_.mark < epoch_) {
+        } else if (!context_.group.is_readable() && summary_.mark < epoch_) {
             // The state of a demoted field may be missing.
-            co_await or_refuse(with_.group.allow_stale_read(time_left(deadline)));
+            co_await or_refuse(context_.group.allow_stale_read(time_left(deadline)));
         } else {
             adopt_epoch();
         }
@@ -151,12 +151,12 @@ net::task<> field_slot::until_ready(net::monotonic_time deadline) {
 // --- Updates.
 
 void field_slot::check_declaration() const {
-    if (with_.schema.is_disputed(field_.index)) [[unlikely]] {
+    if (context_.schema.is_disputed(field_.index)) [[unlikely]] {
         throw_disputed();
     }
 }
 
-void field_slot::check_no_level(const level& wanted) const {
+void field_slot::check_no_level(const consistency_level& wanted) const {
     if (!wanted.is_local()) [[unlikely]] {
         throw_no_levels();
     }
@@ -164,12 +164,12 @@ void field_slot::check_no_level(const level& wanted) const {
 
 void field_slot::check_store() const {
     try {
-        if (!with_.store->can_change(*field_.stored, key_)) [[unlikely]] {
-            with_.store->check_change(*field_.stored, key_);
+        if (!context_.store->can_change(*field_.stored, key_)) [[unlikely]] {
+            context_.store->check_change(*field_.stored, key_);
         }
-        if (with_.store->is_time_provisional()) [[unlikely]] {
-            if (const stored_object* const found = with_.store->find_object(*field_.stored, key_)) {
-                with_.store->deadlines().check_start_anew(*found, found->deadline());
+        if (context_.store->is_time_provisional()) [[unlikely]] {
+            if (const stored_object* const found = context_.store->find_object(*field_.stored, key_)) {
+                context_.store->deadlines().check_start_anew(*found, found->deadline());
             }
         }
     } catch (const std::system_error& e) {
@@ -178,7 +178,7 @@ void field_slot::check_store() const {
 }
 
 void field_slot::expire_local() {
-    if (local_deadline_ != net::no_deadline && with_.loop.now() >= local_deadline_) {
+    if (local_deadline_ != net::no_deadline && context_.loop.now() >= local_deadline_) {
         local_deadline_ = net::no_deadline;
         has_local_changes_ = false;
         ++local_revision_;
@@ -189,10 +189,10 @@ void field_slot::expire_local() {
 void field_slot::change_local(field_operation& change) {
     expire_local();
     if (const auto ttl = field_.declared.ttl()) {
-        local_deadline_ = net::later(with_.loop.now(), *ttl);
+        local_deadline_ = net::later(context_.loop.now(), *ttl);
     }
     has_local_changes_ = true;
-    local_changed_at_ = with_.loop.now();
+    local_changed_at_ = context_.loop.now();
     ++local_revision_;
     change.apply_locally();
 }
@@ -202,10 +202,10 @@ bool field_slot::change_cell(field_operation& change, bool is_awaited) {
     const bool had_delta = is_awaited && object_ != nullptr && field_.cells->has_delta(*object_);
     const std::optional<std::chrono::microseconds> ttl = field_.declared.ttl();
     // An earlier release of the program may have set a deadline, even if this one has no TTL.
-    const std::uint64_t now = ttl || summary_.deadline != never ? with_.store->wall_time() : 0;
+    const std::uint64_t now = ttl || summary_.deadline != never ? context_.store->wall_time() : 0;
     const std::uint64_t deadline = ttl ? now + static_cast<std::uint64_t>(ttl->count()) : never;
-    with_.store->table().locate(*field_.stored, key_, place_);
-    change.apply_to_cell({*with_.store, object_, now, deadline});
+    context_.store->table().locate(*field_.stored, key_, index_);
+    change.apply_to_cell({*context_.store, object_, now, deadline});
     if (object_ != nullptr) {
         seen_change_ = object_->changed();
         summary_.deadline = deadline;
@@ -216,9 +216,9 @@ bool field_slot::change_cell(field_operation& change, bool is_awaited) {
 }
 
 // The usual paths are all in this coroutine, since a nested one would cost more than the rest of a quick update.
-net::task<update_result> field_slot::update(std::unique_ptr<field_operation> change, level wanted,
+net::task<update_result> field_slot::update(std::unique_ptr<field_operation> change, consistency_level wanted,
                                             net::nanoseconds timeout) {
-    const net::monotonic_time deadline = net::later(with_.loop.now(), timeout);
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
     update_result result;
     try {
         if (!is_ready()) {
@@ -226,25 +226,25 @@ net::task<update_result> field_slot::update(std::unique_ptr<field_operation> cha
         }
         check_declaration();
         if (epoch_.where == tier::consensus) {
-            std::optional<update_result> agreed = co_await update_agreed(change.get(), wanted, deadline);
+            std::optional<update_result> agreed = co_await update_raft(change.get(), wanted, deadline);
             if (!agreed) {
                 co_return co_await update(std::move(change), wanted, time_left(deadline));
             }
             result = *std::move(agreed);
         } else if (is_in_store()) {
-            const level promised = promised_level();
-            check_disk(with_, promised);
+            const consistency_level promised = promised_level();
+            check_disk(context_, promised);
             const bool has_own_delta = change_cell(*change, !promised.is_local() || !wanted.is_local());
             if (!promised.is_local() && !PHOENIX_PLANTED(persistent_field_not_awaited)) {
                 const acknowledgements kept =
-                    co_await with_.host.acknowledge_writes(has_own_delta, promised, time_left(deadline));
+                    co_await context_.host.acknowledge_writes(has_own_delta, promised, time_left(deadline));
                 if (!kept) {
                     result = not_on_disk(kept);
                 }
             }
             if (result && !wanted.is_local()) {
                 result = co_await until_level(
-                    with_.host.acknowledge_writes(has_own_delta, wanted, time_left(deadline)));
+                    context_.host.acknowledge_writes(has_own_delta, wanted, time_left(deadline)));
             }
         } else if (epoch_.where == tier::cache) {
             check_no_level(wanted);
@@ -256,7 +256,7 @@ net::task<update_result> field_slot::update(std::unique_ptr<field_operation> cha
     } catch (const refusal& why) {
         result = update_result::rejected(why.what());
     }
-    with_.count(epoch_.where, result.outcome);
+    context_.count(epoch_.where, result.outcome);
     if (result) [[likely]] {
         co_return update_result();
     }
@@ -268,21 +268,21 @@ net::task<update_result> field_slot::update_cached(field_operation& change, net:
         return swap_cached(&change, deadline);
     }
     const net::nanoseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
-    return with_.cache.put(key_, change.apply_to_cached({}), ttl, time_left(deadline));
+    return context_.cache.put(key_, change.apply_to_cached({}), ttl, time_left(deadline));
 }
 
 net::task<update_result> field_slot::swap_cached(field_operation* change, net::monotonic_time deadline) {
     const net::nanoseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
     for (;;) {
-        const std::optional<cache_entry> before = co_await with_.cache.get(key_, time_left(deadline));
+        const std::optional<cache_entry> before = co_await context_.cache.get(key_, time_left(deadline));
         encoded_state next = change->apply_to_cached(before ? encoded_view(before->value) : encoded_view());
         const std::uint64_t version = before ? before->version : 0;
         std::optional<update_result> result =
-            co_await with_.cache.put_if(key_, version, std::move(next), ttl, time_left(deadline));
+            co_await context_.cache.put_if(key_, version, std::move(next), ttl, time_left(deadline));
         if (result) {
             co_return *std::move(result);
         }
-        if (with_.loop.now() >= deadline) {
+        if (context_.loop.now() >= deadline) {
             throw refusal("other nodes kept changing the field");
         }
         co_await net::yield();
@@ -293,8 +293,8 @@ net::task<update_result> field_slot::invalidate(net::nanoseconds timeout) {
     if (epoch_.where != tier::cache) {
         co_return named(update_result::rejected("only a field with policy::cache can be invalidated"));
     }
-    update_result result = co_await with_.cache.invalidate(key_, timeout);
-    with_.count(tier::cache, result.outcome);
+    update_result result = co_await context_.cache.invalidate(key_, timeout);
+    context_.count(tier::cache, result.outcome);
     co_return named(std::move(result));
 }
 
@@ -311,21 +311,21 @@ field_source field_slot::present() {
         return {{tier::local, false, local_revision_}};
     }
     if (epoch_.where == tier::consensus) {
-        return agreed_source();
+        return raft_source();
     }
     if (epoch_.where == tier::cache) {
-        const cache_entry* const found = with_.cache.find(key_);
+        const cache_entry* const found = context_.cache.find(key_);
         return found != nullptr ? field_source{{tier::cache, false, found->version}, nullptr, found->value}
                                 : field_source{{tier::cache}};
     }
     if (object_ == nullptr || object_->is_removed() ||
-        (summary_.deadline != never && with_.store->wall_time() >= summary_.deadline)) {
+        (summary_.deadline != never && context_.store->wall_time() >= summary_.deadline)) {
         return {{tier::crdt}};
     }
     return {{tier::crdt, false, seen_change_}, object_};
 }
 
-std::optional<field_source> field_slot::try_locate(const level& wanted) {
+std::optional<field_source> field_slot::try_locate(const consistency_level& wanted) {
     if (!is_ready() || epoch_.where == tier::consensus || !wanted.is_local()) {
         return std::nullopt;
     }
@@ -333,15 +333,15 @@ std::optional<field_source> field_slot::try_locate(const level& wanted) {
     return found.at.is_empty && epoch_.where == tier::cache ? std::nullopt : std::optional(found);
 }
 
-net::task<field_source> field_slot::locate(level wanted, net::nanoseconds timeout) {
+net::task<field_source> field_slot::locate(consistency_level wanted, net::nanoseconds timeout) {
     try {
-        co_return co_await fetch(wanted, net::later(with_.loop.now(), timeout));
+        co_return co_await fetch(wanted, net::later(context_.loop.now(), timeout));
     } catch (const refusal& why) {
         throw_unavailable(why);
     }
 }
 
-net::task<field_source> field_slot::fetch(level wanted, net::monotonic_time deadline) {
+net::task<field_source> field_slot::fetch(consistency_level wanted, net::monotonic_time deadline) {
     // Each wait may end in a new epoch. The read then begins again, in the new tier.
     for (;;) {
         co_await until_ready(deadline);
@@ -352,13 +352,13 @@ net::task<field_source> field_slot::fetch(level wanted, net::monotonic_time dead
         } else if (!is_in_store()) {
             check_no_level(wanted);
         } else if (!wanted.is_local()) {
-            const acknowledgements fresh = co_await with_.host.read_barrier(wanted, time_left(deadline));
+            const acknowledgements fresh = co_await context_.host.read_barrier(wanted, time_left(deadline));
             if (!fresh) {
-                throw refusal(to_text(fresh));
+                throw refusal(to_string(fresh));
             }
         }
         if (epoch_.where == tier::cache) {
-            std::optional<cache_entry> found = co_await with_.cache.get(key_, time_left(deadline));
+            std::optional<cache_entry> found = co_await context_.cache.get(key_, time_left(deadline));
             scratch_ = found ? std::move(found->value) : encoded_state();
             co_return field_source{{tier::cache, !found, found ? found->version : 0}, nullptr, scratch_};
         }
@@ -369,7 +369,7 @@ net::task<field_source> field_slot::fetch(level wanted, net::monotonic_time dead
 }
 
 std::optional<field_source> field_slot::held() {
-    if (!is_ready() || (epoch_.where == tier::consensus && !with_.group.is_readable())) {
+    if (!is_ready() || (epoch_.where == tier::consensus && !context_.group.is_readable())) {
         return std::nullopt;
     }
     field_source found = present();
@@ -385,12 +385,12 @@ std::optional<field_source> field_slot::held() {
 net::task<> field_slot::until_held(net::monotonic_time deadline) {
     try {
         co_await until_ready(deadline);
-        if (epoch_.where == tier::consensus && !with_.group.is_readable()) {
-            co_await or_refuse(with_.group.allow_stale_read(time_left(deadline)));
+        if (epoch_.where == tier::consensus && !context_.group.is_readable()) {
+            co_await or_refuse(context_.group.allow_stale_read(time_left(deadline)));
         }
     } catch (const refusal& why) {
         throw_unavailable(why);
     }
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -28,7 +28,7 @@
 #include <string_view>
 #include <vector>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 /// Ends a read or an update before it has had any effect. It never reaches the user's code.
 struct refusal : std::runtime_error {
@@ -51,8 +51,8 @@ public:
     virtual ~field_operation() = default;
 
     virtual void apply_locally() = 0;
-    virtual void apply_to_cell(const cell_change& how) = 0;
-    [[nodiscard]] virtual encoded_state apply_to_agreed(encoded_view state,
+    virtual void apply_to_cell(const cell_change& kind) = 0;
+    [[nodiscard]] virtual encoded_state apply_to_raft(encoded_view state,
                                                         const crdt::replica_id& writer) = 0;
 
     /// `entry` is empty if the cache has none.
@@ -84,7 +84,7 @@ struct field_source {
 
 class field_slot {
 public:
-    field_slot(field_context& with, const field_definition& field, std::string_view agent);
+    field_slot(field_context& context, const field_definition& field, std::string_view agent);
     field_slot(const field_slot&) = delete;
     field_slot& operator=(const field_slot&) = delete;
     virtual ~field_slot();
@@ -102,16 +102,16 @@ public:
 
     // --- Updates. Exceptions of the user's function propagate.
 
-    [[nodiscard]] net::task<update_result> update(std::unique_ptr<field_operation> change, level wanted,
+    [[nodiscard]] net::task<update_result> update(std::unique_ptr<field_operation> change, consistency_level wanted,
                                                   net::nanoseconds timeout);
     [[nodiscard]] net::task<update_result> invalidate(net::nanoseconds timeout);
 
     // --- Reads. Tasks throw errc::unavailable.
 
     /// Returns nothing if locate() must be awaited.
-    [[nodiscard]] std::optional<field_source> try_locate(const level& wanted);
+    [[nodiscard]] std::optional<field_source> try_locate(const consistency_level& wanted);
 
-    [[nodiscard]] net::task<field_source> locate(level wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<field_source> locate(consistency_level wanted, net::nanoseconds timeout);
 
     /// Returns the value that this node holds, without asking other nodes. Returns nothing if until_held() must be
     /// awaited first.
@@ -182,7 +182,7 @@ private:
     // field_slot.cpp
     [[nodiscard]] bool is_in_store() const noexcept;
     /// Returns the level at which the policy's durability is met in the present tier.
-    [[nodiscard]] level promised_level() const noexcept;
+    [[nodiscard]] consistency_level promised_level() const noexcept;
     [[nodiscard]] bool is_ready();
     [[nodiscard]] net::task<> until_ready(net::monotonic_time deadline);
     [[nodiscard]] net::task<> until_loaded(net::monotonic_time deadline);
@@ -190,7 +190,7 @@ private:
     void find_cell();
     void learn(const tier_epoch& seen) noexcept;
     void check_declaration() const;
-    void check_no_level(const level& wanted) const;
+    void check_no_level(const consistency_level& wanted) const;
     void check_store() const;
     void expire_local();
     void change_local(field_operation& change);
@@ -200,7 +200,7 @@ private:
     [[nodiscard]] net::task<update_result> update_cached(field_operation& change,
                                                          net::monotonic_time deadline);
     [[nodiscard]] net::task<update_result> swap_cached(field_operation* change, net::monotonic_time deadline);
-    [[nodiscard]] net::task<field_source> fetch(level wanted, net::monotonic_time deadline);
+    [[nodiscard]] net::task<field_source> fetch(consistency_level wanted, net::monotonic_time deadline);
 
     // field_slot_errors.cpp
     [[nodiscard]] update_result named(update_result result) const;
@@ -220,13 +220,13 @@ private:
     [[nodiscard]] net::task<> catch_up(net::monotonic_time deadline);
     /// True if an earlier release may have left the field's value in a cell that this node has not loaded yet.
     [[nodiscard]] bool may_lack_cell() const;
-    [[nodiscard]] field_source agreed_source() const;
+    [[nodiscard]] field_source raft_source() const;
     [[nodiscard]] crdt::timestamp next_agreed_stamp();
     void mark_as_agreed();
     [[nodiscard]] std::optional<encoded_state> with_late_changes(encoded_view agreed);
     [[nodiscard]] std::vector<std::byte> write_command_for(field_operation* change);
     /// Without `change`, commits only the late changes. Returns nothing if the field has left the tier.
-    [[nodiscard]] net::task<std::optional<update_result>> update_agreed(field_operation* change, level wanted,
+    [[nodiscard]] net::task<std::optional<update_result>> update_raft(field_operation* change, consistency_level wanted,
                                                                         net::monotonic_time deadline);
     [[nodiscard]] net::task<> commit_late_changes(net::monotonic_time deadline);
 
@@ -237,7 +237,7 @@ private:
     void seed_cell();
     void check_move(tier to);
 
-    field_context& with_;
+    field_context& context_;
     const field_definition& field_;
     const std::string key_;
 
@@ -246,18 +246,18 @@ private:
     bool is_recorded_ = false;
     /// False from a change of `epoch_` until adopt_epoch().
     bool is_adopted_ = true;
-    /// The value of agreed_fields::moves() at the last refresh().
+    /// The value of raft_fields::moves() at the last refresh().
     std::uint64_t seen_moves_ = 0;
 
     /// The cell as of the last refresh(): null if there is none. Valid until the store changes.
     const stored_object* object_ = nullptr;
-    std::size_t place_ = no_place;
+    std::size_t index_ = no_index;
     std::uint64_t seen_change_ = 0;
     cell_type::summary summary_{std::nullopt, never};
     /// The group's state is known to contain the cell as it was after this change.
     std::uint64_t committed_change_ = 0;
     /// The latest timestamp in the state that an update of the tier `consensus` is computing.
-    crdt::timestamp agreed_stamp_;
+    crdt::timestamp raft_stamp_;
 
     crdt::replica_id local_writer_;
     std::uint64_t local_revision_ = 0;
@@ -271,4 +271,4 @@ private:
     net::semaphore writing_{1};
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

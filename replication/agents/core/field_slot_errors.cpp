@@ -8,7 +8,7 @@
 #include <system_error>
 #include <utility>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 update_result field_slot::named(update_result result) const {
     if (!result) {
@@ -21,15 +21,15 @@ update_result field_slot::not_on_disk(const acknowledgements& kept) const {
     const bool is_replicated = field_.declared.durability() == durability_level::replicated;
     const std::size_t needed = is_replicated ? field_.declared.factor() : 1;
     return update_result::unconfirmed("expected the update on " + std::to_string(needed) +
-                                      (needed == 1 ? " disk; " : " disks; ") + to_text(kept));
+                                      (needed == 1 ? " disk; " : " disks; ") + to_string(kept));
 }
 
 void field_slot::throw_disputed() const {
-    throw refusal(with_.schema.why_disputed(field_.index));
+    throw refusal(context_.schema.why_disputed(field_.index));
 }
 
 void field_slot::throw_no_levels() const {
-    throw refusal("the tier " + std::string(to_text(epoch_.where)) +
+    throw refusal("the tier " + std::string(to_string(epoch_.where)) +
                   " has no consistency levels: leave the level out, or choose another tier");
 }
 
@@ -43,12 +43,12 @@ void field_slot::throw_wrong_type() const {
 }
 
 net::nanoseconds field_slot::time_left(net::monotonic_time deadline) const noexcept {
-    return std::max(deadline - with_.loop.now(), net::nanoseconds(0));
+    return std::max(deadline - context_.loop.now(), net::nanoseconds(0));
 }
 
 net::task<update_result> field_slot::until_level(net::task<acknowledgements> waiting) {
     const acknowledgements found = co_await std::move(waiting);
-    co_return found ? update_result() : update_result::unconfirmed(to_text(found));
+    co_return found ? update_result() : update_result::unconfirmed(to_string(found));
 }
 
 net::task<> field_slot::or_refuse(net::task<> work) {
@@ -62,4 +62,4 @@ net::task<> field_slot::or_refuse(net::task<> work) {
     }
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -10,7 +10,7 @@
 #include <iterator>
 #include <utility>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 namespace {
 
@@ -25,19 +25,19 @@ constexpr int epoch_shift = 52;
 
 void field_slot::join_into_cell(encoded_view state, const std::optional<tier_epoch>& mark) {
     check_store();
-    field_.cells->join(*with_.store, key_, state, mark);
+    field_.cells->join(*context_.store, key_, state, mark);
     refresh();
 }
 
 void field_slot::seed_cell() {
-    const agreed_field* const found = with_.agreed.find(key_);
+    const raft_field* const found = context_.agreed.find(key_);
     if (found != nullptr && found->epoch == epoch_) {
         const bool has_state = epoch_.where != tier::consensus && !PHOENIX_PLANTED(demoted_without_state);
-        if (crdt::hybrid_clock& clock = with_.store->timestamps();
-            clock.accepts(found->stamp, with_.store->wall_time())) {
+        if (crdt::hybrid_clock& clock = context_.store->timestamps();
+            clock.accepts(found->stamp, context_.store->wall_time())) {
             clock.restore(found->stamp);
         }
-        join_into_cell(has_state ? agreed_source().bytes : encoded_view(), epoch_);
+        join_into_cell(has_state ? raft_source().bytes : encoded_view(), epoch_);
     }
 }
 
@@ -57,7 +57,7 @@ void field_slot::adopt_epoch() {
 }
 
 void field_slot::choose_local_writer() noexcept {
-    const crdt::replica_id& self = with_.store->self();
+    const crdt::replica_id& self = context_.store->self();
     local_writer_ = {self.node, self.incarnation + ((epoch_.number + 1) << epoch_shift)};
 }
 
@@ -74,7 +74,7 @@ void field_slot::close() noexcept {
             join_into_cell(export_local(), std::nullopt);
         }
     } catch (const std::exception& e) {
-        with_.loop.log(net::log_level::warning, "fields", "field_changes_dropped",
+        context_.loop.log(net::log_level::warning, "fields", "field_changes_dropped",
                        "the local changes of a promoted field are lost, because its agent was closed before "
                        "they could be handed over",
                        {{"field", key_}, {"reason", e.what()}});
@@ -82,28 +82,28 @@ void field_slot::close() noexcept {
 }
 
 net::task<bool> field_slot::confirm_epoch(net::nanoseconds timeout) {
-    const net::monotonic_time deadline = net::later(with_.loop.now(), timeout);
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
     try {
         co_await until_loaded(deadline);
         co_await until_ready(deadline);
         check_declaration();
-        if (!with_.group.is_readable()) {
+        if (!context_.group.is_readable()) {
             co_return false;
         }
         const tier_epoch confirmed = epoch_;
         // After a restart, the cell's mark tells this node the tier before the group can.
         seed_cell();
-        if (with_.has_disk) {
+        if (context_.has_disk) {
             const acknowledgements kept =
-                co_await with_.host.acknowledge_writes(true, level::local.durable(), time_left(deadline));
+                co_await context_.host.acknowledge_writes(true, consistency_level::local.durable(), time_left(deadline));
             if (!kept) {
                 co_return false;
             }
         }
         co_await commit_late_changes(deadline);
         std::vector<std::byte> command =
-            agreed_fields::encode(confirm_command{key_, confirmed.number, node()});
-        const raft::outcome sent = co_await with_.group.propose(std::move(command), time_left(deadline));
+            raft_fields::encode(confirm_command{key_, confirmed.number, node()});
+        const raft::outcome sent = co_await context_.group.propose(std::move(command), time_left(deadline));
         co_return sent.is_committed();
     } catch (const refusal&) {
         co_return false;
@@ -119,7 +119,7 @@ void field_slot::check_move(tier to) {
     if (field_.declared.ttl()) {
         throw refusal("a field with a TTL cannot move, because the tiers have different clocks");
     }
-    if (const std::string why = with_.schema.why_unshareable(field_.index); !why.empty()) {
+    if (const std::string why = context_.schema.why_unshareable(field_.index); !why.empty()) {
         throw refusal(why);
     }
     refresh();
@@ -137,17 +137,17 @@ void field_slot::check_move(tier to) {
         }
     }
     if (to == tier::persistent) {
-        const auto peers = with_.schema.linked();
+        const auto peers = context_.schema.linked();
         const auto without = std::ranges::find(peers, false, &schema_exchange::participant::has_disk);
-        if (!with_.has_disk || without != peers.end()) {
+        if (!context_.has_disk || without != peers.end()) {
             throw refusal("the tier persistent needs a disk: set node_options::directory on node " +
-                          std::to_string(with_.has_disk ? without->node : node()));
+                          std::to_string(context_.has_disk ? without->node : node()));
         }
     }
 }
 
 net::task<update_result> field_slot::move(tier to, move_phase direction, net::nanoseconds timeout) {
-    const net::monotonic_time deadline = net::later(with_.loop.now(), timeout);
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
     try {
         check_move(to);
         co_await until_loaded(deadline);
@@ -158,22 +158,22 @@ net::task<update_result> field_slot::move(tier to, move_phase direction, net::na
                 co_return update_result();
             }
             if ((before.current < to) != (direction == move_phase::promoting)) {
-                throw refusal("the field is in the tier " + std::string(to_text(before.current)) + ": use " +
+                throw refusal("the field is in the tier " + std::string(to_string(before.current)) + ": use " +
                               (before.current < to ? "promote()" : "demote()"));
             }
             if (!before.awaited.empty() && before.current != tier::consensus) {
-                throw refusal("the previous move has not ended: " + to_text(before));
+                throw refusal("the previous move has not ended: " + to_string(before));
             }
             std::vector<std::byte> command =
-                agreed_fields::encode(move_command{key_, epoch_, to, with_.schema.members()});
-            raft::outcome sent = co_await with_.group.propose(std::move(command), time_left(deadline));
+                raft_fields::encode(move_command{key_, epoch_, to, context_.schema.members()});
+            raft::outcome sent = co_await context_.group.propose(std::move(command), time_left(deadline));
             if (sent.kind == raft::outcome_kind::rejected) {
                 throw refusal(sent.reason);
             }
             if (!sent.is_committed()) {
                 co_return named(update_result::unknown(std::move(sent.reason)));
             }
-            if (agreed_fields::verdict_of(sent) == verdict::accepted) {
+            if (raft_fields::verdict_of(sent) == verdict::accepted) {
                 co_return update_result();
             }
         }
@@ -188,7 +188,7 @@ field_status field_slot::status() {
     if (epoch_.number == 0) {
         return made;
     }
-    const agreed_field* const found = with_.agreed.find(key_);
+    const raft_field* const found = context_.agreed.find(key_);
     if (found == nullptr || found->epoch != epoch_) {
         // The cell has shown the epoch before this node's copy of the group.
         const tier before = found != nullptr ? found->epoch.where : field_.declared.consistency();
@@ -196,7 +196,7 @@ field_status field_slot::status() {
         return made;
     }
     const std::vector<std::uint64_t> members =
-        with_.schema.knows_members() ? with_.schema.members() : found->awaited;
+        context_.schema.knows_members() ? context_.schema.members() : found->awaited;
     std::ranges::set_intersection(found->awaited, members, std::back_inserter(made.awaited));
     if (!made.awaited.empty()) {
         made.phase = found->previous > epoch_.where ? move_phase::demoting : move_phase::promoting;
@@ -207,31 +207,31 @@ field_status field_slot::status() {
 std::vector<std::uint64_t> field_slot::replicas() {
     refresh();
     if (is_in_store()) {
-        return with_.schema.members();
+        return context_.schema.members();
     }
     std::vector<std::uint64_t> nodes;
     if (epoch_.where == tier::local) {
         nodes.push_back(node());
     } else if (epoch_.where == tier::consensus) {
-        const raft::group_status group = with_.group.status();
+        const raft::group_status group = context_.group.status();
         for (const raft::member& each : group.members.all()) {
             nodes.push_back(each.id.node);
         }
         // A node is listed twice while its disk is being replaced.
         std::ranges::sort(nodes);
         nodes.erase(std::ranges::unique(nodes).begin(), nodes.end());
-    } else if (const std::uint64_t owner = with_.cache.owner_of(key_); owner != 0) {
+    } else if (const std::uint64_t owner = context_.cache.owner_of(key_); owner != 0) {
         nodes.push_back(owner);
     }
     return nodes;
 }
 
 net::task<field_status> field_slot::until_settled(net::nanoseconds timeout) {
-    const net::monotonic_time deadline = net::later(with_.loop.now(), timeout);
-    while (!status().is_settled() && with_.loop.now() < deadline) {
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+    while (!status().is_settled() && context_.loop.now() < deadline) {
         co_await net::sleep_for(status_poll);
     }
     co_return status();
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -12,7 +12,7 @@
 #include <system_error>
 #include <utility>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 namespace {
 
@@ -41,21 +41,21 @@ constexpr std::chrono::milliseconds turn_poll(1);
 bool field_slot::has_enough_voters() const noexcept {
     // A commit must need as many nodes as it would in a group that has `factor` voters. This also keeps a group that
     // was founded by mistake, and has found no other member, from answering.
-    const std::size_t voters = voters_in(with_.group);
+    const std::size_t voters = voters_in(context_.group);
     return voters > 0 && voters / 2 >= field_.declared.factor() / 2;
 }
 
 net::task<> field_slot::until_enough_voters(net::monotonic_time deadline) {
     while (!has_enough_voters()) {
-        if (with_.loop.now() < deadline) {
+        if (context_.loop.now() < deadline) {
             co_await net::sleep_for(voters_poll);
             continue;
         }
-        const std::size_t voters = voters_in(with_.group);
-        if (with_.group.core() == nullptr) {
+        const std::size_t voters = voters_in(context_.group);
+        if (context_.group.core() == nullptr) {
             throw refusal("this node is not running: await state_node::run() beside this task");
         }
-        if (voters == 0 && with_.schema.linked().empty() && field_.declared.factor() > 1) {
+        if (voters == 0 && context_.schema.linked().empty() && field_.declared.factor() > 1) {
             throw refusal("this node has no link to a peer: see the warnings in its log");
         }
         if (voters == 0) {
@@ -73,18 +73,18 @@ net::task<> field_slot::catch_up(net::monotonic_time deadline) {
     if (!has_enough_voters()) {
         co_await until_enough_voters(deadline);
     }
-    co_await or_refuse(with_.group.catch_up(time_left(deadline)));
+    co_await or_refuse(context_.group.catch_up(time_left(deadline)));
     if (may_lack_cell()) {
         co_await until_loaded(deadline);
     }
 }
 
 bool field_slot::may_lack_cell() const {
-    return with_.host.is_loading() && !field_.declared.ttl() && with_.agreed.find(key_) == nullptr;
+    return context_.host.is_loading() && !field_.declared.ttl() && context_.agreed.find(key_) == nullptr;
 }
 
-field_source field_slot::agreed_source() const {
-    const agreed_field* const found = with_.agreed.find(key_);
+field_source field_slot::raft_source() const {
+    const raft_field* const found = context_.agreed.find(key_);
     if (found == nullptr) {
         return {{tier::consensus}};
     }
@@ -95,7 +95,7 @@ field_source field_slot::agreed_source() const {
 }
 
 bool field_slot::has_copies() const {
-    const agreed_field* const found = with_.agreed.find(key_);
+    const raft_field* const found = context_.agreed.find(key_);
     return (found != nullptr && found->has_copies) ||
            (object_ != nullptr && field_.cells->extend({}, *object_));
 }
@@ -103,15 +103,15 @@ bool field_slot::has_copies() const {
 crdt::timestamp field_slot::next_agreed_stamp() {
     // In a type such as lww_map, a later commit must win even if its writer's clock is behind. The node's own clock is
     // left alone, so that a wrong time in one field cannot spread to other objects.
-    const crdt::timestamp successor{agreed_stamp_.wall_us, agreed_stamp_.logical + 1};
-    agreed_stamp_ = std::max(with_.store->stamp(), successor);
-    return agreed_stamp_;
+    const crdt::timestamp successor{raft_stamp_.wall_us, raft_stamp_.logical + 1};
+    raft_stamp_ = std::max(context_.store->stamp(), successor);
+    return raft_stamp_;
 }
 
 std::optional<encoded_state> field_slot::with_late_changes(encoded_view agreed) {
     // A disputed field may have changes from a node that is configured wrongly. They wait until that is corrected.
     if (object_ == nullptr || seen_change_ == committed_change_ || field_.declared.ttl() ||
-        with_.schema.is_disputed(field_.index) || PHOENIX_PLANTED(late_changes_dropped)) {
+        context_.schema.is_disputed(field_.index) || PHOENIX_PLANTED(late_changes_dropped)) {
         return std::nullopt;
     }
     std::optional<encoded_state> joined = field_.cells->extend(agreed, *object_);
@@ -122,34 +122,34 @@ std::optional<encoded_state> field_slot::with_late_changes(encoded_view agreed) 
 }
 
 std::vector<std::byte> field_slot::write_command_for(field_operation* change) {
-    const field_source source = agreed_source();
+    const field_source source = raft_source();
     std::optional<encoded_state> next = with_late_changes(source.bytes);
     if (next && summary_.mark < epoch_) {
         join_into_cell({}, epoch_);
     }
     const encoded_view before = next ? encoded_view(*next) : source.bytes;
-    const agreed_field* const found = with_.agreed.find(key_);
-    agreed_stamp_ = found != nullptr ? found->stamp : crdt::timestamp();
+    const raft_field* const found = context_.agreed.find(key_);
+    raft_stamp_ = found != nullptr ? found->stamp : crdt::timestamp();
     if (change != nullptr) {
         // Each committed state is derived from the one before it, so all nodes can write as the same replica.
-        next = change->apply_to_agreed(before, {0, epoch_.number});
+        next = change->apply_to_raft(before, {0, epoch_.number});
     }
     const std::chrono::microseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
-    return agreed_fields::encode(write_command{
+    return raft_fields::encode(write_command{
         key_, node(), epoch_, source.at.number, static_cast<std::uint64_t>(ttl.count()), field_.stored->id(),
-        next ? encoded_view(*next) : source.bytes, agreed_stamp_, has_copies()});
+        next ? encoded_view(*next) : source.bytes, raft_stamp_, has_copies()});
 }
 
 void field_slot::mark_as_agreed() {
     // A later release may declare another tier. A starting node must then see at once that the value is in the group.
     refresh();
     if (epoch_.where == tier::consensus && summary_.mark < epoch_ && !field_.declared.ttl() &&
-        with_.store->can_change(*field_.stored, key_)) {
+        context_.store->can_change(*field_.stored, key_)) {
         join_into_cell({}, epoch_);
     }
 }
 
-net::task<std::optional<update_result>> field_slot::update_agreed(field_operation* change, level wanted,
+net::task<std::optional<update_result>> field_slot::update_raft(field_operation* change, consistency_level wanted,
                                                                   net::monotonic_time deadline) {
     std::optional<net::semaphore::permit> turn = writing_.try_acquire();
     if (!turn) {
@@ -178,13 +178,13 @@ net::task<std::optional<update_result>> field_slot::update_agreed(field_operatio
             co_await catch_up(deadline);
             continue;
         }
-        raft::outcome sent = co_await with_.group.propose(std::move(command), time_left(deadline));
+        raft::outcome sent = co_await context_.group.propose(std::move(command), time_left(deadline));
         if (!sent.is_committed()) {
             co_return sent.kind == raft::outcome_kind::rejected
                 ? update_result::rejected(std::move(sent.reason))
                 : update_result::unknown(std::move(sent.reason));
         }
-        const verdict found = agreed_fields::verdict_of(sent);
+        const verdict found = raft_fields::verdict_of(sent);
         if (found == verdict::accepted) {
             mark_as_agreed();
             turn.reset();
@@ -192,9 +192,9 @@ net::task<std::optional<update_result>> field_slot::update_agreed(field_operatio
                 co_return update_result();
             }
             co_return co_await until_level(
-                with_.commits.until_applied(sent.index, wanted, time_left(deadline)));
+                context_.commits.until_applied(sent.index, wanted, time_left(deadline)));
         }
-        if (with_.loop.now() >= deadline) {
+        if (context_.loop.now() >= deadline) {
             throw refusal("other nodes kept changing the field");
         }
         if (found != verdict::outdated) {
@@ -204,13 +204,13 @@ net::task<std::optional<update_result>> field_slot::update_agreed(field_operatio
 }
 
 net::task<> field_slot::commit_late_changes(net::monotonic_time deadline) {
-    if (!is_ready() || epoch_.where != tier::consensus || !with_late_changes(agreed_source().bytes)) {
+    if (!is_ready() || epoch_.where != tier::consensus || !with_late_changes(raft_source().bytes)) {
         co_return;
     }
-    const std::optional<update_result> result = co_await update_agreed(nullptr, level::local, deadline);
+    const std::optional<update_result> result = co_await update_raft(nullptr, consistency_level::local, deadline);
     if (result && !*result) {
         throw refusal("changes from an earlier tier are not committed yet: " + result->reason);
     }
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -11,7 +11,7 @@ namespace phoenix::crdt::conflict {
 class value;
 }
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 /// The properties of a field that limit its policy.
 struct field_traits {
@@ -130,4 +130,4 @@ struct constant_or_runtime_policy {
 #undef PHOENIX_NOT_CONSTANT
 #undef PHOENIX_POLICY_RULES
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -7,7 +7,7 @@
 #include <tuple>
 #include <variant>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 namespace {
 
@@ -29,14 +29,14 @@ void write_blob(crdt::byte_writer& out, std::span<const std::byte> bytes) {
     return static_cast<std::uint64_t>(time.count());
 }
 
-void end_turn(agreed_field& field, std::chrono::microseconds now) {
+void end_turn(raft_field& field, std::chrono::microseconds now) {
     field.turns.erase(field.turns.begin());
-    field.turn_ends = microseconds_of(now + agreed_fields::turn_length);
+    field.turn_ends = microseconds_of(now + raft_fields::turn_length);
 }
 
-void queue_for_turn(agreed_field& field, std::uint64_t node, std::chrono::microseconds now) {
+void queue_for_turn(raft_field& field, std::uint64_t node, std::chrono::microseconds now) {
     if (field.turns.empty()) {
-        field.turn_ends = microseconds_of(now + agreed_fields::turn_length);
+        field.turn_ends = microseconds_of(now + raft_fields::turn_length);
     }
     if (std::ranges::find(field.turns, node) == field.turns.end()) {
         field.turns.push_back(node);
@@ -90,7 +90,7 @@ using any_field_command = std::variant<write_command, move_command, confirm_comm
 
 // --- Encoding.
 
-void agreed_field::write(crdt::byte_writer& out) const {
+void raft_field::write(crdt::byte_writer& out) const {
     epoch.write(out);
     crdt::write_value(out, previous);
     crdt::write_value(out, awaited);
@@ -104,8 +104,8 @@ void agreed_field::write(crdt::byte_writer& out) const {
     crdt::write_value(out, has_copies);
 }
 
-agreed_field agreed_field::read(crdt::byte_reader& in) {
-    agreed_field made;
+raft_field raft_field::read(crdt::byte_reader& in) {
+    raft_field made;
     made.epoch = tier_epoch::read(in);
     made.previous = crdt::read_value<tier>(in);
     made.awaited = crdt::read_value<std::vector<std::uint64_t>>(in);
@@ -121,7 +121,7 @@ agreed_field agreed_field::read(crdt::byte_reader& in) {
     return made;
 }
 
-std::vector<std::byte> agreed_fields::encode(const write_command& command) {
+std::vector<std::byte> raft_fields::encode(const write_command& command) {
     crdt::byte_writer out;
     out.reserve(write_overhead + command.key.size() + command.state.size());
     crdt::write_value(out, field_command::write);
@@ -137,7 +137,7 @@ std::vector<std::byte> agreed_fields::encode(const write_command& command) {
     return out.take();
 }
 
-std::vector<std::byte> agreed_fields::encode(const move_command& command) {
+std::vector<std::byte> raft_fields::encode(const move_command& command) {
     crdt::byte_writer out;
     crdt::write_value(out, field_command::move);
     out.write_string(command.key);
@@ -147,7 +147,7 @@ std::vector<std::byte> agreed_fields::encode(const move_command& command) {
     return out.take();
 }
 
-std::vector<std::byte> agreed_fields::encode(const confirm_command& command) {
+std::vector<std::byte> raft_fields::encode(const confirm_command& command) {
     crdt::byte_writer out;
     crdt::write_value(out, field_command::confirm);
     out.write_string(command.key);
@@ -156,13 +156,13 @@ std::vector<std::byte> agreed_fields::encode(const confirm_command& command) {
     return out.take();
 }
 
-verdict agreed_fields::verdict_of(const raft::outcome& result) noexcept {
+verdict raft_fields::verdict_of(const raft::outcome& result) noexcept {
     return result.result.empty() ? verdict::accepted : static_cast<verdict>(result.result.front());
 }
 
 // --- Commands.
 
-std::vector<std::byte> agreed_fields::apply(const raft::command& next) {
+std::vector<std::byte> raft_fields::apply(const raft::command& next) {
     verdict found = verdict::invalid;
     try {
         found = execute(next);
@@ -171,11 +171,11 @@ std::vector<std::byte> agreed_fields::apply(const raft::command& next) {
     return found == verdict::accepted ? std::vector<std::byte>() : std::vector{static_cast<std::byte>(found)};
 }
 
-void agreed_fields::validate(std::span<const std::byte> data) const {
+void raft_fields::validate(std::span<const std::byte> data) const {
     std::ignore = decode_field_command(data);
 }
 
-verdict agreed_fields::execute(const raft::command& next) {
+verdict raft_fields::execute(const raft::command& next) {
     const any_field_command command = decode_field_command(next.data);
     if (const auto* const written = std::get_if<write_command>(&command)) {
         return write(*written, next);
@@ -186,11 +186,11 @@ verdict agreed_fields::execute(const raft::command& next) {
     return confirm(std::get<confirm_command>(command));
 }
 
-verdict agreed_fields::write(const write_command& command, const raft::command& entry) {
+verdict raft_fields::write(const write_command& command, const raft::command& entry) {
     if (command.version != 0 && find(command.key) == nullptr) {
         return verdict::outdated;
     }
-    agreed_field& field = fields_.edit(command.key);
+    raft_field& field = fields_.edit(command.key);
     if (field.epoch > command.epoch) {
         return verdict::outdated;
     }
@@ -219,8 +219,8 @@ verdict agreed_fields::write(const write_command& command, const raft::command& 
     return verdict::accepted;
 }
 
-verdict agreed_fields::move(const move_command& command, const raft::command& entry) {
-    agreed_field& field = fields_.edit(command.key);
+verdict raft_fields::move(const move_command& command, const raft::command& entry) {
+    raft_field& field = fields_.edit(command.key);
     if (field.epoch > command.from) {
         return verdict::outdated;
     }
@@ -243,12 +243,12 @@ verdict agreed_fields::move(const move_command& command, const raft::command& en
     return verdict::accepted;
 }
 
-verdict agreed_fields::confirm(const confirm_command& command) {
-    const agreed_field* const found = find(command.key);
+verdict raft_fields::confirm(const confirm_command& command) {
+    const raft_field* const found = find(command.key);
     if (found == nullptr || found->epoch.number != command.epoch) {
         return verdict::outdated;
     }
-    agreed_field& field = fields_.edit(command.key);
+    raft_field& field = fields_.edit(command.key);
     std::erase(field.awaited, command.node);
     if (field.awaited.empty()) {
         moving_.erase(std::string(command.key));
@@ -259,14 +259,14 @@ verdict agreed_fields::confirm(const confirm_command& command) {
     return verdict::accepted;
 }
 
-void agreed_fields::note_move(std::string_view key) {
+void raft_fields::note_move(std::string_view key) {
     ++moves_;
     on_move_(key);
 }
 
 // --- Expiry.
 
-void agreed_fields::set_deadline(std::string_view key, agreed_field& field, std::uint64_t deadline) {
+void raft_fields::set_deadline(std::string_view key, raft_field& field, std::uint64_t deadline) {
     if (field.deadline != 0) {
         deadlines_.erase({field.deadline, std::string(key)});
     }
@@ -276,7 +276,7 @@ void agreed_fields::set_deadline(std::string_view key, agreed_field& field, std:
     }
 }
 
-void agreed_fields::pass_time(std::chrono::microseconds now) {
+void raft_fields::pass_time(std::chrono::microseconds now) {
     while (!deadlines_.empty() && deadlines_.begin()->first <= microseconds_of(now)) {
         const auto expired = deadlines_.extract(deadlines_.begin());
         moving_.erase(expired.value().second);
@@ -284,7 +284,7 @@ void agreed_fields::pass_time(std::chrono::microseconds now) {
     }
 }
 
-std::optional<std::chrono::microseconds> agreed_fields::next_deadline() const {
+std::optional<std::chrono::microseconds> raft_fields::next_deadline() const {
     if (deadlines_.empty()) {
         return std::nullopt;
     }
@@ -293,13 +293,13 @@ std::optional<std::chrono::microseconds> agreed_fields::next_deadline() const {
 
 // --- Snapshots.
 
-void agreed_fields::restore(crdt::byte_reader& /*in*/) {
+void raft_fields::restore(crdt::byte_reader& /*in*/) {
     fields_.clear();
     moving_.clear();
     deadlines_.clear();
 }
 
-void agreed_fields::restore_part(crdt::byte_reader& in) {
+void raft_fields::restore_part(crdt::byte_reader& in) {
     for (const auto& [key, field] : fields_.restore_part(in)) {
         if (!field.awaited.empty()) {
             moving_.insert(key);
@@ -311,4 +311,4 @@ void agreed_fields::restore_part(crdt::byte_reader& in) {
     }
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

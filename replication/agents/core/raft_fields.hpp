@@ -1,8 +1,8 @@
 // The state of the Raft group of all fields: the values of the tier `consensus`, and the epoch of each field that has
 // moved.
 //
-//   const raft::outcome sent = co_await group.propose(agreed_fields::encode(write_command{...}));
-//   if (sent.is_committed() && agreed_fields::verdict_of(sent) == verdict::accepted) { ... }
+//   const raft::outcome sent = co_await group.propose(raft_fields::encode(write_command{...}));
+//   if (sent.is_committed() && raft_fields::verdict_of(sent) == verdict::accepted) { ... }
 //
 // The group does not know the types of the fields. A writer computes the new state itself, and the group stores it if
 // the field has not changed meanwhile (compare-and-swap). The leader would win every such race, since its proposals
@@ -27,9 +27,9 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
-struct agreed_field {
+struct raft_field {
     tier_epoch epoch;
     /// The tier of the previous epoch.
     tier previous = tier::local;
@@ -52,7 +52,7 @@ struct agreed_field {
     bool has_copies = false;
 
     void write(crdt::byte_writer& out) const;
-    [[nodiscard]] static agreed_field read(crdt::byte_reader& in);
+    [[nodiscard]] static raft_field read(crdt::byte_reader& in);
 };
 
 struct write_command {
@@ -90,12 +90,12 @@ enum class verdict : std::uint8_t {
     invalid,  ///< this release cannot read the command
 };
 
-class agreed_fields final : public raft::state_machine {
+class raft_fields final : public raft::state_machine {
 public:
     static constexpr std::chrono::microseconds turn_length = std::chrono::milliseconds(200);
 
     /// `on_move` is called with the key of a field whose epoch may have changed. It must not use this object.
-    explicit agreed_fields(std::function<void(std::string_view)> on_move) : on_move_(std::move(on_move)) {}
+    explicit raft_fields(std::function<void(std::string_view)> on_move) : on_move_(std::move(on_move)) {}
 
     [[nodiscard]] static std::vector<std::byte> encode(const write_command& command);
     [[nodiscard]] static std::vector<std::byte> encode(const move_command& command);
@@ -105,12 +105,12 @@ public:
     [[nodiscard]] static verdict verdict_of(const raft::outcome& result) noexcept;
 
     /// Returns null if the field has neither a value nor an epoch here. Valid until the caller is suspended.
-    [[nodiscard]] const agreed_field* find(std::string_view key) const { return fields_.find(key); }
+    [[nodiscard]] const raft_field* find(std::string_view key) const { return fields_.find(key); }
 
     /// Like find(), but also returns null for a field that will expire. Such a field must not decide a slot's tier, since
     /// a slot that is opened later would not see it.
-    [[nodiscard]] const agreed_field* find_lasting(std::string_view key) const {
-        const agreed_field* const found = find(key);
+    [[nodiscard]] const raft_field* find_lasting(std::string_view key) const {
+        const raft_field* const found = find(key);
         return found != nullptr && found->deadline == 0 ? found : nullptr;
     }
 
@@ -139,10 +139,10 @@ private:
     [[nodiscard]] verdict write(const write_command& command, const raft::command& entry);
     [[nodiscard]] verdict move(const move_command& command, const raft::command& entry);
     [[nodiscard]] verdict confirm(const confirm_command& command);
-    void set_deadline(std::string_view key, agreed_field& field, std::uint64_t deadline);
+    void set_deadline(std::string_view key, raft_field& field, std::uint64_t deadline);
     void note_move(std::string_view key);
 
-    raft::snapshot_map<std::string, agreed_field> fields_;
+    raft::snapshot_map<std::string, raft_field> fields_;
     /// Indexes of `fields_`: the fields with `awaited` members, and those with a deadline.
     std::set<std::string, std::less<>> moving_;
     std::set<std::pair<std::uint64_t, std::string>> deadlines_;
@@ -150,4 +150,4 @@ private:
     std::function<void(std::string_view)> on_move_;
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -14,7 +14,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 template <class T>
 concept plain_value = !mergeable<T> && std::semiregular<T> && crdt::byte_value<T>;
@@ -86,7 +86,7 @@ struct copy_or_default {
 
 /// Reads a field, and returns the result of `use(value)`. The value is null if the field is empty.
 template <class Slot, class Use>
-[[nodiscard]] auto visit(Slot* slot, Use use, level wanted, net::nanoseconds timeout)
+[[nodiscard]] auto visit(Slot* slot, Use use, consistency_level wanted, net::nanoseconds timeout)
     -> net::task<decltype(use(slot->value(field_source())))> {
     std::optional<field_source> source = slot->try_locate(wanted);
     if (!source) {
@@ -99,9 +99,9 @@ template <class Slot, class Use>
 template <class T>
 void define(field_definition& field) {
     field.type = type_name<T>();
-    field.make_slot = [](field_context& with, const field_definition& of,
+    field.make_slot = [](field_context& context, const field_definition& of,
                          std::string_view agent) -> std::unique_ptr<field_slot> {
-        return std::unique_ptr<field_slot>(new slot_of<T>(with, of, agent));
+        return std::unique_ptr<field_slot>(new slot_of<T>(context, of, agent));
     };
     if constexpr (mergeable<T>) {
         field.cells.reset(new cell_type_of<T>());
@@ -115,4 +115,4 @@ void define(field_definition& field) {
     }
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -7,7 +7,7 @@
 #include <compare>
 #include <cstdint>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 struct tier_epoch {
     /// 0 until the field moves for the first time.
@@ -28,4 +28,4 @@ struct tier_epoch {
     }
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

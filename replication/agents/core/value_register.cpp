@@ -6,7 +6,7 @@
 #include <tuple>
 #include <utility>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 namespace {
 
@@ -189,4 +189,4 @@ std::vector<field_conflict::write> writes_of(const value_register& stored, const
     return all;
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

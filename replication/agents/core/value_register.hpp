@@ -28,7 +28,7 @@
 #include <string_view>
 #include <vector>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 /// A value in the form of crdt::write_value().
 using encoded_value = std::string;
@@ -158,4 +158,4 @@ template <crdt::byte_value T>
             }};
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -7,7 +7,7 @@
 #include <cstring>
 #include <iterator>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 namespace {
 
@@ -101,21 +101,21 @@ written_value any_value_slot::any_operation::replace(const value_register& store
     return next_write(stored, rules, before, slot_.node(), rewrite(before.bytes));
 }
 
-void any_value_slot::any_operation::apply_to_cell(const cell_change& how) {
+void any_value_slot::any_operation::apply_to_cell(const cell_change& kind) {
     // The user's function runs first, so that an exception leaves the cell as it was.
     const cell<value_register>* const found =
-        how.before != nullptr ? &value_cells::cell_in(*how.before) : nullptr;
+        kind.before != nullptr ? &value_cells::cell_in(*kind.before) : nullptr;
     written_value next =
-        found != nullptr && how.now < found->deadline() ? replace(found->state()) : replace(value_register());
-    const crdt::timestamp time = how.store.stamp();
-    how.store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
-        target.change(how.now, how.deadline, [&](value_register& state, value_register& delta) {
+        found != nullptr && kind.now < found->deadline() ? replace(found->state()) : replace(value_register());
+    const crdt::timestamp time = kind.store.stamp();
+    kind.store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
+        target.change(kind.now, kind.deadline, [&](value_register& state, value_register& delta) {
             state.edit(target.here, delta, [&](auto stored) { stored.set(std::move(next), time); });
         });
     });
 }
 
-encoded_state any_value_slot::any_operation::apply_to_agreed(encoded_view bytes,
+encoded_state any_value_slot::any_operation::apply_to_raft(encoded_view bytes,
                                                              const crdt::replica_id& writer) {
     auto stored = decode_state<value_register>(bytes);
     (void)stored.set(writer, replace(stored), slot_.stamp());
@@ -220,12 +220,12 @@ private:
 
 net::task<update_result> any_value_slot::keep(std::uint64_t ticket, std::size_t write,
                                               net::nanoseconds timeout) {
-    return update(std::make_unique<decision>(*this, ticket, std::nullopt, write), level::local, timeout);
+    return update(std::make_unique<decision>(*this, ticket, std::nullopt, write), consistency_level::local, timeout);
 }
 
 net::task<update_result> any_value_slot::decide(std::uint64_t ticket, encoded_value chosen,
                                                 net::nanoseconds timeout) {
-    return update(std::make_unique<decision>(*this, ticket, std::move(chosen), 0), level::local, timeout);
+    return update(std::make_unique<decision>(*this, ticket, std::move(chosen), 0), consistency_level::local, timeout);
 }
 
 // --- The tier `local`.
@@ -246,4 +246,4 @@ void any_value_slot::reset_local(const stored_object* object) {
     set_local_bytes(bytes_at({{tier::crdt}, object}));
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 /// The part that works on encoded values.
 class any_value_slot : public field_slot {
@@ -33,8 +33,8 @@ public:
 protected:
     class any_operation : public field_operation {
     public:
-        void apply_to_cell(const cell_change& how) final;
-        [[nodiscard]] encoded_state apply_to_agreed(encoded_view bytes, const crdt::replica_id& writer) final;
+        void apply_to_cell(const cell_change& kind) final;
+        [[nodiscard]] encoded_state apply_to_raft(encoded_view bytes, const crdt::replica_id& writer) final;
         [[nodiscard]] encoded_state apply_to_cached(encoded_view entry) final;
 
     protected:
@@ -159,4 +159,4 @@ private:
     field_source::revision decoded_at_;
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

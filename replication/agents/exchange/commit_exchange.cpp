@@ -10,11 +10,11 @@
 #include <array>
 #include <system_error>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 // --- Writers.
 
-net::task<acknowledgements> commit_exchange::until_applied(raft::log_index index, level wanted,
+net::task<acknowledgements> commit_exchange::until_applied(raft::log_index index, consistency_level wanted,
                                                            net::nanoseconds timeout) {
     PHOENIX_ASSERT(members_.self() != 0, "a commit_exchange is added to a node before it is used");
     const net::monotonic_time deadline = net::later(loop_.now(), timeout);
@@ -61,7 +61,7 @@ const commit_exchange::peer_progress* commit_exchange::find_latest(std::uint64_t
     return latest;
 }
 
-acknowledgements commit_exchange::count(raft::log_index index, level wanted) const {
+acknowledgements commit_exchange::count(raft::log_index index, consistency_level wanted) const {
     const bool has_self =
         group_ && group_->applied() >= index && (group_->is_durable() || !wanted.is_durable());
     const auto has_applied = [&](const peer_progress* peer) {
@@ -150,4 +150,4 @@ net::monotonic_time commit_exchange::next_tick() const noexcept {
     return is_watching && applied_here() != applied_at_tick_ ? loop_.now() : net::no_deadline;
 }
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -3,7 +3,7 @@
 //   commit_exchange commits(loop, group);
 //   self.add(commits);                              // on every member, before run()
 //   const raft::outcome done = co_await group.propose(command);
-//   const acknowledgements applied = co_await commits.until_applied(done.index, level::all.durable(), 1s);
+//   const acknowledgements applied = co_await commits.until_applied(done.index, consistency_level::all.durable(), 1s);
 //
 // Raft itself only promises that a majority of the voters has stored an entry. Here, the writer asks its linked peers,
 // and each of them answers once it has applied the entry. Nothing is sent while nobody waits, and all waiting writers
@@ -28,7 +28,7 @@
 #include <span>
 #include <string_view>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 class commit_exchange final : public protocol, public membership_client {
 public:
@@ -39,7 +39,7 @@ public:
     /// Waits until the members that have applied the entry `index` meet the level, or until the timeout. A peer counts
     /// only while it is linked to this node. For a durable level, a node counts only if it has the entry on disk, so
     /// its raft_service needs a directory. Can be cancelled. Precondition: the exchange was added to a node.
-    [[nodiscard]] net::task<acknowledgements> until_applied(raft::log_index index, level wanted,
+    [[nodiscard]] net::task<acknowledgements> until_applied(raft::log_index index, consistency_level wanted,
                                                             net::nanoseconds timeout);
 
 private:
@@ -67,7 +67,7 @@ private:
     [[nodiscard]] raft::log_index applied_here() const noexcept;
     /// Returns the link to the node's latest incarnation; null if the node is not linked.
     [[nodiscard]] const peer_progress* find_latest(std::uint64_t node) const noexcept;
-    [[nodiscard]] acknowledgements count(raft::log_index index, level wanted) const;
+    [[nodiscard]] acknowledgements count(raft::log_index index, consistency_level wanted) const;
     /// Waits for the next wake_writers(), but not beyond the deadline.
     [[nodiscard]] net::task<> until_changed(net::monotonic_time deadline);
     void wake_writers() noexcept;
@@ -85,4 +85,4 @@ private:
     net::event changed_;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -10,7 +10,7 @@
 #include <system_error>
 #include <utility>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 namespace {
 
@@ -123,9 +123,9 @@ std::span<const codec::frame_kind> conflict_server::kinds() const noexcept {
 }
 
 void conflict_server::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    if (peer.is_visitor()) {
+    if (peer.is_admin_client()) {
         const codec::limits own{.frame_bytes_max = list_bytes_max};
-        visits_.emplace(link, visit{lowered(own, peer.abilities).frame_bytes_max});
+        visits_.emplace(link, visit{lowered(own, peer.capabilities).frame_bytes_max});
     }
 }
 
@@ -157,4 +157,4 @@ void conflict_server::tick(net::monotonic_time /*now*/, protocol_output& out) {
     }
 }
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -28,7 +28,7 @@
 #include <string_view>
 #include <vector>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 /// The owner of the conflicts. If one of its tasks throws, the visitor gets the text of the exception.
 class conflict_source {
@@ -68,7 +68,7 @@ private:
 
     [[nodiscard]] std::string_view name() const noexcept override { return "conflicts"; }
 
-    [[nodiscard]] bool serves_visitors() const noexcept override { return true; }
+    [[nodiscard]] bool serves_admin_clients() const noexcept override { return true; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
@@ -89,4 +89,4 @@ private:
     std::vector<protocol_output::outgoing> replies_;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

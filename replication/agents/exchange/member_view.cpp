@@ -6,7 +6,7 @@
 
 #include <algorithm>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 void member_view::attach(const membership& others) {
     *this = {};
@@ -33,4 +33,4 @@ bool member_view::contains(std::uint64_t node) const noexcept {
     return std::ranges::binary_search(all_, node);
 }
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

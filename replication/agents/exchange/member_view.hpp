@@ -14,7 +14,7 @@ namespace phoenix::replication {
 class membership;
 }
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 class member_view {
 public:
@@ -39,7 +39,7 @@ private:
     /// The list can change only if one of these values does.
     struct version {
         std::uint64_t changes = 0;
-        std::uint64_t agreed_list = 0;
+        std::uint64_t raft_member_list = 0;
         std::size_t peers = 0;
         codec::node_phase phase = codec::node_phase::loading;
         bool is_complete = false;
@@ -54,4 +54,4 @@ private:
     std::vector<std::uint64_t> all_;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -8,7 +8,7 @@
 #include <system_error>
 #include <utility>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 namespace {
 
@@ -249,4 +249,4 @@ void schema_exchange::log_changes(announcement& peer, protocol_output& out) cons
     peer.logged = present;
 }
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -23,7 +23,7 @@
 #include <string_view>
 #include <vector>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 /// The declaration of a field. Nodes compare the texts byte by byte.
 struct field_description {
@@ -127,4 +127,4 @@ private:
     bool has_changed_ = false;
 };
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -21,7 +21,7 @@ void delivery_order::receive(link_id from, operation received) {
         // An operation that is ready needs no room, so a full queue never stops delivery.
         deliver(std::move(received));
         deliver_pending();
-    } else if (bytes > shared_.how.pending_bytes_max - pending_bytes_) {
+    } else if (bytes > shared_.options.pending_bytes_max - pending_bytes_) {
         ++shared_.counters.overflowed;
     } else {
         pending_.emplace(id, pending_operation{std::move(received), from});
@@ -44,7 +44,7 @@ void delivery_order::deliver(operation ready) {
     if (!stable_.leq(ready.past)) {
         ++shared_.counters.late;
         shared_.log(net::log_level::warning, "causal_late_operation",
-                    "an operation of " + to_text(ready.origin) +
+                    "an operation of " + to_string(ready.origin) +
                         " is concurrent with operations that were announced as stable");
     }
     shared_.call_handler("deliver()", [&] { shared_.receiver.deliver(ready); });
@@ -98,10 +98,10 @@ void delivery_order::stabilize(const crdt::version_vector& stable) {
 
 void delivery_order::check() const noexcept {
     PHOENIX_ASSERT(stable_.leq(delivered_), "only delivered operations are stable");
-    PHOENIX_ASSERT(pending_bytes_ <= shared_.how.pending_bytes_max &&
+    PHOENIX_ASSERT(pending_bytes_ <= shared_.options.pending_bytes_max &&
                        pending_.empty() == (pending_bytes_ == 0),
                    "the pending queue stays within its capacity", pending_bytes_, pending_.size());
-    PHOENIX_ASSERT(log_.usage().bytes <= shared_.how.log_bytes_max, "the log stays within its capacity",
+    PHOENIX_ASSERT(log_.usage().bytes <= shared_.options.log_bytes_max, "the log stays within its capacity",
                    log_.usage().bytes);
 }
 

@@ -13,7 +13,7 @@ namespace phoenix::replication::causal::detail {
 class delivery_order {
 public:
     explicit delivery_order(shared_state& shared) noexcept
-        : shared_(shared), log_(shared.how.log_bytes_max) {}
+        : shared_(shared), log_(shared.options.log_bytes_max) {}
 
     /// Delivers an operation of this node.
     void publish(std::vector<std::byte> payload);

@@ -27,9 +27,9 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, codec::ca
     const std::uint64_t before = shared_.counters.delivered;
     for (codec::causal_operation& each : message.operations) {
         if (!message.is_reply && from_wire(each.origin) != peer) {
-            throw_error(errc::protocol_violation, "expected " + to_text(peer) +
+            throw_error(errc::protocol_violation, "expected " + to_string(peer) +
                                                       " to push only its own operations, found one of " +
-                                                      to_text(from_wire(each.origin)));
+                                                      to_string(from_wire(each.origin)));
         }
         operation received{from_wire(each.origin), checked_vector(each.past), std::move(each.payload)};
         // An operation that this process has never published is dropped. Its sender may only have relayed it.
@@ -39,7 +39,7 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, codec::ca
     }
     if (message.is_reply && shared_.counters.delivered == before) {
         // Without a pause, a peer that keeps giving useless answers would be asked in a tight loop.
-        links_[from].due = net::later(now, shared_.how.fetch_delay);
+        links_[from].due = net::later(now, shared_.options.fetch_delay);
     }
 }
 
@@ -53,10 +53,10 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, const cod
         fail(now, from, part.error);
         return;
     }
-    if (part.total_bytes > shared_.how.state_bytes_max) {
+    if (part.total_bytes > shared_.options.state_bytes_max) {
         fail(now, from,
              "the state has " + std::to_string(part.total_bytes) + " bytes, expected at most " +
-                 std::to_string(shared_.how.state_bytes_max) + ": raise causal_options::state_bytes_max");
+                 std::to_string(shared_.options.state_bytes_max) + ": raise causal_options::state_bytes_max");
         return;
     }
     if (part.offset == 0) {
@@ -74,7 +74,7 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, const cod
     if (state->bytes.size() == state->total_bytes) {
         merge(now, *state);
     } else {
-        state->deadline = net::later(now, shared_.how.state_timeout);
+        state->deadline = net::later(now, shared_.options.state_timeout);
         state_ = std::move(state);
     }
 }
@@ -86,7 +86,7 @@ void operation_fetcher::merge(net::monotonic_time now, const incoming_state& com
     try {
         order_.merge_state(complete.bytes, complete.covered);
         failure_.clear();
-        links_[complete.from].due = net::later(now, shared_.how.fetch_delay);
+        links_[complete.from].due = net::later(now, shared_.options.fetch_delay);
     } catch (const std::exception& e) {
         fail(now, complete.from, std::string("the handler's merge_state() failed: ") + e.what());
     }
@@ -97,7 +97,7 @@ void operation_fetcher::fail(net::monotonic_time now, link_id from, const std::s
                " no longer keeps, and cannot use that node's state: " + reason;
     ++shared_.counters.states_failed;
     shared_.log(net::log_level::error, "causal_state_failed", failure_);
-    links_[from].due = net::later(now, shared_.how.state_timeout);
+    links_[from].due = net::later(now, shared_.options.state_timeout);
 }
 
 void operation_fetcher::link_down(link_id link) noexcept {
@@ -123,7 +123,7 @@ void operation_fetcher::update_wanted(net::monotonic_time now, source& peer,
         }
         if (!peer.wanted) {
             peer.wanted = reported;
-            peer.due = net::later(now, shared_.how.fetch_delay);
+            peer.due = net::later(now, shared_.options.fetch_delay);
         }
         // A linked origin pushes its operations. Those of any other origin arrive only if they are fetched.
         if (std::ranges::none_of(shared_.links,
@@ -172,7 +172,7 @@ void operation_fetcher::ask(net::monotonic_time now, link_id link, std::uint64_t
     out.send(link, codec::encode(codec::causal_fetch{to_wire(order_.delivered()), state_offset}));
     links_[link].is_asked = true;
     asked_ = link;
-    answer_deadline_ = net::later(now, shared_.how.fetch_timeout);
+    answer_deadline_ = net::later(now, shared_.options.fetch_timeout);
     ++shared_.counters.fetches;
 }
 

@@ -83,8 +83,8 @@ void operation_sender::push(link_id id, receiver& to, const crdt::version_vector
     }
     const std::size_t room = room_on(shared_.links.at(id));
     // If the next operation has left the log or is too large for the peer, the peer's fetch brings it the state.
-    while (to.in_flight_bytes < shared_.how.window_bytes) {
-        const std::size_t wanted = std::min(message_bytes, shared_.how.window_bytes - to.in_flight_bytes);
+    while (to.in_flight_bytes < shared_.options.window_bytes) {
+        const std::size_t wanted = std::min(message_bytes, shared_.options.window_bytes - to.in_flight_bytes);
         std::vector<const operation*> operations;
         std::size_t bytes = 0;
         while (const operation* const next = order_.log().find({last.replica, last.counter + 1})) {
@@ -131,9 +131,9 @@ void operation_sender::answer(net::monotonic_time now, link_id id, receiver& to,
 std::string operation_sender::save_state() {
     try {
         std::vector<std::byte> bytes = shared_.receiver.save_state();
-        if (bytes.size() > shared_.how.state_bytes_max) {
+        if (bytes.size() > shared_.options.state_bytes_max) {
             return "the state has " + std::to_string(bytes.size()) + " bytes, expected at most " +
-                   std::to_string(shared_.how.state_bytes_max) + ": raise causal_options::state_bytes_max";
+                   std::to_string(shared_.options.state_bytes_max) + ": raise causal_options::state_bytes_max";
         }
         state_ = {order_.delivered(), std::move(bytes)};
         return {};
@@ -158,7 +158,7 @@ void operation_sender::send_state_part(net::monotonic_time now, link_id id, rece
     out.send(id, codec::encode(part));
     to.request.reset();
     to.state_offset = data.size() < rest.size() ? to.state_offset + data.size() : 0;
-    to.state_deadline = net::later(now, shared_.how.state_timeout);
+    to.state_deadline = net::later(now, shared_.options.state_timeout);
 }
 
 void operation_sender::release_unused_state() noexcept {

@@ -18,8 +18,8 @@ void progress_exchange::receive(link_id from, const codec::causal_report& messag
                     checked_vector(message.delivered), message.neighbours};
     const bool is_direct = report.replica == link.peer;
     if (!is_direct && !link.report) {
-        throw_error(errc::protocol_violation, "expected a first report about " + to_text(link.peer) +
-                                                  ", found one about " + to_text(report.replica));
+        throw_error(errc::protocol_violation, "expected a first report about " + to_string(link.peer) +
+                                                  ", found one about " + to_string(report.replica));
     }
     if (is_direct && link.report && !link.report->delivered.leq(report.delivered)) {
         throw_error(errc::protocol_violation,
@@ -72,7 +72,7 @@ void progress_exchange::tick(net::monotonic_time now, const crdt::version_vector
             shared_.wake_at(sent.earliest);
             continue;
         }
-        sent.earliest = net::later(now, shared_.how.report_interval);
+        sent.earliest = net::later(now, shared_.options.report_interval);
         if (!is_first && link.backlog && link.backlog() > backlog_bytes_max) {
             shared_.wake_at(sent.earliest);
             continue;

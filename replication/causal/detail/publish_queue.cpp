@@ -7,9 +7,9 @@ namespace phoenix::replication::causal::detail {
 
 void publish_queue::push(std::vector<std::byte> payload, const crdt::version_vector& after) {
     const std::size_t bytes = memory_bytes(after, payload.size());
-    if (bytes > shared_.how.queue_bytes_max - bytes_) {
+    if (bytes > shared_.options.queue_bytes_max - bytes_) {
         throw_error(errc::limit_exceeded, "queueing an operation: expected at most " +
-                                              std::to_string(shared_.how.queue_bytes_max) +
+                                              std::to_string(shared_.options.queue_bytes_max) +
                                               " bytes in the queue, found " + std::to_string(bytes_ + bytes) +
                                               ": try again later, or raise causal_options::queue_bytes_max");
     }
@@ -27,7 +27,7 @@ std::list<queued_operation> publish_queue::take(net::monotonic_time now,
     std::list<queued_operation> taken;
     for (auto next = operations_.begin(); next != operations_.end();) {
         const auto each = next++;
-        each->deadline = std::min(each->deadline, net::later(now, shared_.how.queue_timeout));
+        each->deadline = std::min(each->deadline, net::later(now, shared_.options.queue_timeout));
         if (now >= each->deadline || is_due(*each)) {
             bytes_ -= memory_bytes(each->after, each->payload.size());
             taken.splice(taken.end(), operations_, each);

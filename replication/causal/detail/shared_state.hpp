@@ -45,7 +45,7 @@ struct causal_link {
 };
 
 struct shared_state {
-    shared_state(handler& receiver, const causal_options& how) : receiver(receiver), how(how) {}
+    shared_state(handler& receiver, const causal_options& options) : receiver(receiver), options(options) {}
 
     void wake_at(net::monotonic_time time) noexcept { next_tick = std::min(next_tick, time); }
 
@@ -67,7 +67,7 @@ struct shared_state {
     }
 
     handler& receiver;
-    const causal_options how;
+    const causal_options options;
     crdt::replica_id self;
     std::map<link_id, causal_link> links;
     causal_counters counters;

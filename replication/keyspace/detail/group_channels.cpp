@@ -48,7 +48,7 @@ void send_in_envelopes(const service_state& shared, const group_peers& peers, co
             continue;
         }
         const codec::limits bounds =
-            lowered(shared.node.delta.frames, shared.links.at(link).process.abilities);
+            lowered(shared.node.delta.frames, shared.links.at(link).process.capabilities);
         const std::size_t filled = shared.node.delta.filled(bounds).frame_bytes_max;
         std::size_t bytes = codec::placement_envelope::table_bytes;
         const auto flush = [&, &to = link, &address = *peer.channel] {
@@ -79,7 +79,7 @@ const crdt::version_vector* vector_probe::find(group_domain& domain, link_id lin
     if (!peer.channel) {
         return nullptr;
     }
-    report_exchange& reports = domain.delta().reports();
+    ack_exchange& reports = domain.delta().acks();
     const auto found = asked_.find(link);
     if (found == asked_.end() || found->second.channel != *peer.channel) {
         std::erase_if(asked_, [&](const auto& each) { return !reports.links().contains(each.first); });

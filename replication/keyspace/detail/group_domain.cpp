@@ -22,9 +22,9 @@ constexpr std::size_t group_log_bytes_kept = 8UL * 1024;
 
 } // namespace
 
-delta_options group_domain::options_for(delta_options node, const placement_options& how) noexcept {
+delta_options group_domain::options_for(delta_options node, const placement_options& options) noexcept {
     node.frames.frame_bytes_max = inner_frame_bytes(node.frames.frame_bytes_max);
-    node.buffer_bytes_max = std::max<std::size_t>(how.log_bytes_max, node.frames.frame_bytes_max);
+    node.buffer_bytes_max = std::max<std::size_t>(options.log_bytes_max, node.frames.frame_bytes_max);
     node.buffer_bytes_kept = group_log_bytes_kept;
     return node;
 }
@@ -34,12 +34,12 @@ delta_options group_domain::options_for(delta_options node, const placement_opti
 group_domain::group_domain(const service_state& shared, const crdt::replica_id& self)
     : shared_(shared), objects_(shared.node.types, self, shared.node.store),
       delta_(objects_, options_for(shared.node.delta, shared.options), {self.node}),
-      repair_(objects_, delta_.reports(), shared.node.repair, delta_.options().frames,
+      repair_(objects_, delta_.acks(), shared.node.repair, delta_.options().frames,
               shared.node.repair_key) {
     objects_.set_wall_clock(shared.node.cluster_time);
     delta_.set_corruption_check(
-        [this](const stored_object& object) { return repair_.is_corrupt(object.place()); });
-    delta_.reports().set_phase(codec::node_phase::loading);
+        [this](const stored_object& object) { return repair_.is_corrupt(object.index()); });
+    delta_.acks().set_phase(codec::node_phase::loading);
     apply_members();
 }
 
@@ -56,10 +56,10 @@ bool group_domain::is_incomplete() const noexcept {
 void group_domain::link_up(net::monotonic_time now, link_id link, link_peer process,
                            std::uint64_t incarnation) {
     process.replica.incarnation = incarnation;
-    process.abilities.frame_bytes_max = inner_frame_bytes(process.abilities.frame_bytes_max);
+    process.capabilities.frame_bytes_max = inner_frame_bytes(process.capabilities.frame_bytes_max);
     // Types that the peer has skipped in its node's own domain say nothing about this group.
-    process.abilities.skipped.clear();
-    delta_.reports().members().merge(process.abilities);
+    process.capabilities.skipped.clear();
+    delta_.acks().members().merge(process.capabilities);
     delta_.marks().link_up(now, link, process);
     delta_.link_up(now, link, process);
     repair_.link_up(now, link, process);

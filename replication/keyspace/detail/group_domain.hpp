@@ -20,7 +20,7 @@ public:
     group_domain(const service_state& shared, const crdt::replica_id& self);
 
     /// Returns the options of a group's delta machine, given those of the node.
-    [[nodiscard]] static delta_options options_for(delta_options node, const placement_options& how) noexcept;
+    [[nodiscard]] static delta_options options_for(delta_options node, const placement_options& options) noexcept;
 
     /// Restricts writes to the types and keys that all members accept.
     void apply_members();
@@ -40,9 +40,9 @@ public:
 
     [[nodiscard]] const object_store& objects() const noexcept { return objects_; }
 
-    [[nodiscard]] delta_machine& delta() noexcept { return delta_; }
+    [[nodiscard]] replicator& delta() noexcept { return delta_; }
 
-    [[nodiscard]] const delta_machine& delta() const noexcept { return delta_; }
+    [[nodiscard]] const replicator& delta() const noexcept { return delta_; }
 
     /// True if this copy has skipped data of an unknown type, or data that exceeds the node's limits. Data that no
     /// member can read does not count: it came from a faulty node, or from one that was removed.
@@ -51,7 +51,7 @@ public:
 private:
     const service_state& shared_;
     object_store objects_;
-    delta_machine delta_;
+    replicator delta_;
     anti_entropy repair_;
 };
 

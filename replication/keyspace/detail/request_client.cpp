@@ -112,7 +112,7 @@ net::task<codec::placement_reply> request_client::attempt(space_machine& space, 
         node = to.process.replica.node;
         try {
             shared_.out.send(
-                link, codec::encode(request, lowered(shared_.node.delta.frames, to.process.abilities)));
+                link, codec::encode(request, lowered(shared_.node.delta.frames, to.process.capabilities)));
         } catch (const std::system_error& e) {
             co_return own_reply(reply_status::refused, e.what());
         }

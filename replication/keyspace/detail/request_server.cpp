@@ -93,7 +93,7 @@ bool request_server::write(const codec::placement_request& request) {
         if (found == nullptr || found->is_removed()) {
             return false;
         }
-        objects.remove(found->place());
+        objects.remove(found->index());
         return true;
     }
     const auto found = shared_.operations.find(request.target);
@@ -117,7 +117,7 @@ const object_type& request_server::type_of(const codec::placement_request& reque
 
 codec::placement_reply request_server::count(net::monotonic_time now, open_request& open) {
     group_domain& domain = *group_.domain();
-    delta_machine& delta = domain.delta();
+    replicator& delta = domain.delta();
     const bool is_read = open.request.action == placement_action::read;
     const bool needs_peers = open.request.copies > (group_.counts_here() ? 1U : 0U);
     if (needs_peers && !is_read && !open.batches) {
@@ -127,14 +127,14 @@ codec::placement_reply request_server::count(net::monotonic_time now, open_reque
         // No node ever reports the highest number, so a change that cannot be sent is never acknowledged.
         open.batches->advance(
             delta.self(), delta.has_withheld_changes() ? std::numeric_limits<std::uint64_t>::max() : last);
-        delta.request_reports();
+        delta.request_acks();
     }
     const auto has_acknowledged = [&](link_id link, const group_peer& peer) {
         if (!needs_peers || !peer.is_loaded_holder() || !peer.channel) {
             return false;
         }
         return is_read ? open.probe.has_caught_up(domain, link, peer)
-                       : open.batches && open.batches->leq(delta.reports().link(link).has);
+                       : open.batches && open.batches->leq(delta.acks().link(link).has);
     };
     codec::placement_reply reply;
     for (const std::uint64_t node : group_.holders()) {
@@ -166,7 +166,7 @@ void request_server::send(link_id to, std::uint64_t id, codec::placement_reply r
     }
     service_link& link = shared_.links.at(to);
     --link.serving;
-    const codec::limits bounds = lowered(shared_.node.delta.frames, link.process.abilities);
+    const codec::limits bounds = lowered(shared_.node.delta.frames, link.process.capabilities);
     constexpr std::size_t error_bytes_max = 256;
     // An upper bound for the fields of fixed size.
     constexpr std::size_t fields_bytes = 128;

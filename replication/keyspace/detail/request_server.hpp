@@ -14,7 +14,7 @@ namespace phoenix::replication::placement::detail {
 
 class request_server {
 public:
-    request_server(service_state& shared, key_group& group) noexcept : shared_(shared), group_(group) {}
+    request_server(service_state& shared, shard_replica& group) noexcept : shared_(shared), group_(group) {}
 
     /// Queues a request for the next serve(). `from` may be `local_link`.
     void accept(net::monotonic_time now, link_id from, codec::placement_request request);
@@ -54,7 +54,7 @@ private:
     void send(link_id to, std::uint64_t id, codec::placement_reply reply);
 
     service_state& shared_;
-    key_group& group_;
+    shard_replica& group_;
     /// In the order of arrival. The node keeps its copy of the group while any request is in progress.
     std::list<open_request> requests_;
 };

@@ -75,7 +75,7 @@ struct service_state {
 };
 
 struct space_state {
-    /// The number of holders that level::majority needs.
+    /// The number of holders that consistency_level::majority needs.
     [[nodiscard]] std::size_t majority() const noexcept { return options.factor / 2 + 1; }
 
     service_state& shared;

@@ -24,7 +24,7 @@ constexpr std::uint64_t copies_max = 1024;
 
 // --- Input.
 
-void key_group::reassign(net::monotonic_time now, bool was_alone) {
+void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
     const service_state& shared = space_.shared;
     const std::vector<std::uint64_t> before =
         std::exchange(holders_, holders_of(space_.id, number_, space_.candidates, space_.options.factor));
@@ -44,11 +44,11 @@ void key_group::reassign(net::monotonic_time now, bool was_alone) {
     }
 }
 
-void key_group::link_up(link_id link) {
+void shard_replica::link_up(link_id link) {
     peers_[link] = {.node = space_.shared.links.at(link).process.replica.node, .told = {.group = number_}};
 }
 
-void key_group::link_down(net::monotonic_time now, link_id link) noexcept {
+void shard_replica::link_down(net::monotonic_time now, link_id link) noexcept {
     if (domain_ != nullptr) {
         domain_->link_down(now, link);
     }
@@ -58,7 +58,7 @@ void key_group::link_down(net::monotonic_time now, link_id link) noexcept {
     peers_.erase(link);
 }
 
-void key_group::receive(net::monotonic_time now, link_id link, const codec::placement_copy& theirs) {
+void shard_replica::receive(net::monotonic_time now, link_id link, const codec::placement_copy& theirs) {
     peers_.at(link).theirs = theirs;
     // The channel cannot wait for the next tick, since its first envelope may be the next frame.
     if (domain_ != nullptr) {
@@ -66,7 +66,7 @@ void key_group::receive(net::monotonic_time now, link_id link, const codec::plac
     }
 }
 
-void key_group::receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope) {
+void shard_replica::receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope) {
     const std::optional<codec::channel_address>& channel = peers_.at(link).channel;
     if (!channel || channel->sender_offer != envelope.address.receiver_offer ||
         channel->receiver_offer != envelope.address.sender_offer) {
@@ -84,7 +84,7 @@ void key_group::receive(net::monotonic_time now, link_id link, const codec::plac
 
 // --- Ticks.
 
-net::monotonic_time key_group::tick(net::monotonic_time now, bool is_in_use, announcements& news) {
+net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use, announcements& news) {
     const copy_stage before = stage_;
     if (is_holder_ && domain_ == nullptr) {
         create_copy(now);
@@ -117,7 +117,7 @@ net::monotonic_time key_group::tick(net::monotonic_time now, bool is_in_use, ann
                                                                               : due;
 }
 
-void key_group::create_copy(net::monotonic_time now) {
+void shard_replica::create_copy(net::monotonic_time now) {
     const crdt::replica_id& self = space_.shared.self;
     if (self.incarnation >= number_max / copies_max) {
         throw_error(errc::limit_exceeded, "expected an incarnation of this node below " +
@@ -130,8 +130,8 @@ void key_group::create_copy(net::monotonic_time now) {
     begin_loading(now, copy_stage::empty);
 }
 
-void key_group::renew_if_disputed(net::monotonic_time now) {
-    if (const std::uint64_t peer = domain_->delta().reports().guard().take_disputer()) {
+void shard_replica::renew_if_disputed(net::monotonic_time now) {
+    if (const std::uint64_t peer = domain_->delta().acks().guard().take_disputer()) {
         identity_.dispute(now, peer);
     }
     identity_.set_linked(now, !domain_->delta().links().empty());
@@ -148,7 +148,7 @@ void key_group::renew_if_disputed(net::monotonic_time now) {
         "peers have reported batches that this copy has not made, so it takes a new incarnation");
 }
 
-void key_group::drop_copy() {
+void shard_replica::drop_copy() {
     log(net::log_level::debug, "group_dropped", "the holders have everything, so this node frees its copy");
     for (auto& [link, peer] : peers_) {
         peer.offer = 0;
@@ -162,17 +162,17 @@ void key_group::drop_copy() {
 
 // --- Loading.
 
-void key_group::begin_loading(net::monotonic_time now, copy_stage first) {
+void shard_replica::begin_loading(net::monotonic_time now, copy_stage first) {
     stage_ = first;
     load_deadline_ = net::later(now, space_.shared.options.load_timeout);
     load_probe_ = {};
 }
 
-bool key_group::has_waited(net::monotonic_time now) const noexcept {
+bool shard_replica::has_waited(net::monotonic_time now) const noexcept {
     return space_.awaited.empty() || load_deadline_ <= now;
 }
 
-void key_group::advance_empty(net::monotonic_time now) {
+void shard_replica::advance_empty(net::monotonic_time now) {
     if (source_ && !peers_.at(*source_).has_data()) {
         release_source();
     }
@@ -188,7 +188,7 @@ void key_group::advance_empty(net::monotonic_time now) {
     }
 }
 
-std::optional<link_id> key_group::choose_source() const {
+std::optional<link_id> shard_replica::choose_source() const {
     // A former holder is preferred: it has no requests to serve, and each moving group has a different one.
     std::optional<std::tuple<copy_stage, bool, std::uint64_t, link_id>> best;
     for (const auto& [link, peer] : peers_) {
@@ -201,13 +201,13 @@ std::optional<link_id> key_group::choose_source() const {
     return best ? std::optional(std::get<link_id>(*best)) : std::nullopt;
 }
 
-void key_group::release_source() noexcept {
+void shard_replica::release_source() noexcept {
     if (std::exchange(source_, std::nullopt)) {
         --space_.moves;
     }
 }
 
-void key_group::advance_loading(net::monotonic_time now) {
+void shard_replica::advance_loading(net::monotonic_time now) {
     if (source_ && load_probe_.has_caught_up(*domain_, *source_, peers_.at(*source_))) {
         release_source();
         stage_ = copy_stage::loading;
@@ -234,7 +234,7 @@ void key_group::advance_loading(net::monotonic_time now) {
     // The unreachable members must not be able to form a majority of the holders.
     if (has_all && (space_.unreachable < space_.majority() || loaded.size() >= space_.majority())) {
         stage_ = copy_stage::loaded;
-        domain_->delta().reports().set_phase(codec::node_phase::open);
+        domain_->delta().acks().set_phase(codec::node_phase::open);
         ++space_.counters.loaded;
         log(net::log_level::debug, "group_loaded", "this node has caught up with the other copies");
     }
@@ -242,8 +242,8 @@ void key_group::advance_loading(net::monotonic_time now) {
 
 // --- Handing over.
 
-bool key_group::is_handed_over(net::monotonic_time now) {
-    delta_machine& delta = domain_->delta();
+bool shard_replica::is_handed_over(net::monotonic_time now) {
+    replicator& delta = domain_->delta();
     if (stage_ == copy_stage::empty || domain_->objects().size() == 0 ||
         PHOENIX_PLANTED(dropped_before_handover)) {
         return true;
@@ -256,29 +256,29 @@ bool key_group::is_handed_over(net::monotonic_time now) {
             return false;
         }
         delta.close_batch(now);
-        delta.request_reports();
+        delta.request_acks();
         handover_ = handover{delta.joined()};
     }
     std::set<std::uint64_t> confirmed;
     for (const auto& [link, peer] : peers_) {
         // The answer to the probe shows that the peer's last announcement is later than the start of the handover.
         if (peer.is_loaded_holder() && handover_->probe.find(*domain_, link, peer) != nullptr &&
-            handover_->owed.leq(delta.reports().link(link).has)) {
+            handover_->owed.leq(delta.acks().link(link).has)) {
             confirmed.insert(peer.node);
         }
     }
     return !holders_.empty() && std::ranges::includes(confirmed, holders_) && !delta.has_withheld_changes();
 }
 
-bool key_group::is_handing_over() const noexcept {
-    return handover_ && std::ranges::any_of(domain_->delta().reports().links(), [this](const auto& each) {
+bool shard_replica::is_handing_over() const noexcept {
+    return handover_ && std::ranges::any_of(domain_->delta().acks().links(), [this](const auto& each) {
                return !handover_->owed.leq(each.second.has);
            });
 }
 
 // --- Output.
 
-bool key_group::wants_channel(link_id link, const group_peer& peer) const noexcept {
+bool shard_replica::wants_channel(link_id link, const group_peer& peer) const noexcept {
     if (stage() < copy_stage::loading) {
         return source_ == link;
     }
@@ -286,7 +286,7 @@ bool key_group::wants_channel(link_id link, const group_peer& peer) const noexce
            (is_holder_ || peer.theirs.is_holder || space_.shared.is_retiring);
 }
 
-void key_group::update_channels(net::monotonic_time now) {
+void shard_replica::update_channels(net::monotonic_time now) {
     for (auto& [link, peer] : peers_) {
         if (!wants_channel(link, peer)) {
             peer.offer = 0;
@@ -297,7 +297,7 @@ void key_group::update_channels(net::monotonic_time now) {
     }
 }
 
-net::monotonic_time key_group::serve_domain(net::monotonic_time now) {
+net::monotonic_time shard_replica::serve_domain(net::monotonic_time now) {
     protocol_output& out = space_.shared.out;
     protocol_output produced;
     net::monotonic_time due = net::no_deadline;
@@ -322,7 +322,7 @@ net::monotonic_time key_group::serve_domain(net::monotonic_time now) {
     return due;
 }
 
-void key_group::announce(announcements& news) {
+void shard_replica::announce(announcements& news) {
     codec::placement_copy own{.group = number_};
     if (stage() != copy_stage::absent) {
         own = {number_, stage_, is_holder_, serves(), domain_->objects().self().incarnation};
@@ -336,7 +336,7 @@ void key_group::announce(announcements& news) {
     }
 }
 
-void key_group::log(net::log_level level, std::string_view key, const std::string& text) const {
+void shard_replica::log(net::log_level level, std::string_view key, const std::string& text) const {
     const std::string& name = space_.options.name;
     space_.shared.out.log(level, key, "group " + std::to_string(number_) + " of '" + name + "': " + text,
                           {{"space", name}, {"group", std::uint64_t{number_}}});
@@ -344,13 +344,13 @@ void key_group::log(net::log_level level, std::string_view key, const std::strin
 
 // --- Status.
 
-bool key_group::serves() const noexcept {
+bool shard_replica::serves() const noexcept {
     return stage() == copy_stage::loaded && !space_.shared.is_retiring &&
            (is_holder_ ||
             std::ranges::none_of(peers_, [](const auto& each) { return each.second.is_loaded_holder(); }));
 }
 
-group_status key_group::status() const {
+group_status shard_replica::status() const {
     group_status now{.holders = holders_, .objects = domain_ != nullptr ? domain_->objects().size() : 0};
     if (is_holder_) {
         now.role = counts_here() ? group_role::holding : group_role::loading;
@@ -360,7 +360,7 @@ group_status key_group::status() const {
     return now;
 }
 
-void key_group::check() const noexcept {
+void shard_replica::check() const noexcept {
     PHOENIX_ASSERT((domain_ == nullptr) == (stage_ == copy_stage::absent),
                    "only an absent copy has no domain", number_, stage_);
     PHOENIX_ASSERT(!source_ || stage_ == copy_stage::empty, "only an empty copy has a source", number_,

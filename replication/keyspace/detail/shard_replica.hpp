@@ -26,9 +26,9 @@ namespace phoenix::replication::placement::detail {
 /// For each link, the announcements that have not been sent yet.
 using announcements = std::map<link_id, std::vector<codec::placement_copy>>;
 
-class key_group {
+class shard_replica {
 public:
-    key_group(space_state& space, std::uint32_t number) noexcept : space_(space), number_(number) {}
+    shard_replica(space_state& space, std::uint32_t number) noexcept : space_(space), number_(number) {}
 
     // --- Input. The group needs a tick after each call.
 
@@ -121,7 +121,7 @@ private:
     codec::copy_stage stage_ = codec::copy_stage::absent;
     /// The number of copies that this process has had.
     std::uint64_t copies_ = 0;
-    identity_watch identity_{report_options().repeat_interval};
+    identity_watch identity_{ack_options().repeat_interval};
     /// The peer that fills an empty copy.
     std::optional<link_id> source_;
     net::monotonic_time load_deadline_ = net::no_deadline;

@@ -22,9 +22,9 @@ constexpr net::monotonic_time at_once{};
 
 } // namespace
 
-space_machine::space_machine(service_state& shared, const space_options& how)
-    : space_{shared, how, space_id(how.name)} {
-    for (std::uint32_t number = 0; number < how.groups; ++number) {
+space_machine::space_machine(service_state& shared, const space_options& options)
+    : space_{shared, options, space_id(options.name)} {
+    for (std::uint32_t number = 0; number < options.groups; ++number) {
         slots_.emplace_back(space_, number);
     }
 }
@@ -79,7 +79,7 @@ void space_machine::link_down(net::monotonic_time now, link_id link) noexcept {
             net::later(now, shared().options.load_timeout);
     }
     links_.erase(link);
-    news_.erase(link);
+    delta_.erase(link);
     for (slot& each : slots_) {
         each.group.link_down(now, link);
         each.requests.link_down(link);
@@ -189,7 +189,7 @@ void space_machine::tick(net::monotonic_time now, protocol_output& out) {
             schedule(group, at_once);
         }
     }
-    if (has_changed || !news_.empty()) {
+    if (has_changed || !delta_.empty()) {
         send_announcements(out);
     }
     PHOENIX_ASSERT(space_.moves <= shared().options.moves_max, "the number of moves is bounded",
@@ -200,7 +200,7 @@ void space_machine::tick_group(net::monotonic_time now, std::uint32_t group) {
     slot& due = slots_[group];
     try {
         const net::monotonic_time requests_due = due.requests.serve(now);
-        schedule(group, std::min(requests_due, due.group.tick(now, !due.requests.empty(), news_)));
+        schedule(group, std::min(requests_due, due.group.tick(now, !due.requests.empty(), delta_)));
     } catch (const std::exception& e) {
         schedule(group, net::later(now, std::chrono::seconds(1)));
         space_.shared.out.log(net::log_level::error, "group_failed",
@@ -212,7 +212,7 @@ void space_machine::tick_group(net::monotonic_time now, std::uint32_t group) {
 
 void space_machine::send_announcements(protocol_output& out) {
     for (auto& [link, peer] : links_) {
-        std::span<const codec::placement_copy> rest = news_[link];
+        std::span<const codec::placement_copy> rest = delta_[link];
         while (!rest.empty() || peer.told_view != space_.view || peer.told_leaving != shared().is_leaving) {
             const auto page = rest.first(std::min(rest.size(), codec::placement_copies::page_size));
             rest = rest.subspan(page.size());
@@ -226,7 +226,7 @@ void space_machine::send_announcements(protocol_output& out) {
                                                                  peer.told_leaving}));
         }
     }
-    news_.clear();
+    delta_.clear();
 }
 
 net::monotonic_time space_machine::next_tick() const noexcept {

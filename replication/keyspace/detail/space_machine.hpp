@@ -19,12 +19,12 @@ namespace phoenix::replication::placement::detail {
 class space_machine {
 public:
     /// `shared` must outlive the machine.
-    space_machine(service_state& shared, const space_options& how);
+    space_machine(service_state& shared, const space_options& options);
 
     space_machine(const space_machine&) = delete;
     space_machine& operator=(const space_machine&) = delete;
 
-    /// Must be called when the node's condition in service_state has changed. For `was_alone`, see key_group.
+    /// Must be called when the node's condition in service_state has changed. For `was_alone`, see shard_replica.
     void reassign(net::monotonic_time now, bool was_alone);
 
     void link_up(link_id link);
@@ -62,7 +62,7 @@ public:
 
     [[nodiscard]] space_counters& counters() noexcept { return space_.counters; }
 
-    [[nodiscard]] const key_group& group(std::uint32_t number) const { return slots_.at(number).group; }
+    [[nodiscard]] const shard_replica& group(std::uint32_t number) const { return slots_.at(number).group; }
 
     [[nodiscard]] space_status status() const;
 
@@ -71,7 +71,7 @@ private:
         slot(space_state& space, std::uint32_t number)
             : group(space, number), requests(space.shared, group) {}
 
-        key_group group;
+        shard_replica group;
         request_server requests;
         net::monotonic_time due = net::no_deadline;
     };
@@ -104,7 +104,7 @@ private:
     /// Leaving members whose link has closed after they had freed all copies, and the time until which they do not count
     /// as candidates. Such a node closes its links a moment before this node adopts the list without it.
     std::map<std::uint64_t, net::monotonic_time> departed_;
-    announcements news_;
+    announcements delta_;
     /// True if a link, a view or the member list has changed since the last tick.
     bool is_census_due_ = false;
 };

@@ -110,7 +110,7 @@ void configuration::validate() const {
 }
 
 void configuration::write(crdt::byte_writer& out) const {
-    out.write_fixed64(founding);
+    out.write_fixed64(cluster_id);
     write_members(out, voters);
     write_members(out, old_voters);
     write_members(out, learners);
@@ -131,7 +131,7 @@ configuration configuration::decode(const shared_bytes& from) {
 
 configuration configuration::read(crdt::byte_reader& in) {
     configuration made;
-    made.founding = in.read_fixed64();
+    made.cluster_id = in.read_fixed64();
     made.voters = read_members(in);
     made.old_voters = read_members(in);
     made.learners = read_members(in);

@@ -42,7 +42,7 @@ struct configuration {
     static constexpr std::size_t members_max = 32;
 
     /// A random id chosen when the group is founded or recovered. It distinguishes groups that have the same name.
-    std::uint64_t founding = 0;
+    std::uint64_t cluster_id = 0;
     /// Each list is sorted by id.
     std::vector<member> voters;
     /// The voters of the previous configuration while this one is joint; empty otherwise.

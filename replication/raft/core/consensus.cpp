@@ -13,9 +13,9 @@
 
 namespace phoenix::replication::raft {
 
-consensus::consensus(const member_id& self, saved_state before, const raft_options& how, std::uint64_t seed,
+consensus::consensus(const member_id& self, saved_state before, const raft_options& options, std::uint64_t seed,
                      net::monotonic_time now)
-    : options_(how), log_(std::move(before.snapshot), std::move(before.entries), before.committed),
+    : options_(options), log_(std::move(before.snapshot), std::move(before.entries), before.committed),
       out_(self, before.vote), timer_(options_.election_timeout, seed, now) {
     options_.validate();
     adopt_snapshot_term(now);

@@ -60,7 +60,7 @@ struct contradiction {
 class consensus {
 public:
     /// `seed` must differ between members, and between restarts.
-    consensus(const member_id& self, saved_state before, const raft_options& how, std::uint64_t seed,
+    consensus(const member_id& self, saved_state before, const raft_options& options, std::uint64_t seed,
               net::monotonic_time now);
 
     consensus(const consensus&) = delete;
@@ -92,7 +92,7 @@ public:
     /// Makes this member the only one, and commits its whole log. That log may lack entries that other members had
     /// committed, so call this only if the majority is lost for good. `founding` is the group's new
     /// configuration::founding; changing that id keeps former members from disturbing the group.
-    void recover(net::monotonic_time now, std::uint64_t founding,
+    void recover(net::monotonic_time now, std::uint64_t cluster_id,
                  election_cause cause = election_cause::recovery);
 
     /// Starts an election now.

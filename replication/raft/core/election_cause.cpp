@@ -2,7 +2,7 @@
 
 namespace phoenix::replication::raft {
 
-std::string_view to_text(election_cause cause) noexcept {
+std::string_view to_string(election_cause cause) noexcept {
     switch (cause) {
     case election_cause::no_leader_known:
         return "it found no leader after its start";

@@ -23,6 +23,6 @@ enum class election_cause : std::uint8_t {
 };
 
 /// Returns a clause such as "the previous leader stopped answering".
-[[nodiscard]] std::string_view to_text(election_cause cause) noexcept;
+[[nodiscard]] std::string_view to_string(election_cause cause) noexcept;
 
 } // namespace phoenix::replication::raft

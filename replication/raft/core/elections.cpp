@@ -124,10 +124,10 @@ void consensus::campaign(net::monotonic_time now) {
     check();
 }
 
-void consensus::recover(net::monotonic_time now, std::uint64_t founding, election_cause cause) {
+void consensus::recover(net::monotonic_time now, std::uint64_t cluster_id, election_cause cause) {
     follow(now, vote().term.next(), {});
     configuration alone;
-    alone.founding = founding;
+    alone.cluster_id = cluster_id;
     alone.voters = {member{self()}};
     log_.append({vote().term, log_.last_time(), entry_kind::configuration, alone.encoded()});
     cause_ = cause;

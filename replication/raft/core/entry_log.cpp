@@ -61,13 +61,13 @@ log_index entry_log::last_within(log_index from, term limit) const noexcept {
 std::vector<entry> entry_log::copy(const index_range& range) const {
     PHOENIX_ASSERT(base_ < range.first && range.last <= last(), "the entries are in memory", base_.value,
                    range.first.value, range.last.value, last().value);
-    const auto place_after = [this](log_index index) {
+    const auto position_after = [this](log_index index) {
         return entries_.begin() + static_cast<std::ptrdiff_t>(index.value - base_.value);
     };
     std::vector<entry> copies;
     if (!range.empty()) {
         copies.reserve(range.last.value - range.first.value + 1);
-        std::transform(place_after(range.first.previous()), place_after(range.last),
+        std::transform(position_after(range.first.previous()), position_after(range.last),
                        std::back_inserter(copies), std::mem_fn(&stored_entry::value));
     }
     return copies;
@@ -212,7 +212,7 @@ void entry_log::install(snapshot_point point) {
 
 bool entry_log::spans_recovery() const noexcept {
     return std::ranges::any_of(configurations_, [this](const placed_configuration& each) {
-        return !each.members.voters.empty() && each.members.founding != members().founding;
+        return !each.members.voters.empty() && each.members.cluster_id != members().cluster_id;
     });
 }
 

@@ -86,7 +86,7 @@ void leadership::change(net::monotonic_time now, const member_id& from, const ch
     }
     const bool has_same_voters =
         std::ranges::equal(wanted.voters, present.voters, {}, &member::id, &member::id);
-    wanted.founding = present.founding;
+    wanted.cluster_id = present.cluster_id;
     wanted.old_voters = has_same_voters ? std::vector<member>() : present.voters;
     append(wanted, now);
 }

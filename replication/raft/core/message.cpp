@@ -2,7 +2,7 @@
 
 namespace phoenix::replication::raft {
 
-std::string_view to_text(refusal why) noexcept {
+std::string_view to_string(refusal why) noexcept {
     switch (why) {
     case refusal::no_leader:
         return "no leader";
@@ -24,7 +24,7 @@ std::string_view to_text(refusal why) noexcept {
     return "?";
 }
 
-std::string_view to_text(role value) noexcept {
+std::string_view to_string(role value) noexcept {
     switch (value) {
     case role::follower:
         return "follower";

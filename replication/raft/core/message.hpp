@@ -14,7 +14,7 @@ namespace phoenix::replication::raft {
 
 enum class role : std::uint8_t { follower, pre_candidate, candidate, leader };
 
-[[nodiscard]] std::string_view to_text(role value) noexcept;
+[[nodiscard]] std::string_view to_string(role value) noexcept;
 
 /// Asks for a vote in the message's term.
 struct vote_request {
@@ -108,7 +108,7 @@ enum class refusal : std::uint8_t {
     invalid_command, ///< the leader's state_machine::validate() has refused the command
 };
 
-[[nodiscard]] std::string_view to_text(refusal why) noexcept;
+[[nodiscard]] std::string_view to_string(refusal why) noexcept;
 
 struct proposal_refused {
     std::uint64_t id = 0;

@@ -6,7 +6,7 @@
 
 namespace phoenix::replication::raft {
 
-std::string_view to_text(replication_state state) noexcept {
+std::string_view to_string(replication_state state) noexcept {
     switch (state) {
     case replication_state::probing:
         return "probing";
@@ -20,12 +20,12 @@ std::string_view to_text(replication_state state) noexcept {
     return "?";
 }
 
-bool replica_progress::can_send(const raft_options& how) const noexcept {
+bool replica_progress::can_send(const raft_options& options) const noexcept {
     switch (state_) {
     case replication_state::probing:
         return !is_waiting_;
     case replication_state::replicating:
-        return in_flight_.size() < how.in_flight_messages_max && bytes_in_flight_ < how.in_flight_bytes_max;
+        return in_flight_.size() < options.in_flight_messages_max && bytes_in_flight_ < options.in_flight_bytes_max;
     case replication_state::restoring:
     case replication_state::unreliable:
         break;

@@ -21,7 +21,7 @@ enum class replication_state : std::uint8_t {
     unreliable,  ///< the member has lost durable entries, and is sent nothing more
 };
 
-[[nodiscard]] std::string_view to_text(replication_state state) noexcept;
+[[nodiscard]] std::string_view to_string(replication_state state) noexcept;
 
 class replica_progress {
 public:
@@ -41,7 +41,7 @@ public:
         return heard_at && now - *heard_at < time;
     }
 
-    [[nodiscard]] bool can_send(const raft_options& how) const noexcept;
+    [[nodiscard]] bool can_send(const raft_options& options) const noexcept;
 
     /// True if the member should be told of this commit index.
     [[nodiscard]] bool is_behind(log_index committed) const noexcept {

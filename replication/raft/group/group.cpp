@@ -124,8 +124,8 @@ net::task<> group::discard(net::nanoseconds timeout) {
     return discard_group(hosted_, timeout);
 }
 
-void group::prefer_founding(std::uint64_t founding) noexcept {
-    hosted_->preferred_founding = founding;
+void group::prefer_cluster_id(std::uint64_t cluster_id) noexcept {
+    hosted_->preferred_cluster_id = cluster_id;
 }
 
 group_status group::status() const {

@@ -140,7 +140,7 @@ public:
 
     /// Names the valid one among the groups of this name, by its `configuration::founding`; 0 names none. If this node
     /// belongs to another group, it does a discard() as soon as the leader of the valid one adds it. Not kept on disk.
-    void prefer_founding(std::uint64_t founding) noexcept;
+    void prefer_cluster_id(std::uint64_t cluster_id) noexcept;
 
     // --- Inspection.
 

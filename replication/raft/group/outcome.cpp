@@ -2,7 +2,7 @@
 
 namespace phoenix::replication::raft {
 
-std::string_view to_text(outcome_kind kind) noexcept {
+std::string_view to_string(outcome_kind kind) noexcept {
     switch (kind) {
     case outcome_kind::committed:
         return "committed";

@@ -27,7 +27,7 @@ enum class outcome_kind : std::uint8_t {
     expired,   ///< the group has forgotten the outcome, for example because the proposal's session has ended
 };
 
-[[nodiscard]] std::string_view to_text(outcome_kind kind) noexcept;
+[[nodiscard]] std::string_view to_string(outcome_kind kind) noexcept;
 
 struct [[nodiscard]] outcome {
     outcome_kind kind = outcome_kind::unknown;

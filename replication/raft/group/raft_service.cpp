@@ -68,9 +68,9 @@ namespace {
 
 } // namespace
 
-raft_service::raft_service(net::loop& owner, std::uint64_t node, const service_options& how)
-    : context_(std::make_unique<service_context>(owner, node, how, [this] { request_tick(); })) {
-    how.validate();
+raft_service::raft_service(net::loop& owner, std::uint64_t node, const service_options& options)
+    : context_(std::make_unique<service_context>(owner, node, options, [this] { request_tick(); })) {
+    options.validate();
 }
 
 raft_service::~raft_service() {
@@ -81,11 +81,11 @@ group raft_service::open(const std::string& name, state_machine& machine) {
     PHOENIX_ASSERT(!has_begun_, "groups are opened before run()", name);
     auto made = std::make_unique<hosted_group>(*context_, name, machine);
     made->voters_wanted = options().bootstrap_expect != 0 ? options().voters_max : 0;
-    const auto [place, is_new] = groups_.try_emplace(made->id(), std::move(made));
+    const auto [index, is_new] = groups_.try_emplace(made->id(), std::move(made));
     if (!is_new) {
         throw_error(errc::invalid_options, "opening a Raft group: \"" + name + "\" is already open");
     }
-    return group(*place->second);
+    return group(*index->second);
 }
 
 bool raft_service::is_running() const noexcept {
@@ -225,7 +225,7 @@ std::span<const codec::frame_kind> raft_service::kinds() const noexcept {
 void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     const std::uint64_t node = peer.replica.node;
     const codec::limits needed;
-    const bool has_small_frames = peer.abilities.frame_bytes_max < needed.frame_bytes_max;
+    const bool has_small_frames = peer.capabilities.frame_bytes_max < needed.frame_bytes_max;
     context_->cluster.link_up(link, node,
                               !has_small_frames && (peer.features & codec::feature::raft_survey) != 0);
     if (has_small_frames) {
@@ -233,7 +233,7 @@ void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link
                            "node " + std::to_string(node) +
                                " cannot take part in Raft groups: expected it to accept frames of " +
                                std::to_string(needed.frame_bytes_max) + " bytes, found " +
-                               std::to_string(peer.abilities.frame_bytes_max),
+                               std::to_string(peer.capabilities.frame_bytes_max),
                            {{"peer", node}});
         return;
     }

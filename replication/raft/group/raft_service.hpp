@@ -1,9 +1,9 @@
 // The Raft groups of a node.
 //
-//   raft::service_options how;
-//   how.directory = "/var/lib/tea/raft";
-//   how.bootstrap_expect = 3;                      // nodes 1 to 3 found the groups
-//   raft::raft_service agreed(here, 1, how);       // node 1
+//   raft::service_options options;
+//   options.directory = "/var/lib/tea/raft";
+//   options.bootstrap_expect = 3;                      // nodes 1 to 3 found the groups
+//   raft::raft_service agreed(here, 1, options);       // node 1
 //   raft::group stock = agreed.open("stock", machine);
 //   self.add(agreed);                              // a replication::node with the same id, before its run()
 //   children.spawn(agreed.run());
@@ -43,7 +43,7 @@ class raft_service final : public protocol, public membership_client, public tel
 public:
     /// `node` is the id of the node that will carry the messages. `owner` must outlive the service. Throws
     /// errc::invalid_options.
-    raft_service(net::loop& owner, std::uint64_t node, const service_options& how);
+    raft_service(net::loop& owner, std::uint64_t node, const service_options& options);
     ~raft_service() override;
 
     /// Opens a group. Call this before run(). `machine` must outlive the service, and be in the same initial state on
@@ -75,7 +75,7 @@ private:
     [[nodiscard]] std::string_view name() const noexcept override { return "raft"; }
 
     /// True because each group has its own members, and because one group decides who is a member of the cluster.
-    [[nodiscard]] bool serves_outsiders() const noexcept override { return true; }
+    [[nodiscard]] bool serves_non_members() const noexcept override { return true; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;

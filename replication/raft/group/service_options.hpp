@@ -44,7 +44,7 @@ struct service_options {
     /// Use the same value on all nodes.
     std::size_t voters_max = 5;
 
-    [[nodiscard]] bool is_founder(std::uint64_t node) const noexcept {
+    [[nodiscard]] bool is_initial_member(std::uint64_t node) const noexcept {
         return node != 0 && node <= bootstrap_expect;
     }
 

@@ -58,13 +58,13 @@ public:
     /// within the current command.
     template <class Like>
     Value& edit(const Like& key) {
-        auto place = entries_.lower_bound(key);
-        const bool is_new = place == entries_.end() || key < place->first;
+        auto index = entries_.lower_bound(key);
+        const bool is_new = index == entries_.end() || key < index->first;
         if (is_new) {
-            place = entries_.emplace_hint(place, Key(key), Value());
+            index = entries_.emplace_hint(index, Key(key), Value());
         }
-        preserve(place->first, is_new ? nullptr : &place->second);
-        return place->second;
+        preserve(index->first, is_new ? nullptr : &index->second);
+        return index->second;
     }
 
     /// Returns false if the key was missing.

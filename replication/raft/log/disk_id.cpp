@@ -30,7 +30,7 @@ constexpr std::size_t id_bytes = 24;
     std::vector<std::byte> content(id_bytes + 1);
     try {
         const net::file from = co_await net::file::open(std::move(path));
-        const std::size_t found = co_await read_patiently(from, 0, content);
+        const std::size_t found = co_await read_with_retry(from, 0, content);
         content.resize(found);
     } catch (const std::system_error& e) {
         if (e.code() != std::errc::no_such_file_or_directory) {
@@ -63,10 +63,10 @@ net::task<> write_disk_id(std::string folder, std::uint64_t id) {
     // The file gets its name only after its content is durable. Otherwise, a later process could trust an id that is
     // only in the page cache.
     const std::string unnamed = path_in(folder) + ".new";
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
-    net::file file = co_await net::file::open(unnamed, how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
+    net::file file = co_await net::file::open(unnamed, options);
     crdt::byte_writer content;
     content.write_fixed64(id);
     content.write_fixed64(file.origin());

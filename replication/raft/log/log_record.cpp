@@ -49,9 +49,9 @@ constexpr std::uint8_t has_commit = 4;
 
 /// Precondition: the index is not before the snapshot.
 [[nodiscard]] bool has_entry(const saved_state& log, log_index index, term in) noexcept {
-    const std::uint64_t place = index.value - log.snapshot.index.value;
-    return place == 0 ? log.snapshot.term == in
-                      : place <= log.entries.size() && log.entries[place - 1].term == in;
+    const std::uint64_t position = index.value - log.snapshot.index.value;
+    return position == 0 ? log.snapshot.term == in
+                      : position <= log.entries.size() && log.entries[position - 1].term == in;
 }
 
 void take_checkpoint(saved_state& log, const log_record& head) {

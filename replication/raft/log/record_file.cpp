@@ -49,10 +49,10 @@ net::task<std::span<const std::byte>> file_records::next() {
         co_return std::span<const std::byte>();
     }
     record_.assign(record_header_bytes, std::byte{0});
-    std::size_t found = co_await read_patiently(file_, position_, record_);
+    std::size_t found = co_await read_with_retry(file_, position_, record_);
     if (const std::optional<std::size_t> bytes = record_size(record_); bytes && *bytes <= size_ - position_) {
         record_.resize(*bytes);
-        found = co_await read_patiently(file_, position_, record_);
+        found = co_await read_with_retry(file_, position_, record_);
     }
     const std::size_t stored_bytes = record_.size();
     std::optional<record> stored = read_record(std::span(record_).first(found), 0);
@@ -80,11 +80,11 @@ net::task<std::span<const std::byte>> memory_records::next() {
 
 net::task<record_writer> record_writer::create(std::string path, codec::compression algorithm,
                                                std::uint64_t kept_bytes) {
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
-    how.truncate = kept_bytes == 0;
-    net::file file = co_await net::file::open(std::move(path), how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
+    options.truncate = kept_bytes == 0;
+    net::file file = co_await net::file::open(std::move(path), options);
     if (kept_bytes > 0) {
         co_await file.resize(kept_bytes);
     }

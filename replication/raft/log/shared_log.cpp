@@ -17,10 +17,10 @@
 
 namespace phoenix::replication::raft {
 
-shared_log::shared_log(net::loop& owner, std::string folder, const log_options& how, std::uint64_t node,
+shared_log::shared_log(net::loop& owner, std::string folder, const log_options& options, std::uint64_t node,
                        directory_content before, std::function<void()> progressed)
-    : loop_(owner), folder_(std::move(folder)), options_(how), bytes_since_checkpoint_(before.journal_bytes),
-      journal_(owner, folder_, how.journal, {0, node, 0}, std::move(before.journal), std::move(progressed)) {
+    : loop_(owner), folder_(std::move(folder)), options_(options), bytes_since_checkpoint_(before.journal_bytes),
+      journal_(owner, folder_, options.journal, {0, node, 0}, std::move(before.journal), std::move(progressed)) {
     for (auto& [group, saved] : before.groups) {
         groups_[group].recovered.emplace(std::move(saved.snapshot), std::move(saved.entries),
                                          saved.committed);
@@ -54,10 +54,10 @@ net::task<> shared_log::until_ready() {
 
 saved_state shared_log::take(std::uint64_t group) {
     saved_state found;
-    const auto place = groups_.find(group);
-    if (place != groups_.end()) {
-        const entry_log& log = *place->second.recovered;
-        found.vote = place->second.recovered_vote;
+    const auto index = groups_.find(group);
+    if (index != groups_.end()) {
+        const entry_log& log = *index->second.recovered;
+        found.vote = index->second.recovered_vote;
         found.snapshot = log.snapshot();
         found.committed = log.ever_committed();
         for (log_index at = log.base().next(); at <= log.last(); at = at.next()) {

@@ -35,7 +35,7 @@ namespace phoenix::replication::raft {
 class shared_log {
 public:
     /// `progressed` is called when durable() or has_failed() may have changed.
-    shared_log(net::loop& owner, std::string folder, const log_options& how, std::uint64_t node,
+    shared_log(net::loop& owner, std::string folder, const log_options& options, std::uint64_t node,
                directory_content before, std::function<void()> progressed);
 
     /// Writes records and checkpoints until the task is cancelled.

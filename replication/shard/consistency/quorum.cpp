@@ -10,21 +10,21 @@
 
 namespace phoenix::replication::detail {
 
-acknowledgements quorum::count(level wanted, bool has_self,
+acknowledgements quorum::count(consistency_level wanted, bool has_self,
                                const std::function<bool(const known_peer&)>& has_acknowledged) const {
     acknowledgements found;
-    for (const std::uint64_t node : other_members(reports_.peers(), reports_.members())) {
+    for (const std::uint64_t node : other_members(acks_.peers(), acks_.members())) {
         const known_peer* const known = find_latest(node);
         (known != nullptr && has_acknowledged(*known) ? found.nodes : found.missing).push_back(node);
     }
     found.others = found.nodes.size();
 
     has_self = has_self && counts_self_;
-    const std::uint64_t self = reports_.members().self();
+    const std::uint64_t self = acks_.members().self();
     std::vector<std::uint64_t>& list = has_self ? found.nodes : found.missing;
     list.insert(std::ranges::lower_bound(list, self), self);
 
-    found.knows_members = reports_.knows_members();
+    found.knows_members = acks_.knows_members();
     found.is_met = (found.knows_members || !wanted.depends_on_members()) &&
                    wanted.is_met_by(has_self, found.others, found.nodes.size() + found.missing.size());
     return found;
@@ -32,8 +32,8 @@ acknowledgements quorum::count(level wanted, bool has_self,
 
 const known_peer* quorum::find_latest(std::uint64_t node) const {
     // The member list is relayed at once, and reports only at intervals. So the list may be the first to show a restart.
-    const known_peer* const known = reports_.peers().find(node);
-    const auto& rows = reports_.members().rows();
+    const known_peer* const known = acks_.peers().find(node);
+    const auto& rows = acks_.members().rows();
     const auto row = rows.find(node);
     const bool is_former =
         known != nullptr && row != rows.end() && row->second.incarnation > known->replica.incarnation;

@@ -1,6 +1,6 @@
 // Counts acknowledgements over the member list, and waits for them. Writes and reads share this code.
 //
-//   const acknowledgements now = members.count(level::majority, true, [&](const known_peer& peer) { return ...; });
+//   const acknowledgements now = members.count(consistency_level::majority, true, [&](const known_peer& peer) { return ...; });
 //
 // Use it only on the loop's thread.
 #pragma once
@@ -19,21 +19,21 @@ namespace phoenix::replication::detail {
 class quorum {
 public:
     /// `reports` must outlive this object.
-    explicit quorum(const report_exchange& reports) noexcept : reports_(reports) {}
+    explicit quorum(const ack_exchange& acks) noexcept : acks_(acks) {}
 
     /// A process does not count while a later one has taken over its node id.
-    void set_overtaken(bool is_overtaken) noexcept { counts_self_ = !is_overtaken; }
+    void set_fenced(bool is_fenced) noexcept { counts_self_ = !is_fenced; }
 
     /// Counts this node if `has_self` is true. Counts another member if `has_acknowledged` returns true for the
     /// member's latest incarnation.
     [[nodiscard]] acknowledgements
-    count(level wanted, bool has_self, const std::function<bool(const known_peer&)>& has_acknowledged) const;
+    count(consistency_level wanted, bool has_self, const std::function<bool(const known_peer&)>& has_acknowledged) const;
 
 private:
     /// Returns null unless this node has a report of the latest incarnation of `node`.
     [[nodiscard]] const known_peer* find_latest(std::uint64_t node) const;
 
-    const report_exchange& reports_;
+    const ack_exchange& acks_;
     bool counts_self_ = true;
 };
 

@@ -7,7 +7,7 @@
 
 namespace phoenix::replication::detail {
 
-net::task<acknowledgements> read_tracker::read_barrier(level wanted, net::nanoseconds timeout) {
+net::task<acknowledgements> read_tracker::read_barrier(consistency_level wanted, net::nanoseconds timeout) {
     if (wanted.is_durable()) {
         throw_error(errc::invalid_options,
                     "reading: expected a level without durable(), which is for writes");
@@ -23,7 +23,7 @@ net::task<acknowledgements> read_tracker::read_barrier(level wanted, net::nanose
         collect_answers(read);
         const bool is_complete = !delta_.has_skipped_changes();
         acknowledgements found =
-            members_.count(wanted, is_complete && delta_.reports().has_opened(), [&](const known_peer& peer) {
+            members_.count(wanted, is_complete && delta_.acks().has_opened(), [&](const known_peer& peer) {
                 return is_complete && has_acknowledged(read, peer);
             });
         if (found.is_met || !has_time || deadline <= loop_.now()) {
@@ -36,7 +36,7 @@ net::task<acknowledgements> read_tracker::read_barrier(level wanted, net::nanose
 }
 
 void read_tracker::collect_answers(poll& read) const {
-    const auto& links = delta_.reports().links();
+    const auto& links = delta_.acks().links();
     for (auto& [id, question] : read.questions) {
         const auto found = links.find(id);
         if (question != 0 && found != links.end() &&
@@ -57,11 +57,11 @@ bool read_tracker::has_acknowledged(const poll& read, const known_peer& peer) co
     return read.barrier != 0 && peer.joined_us != 0 && barriers_.answer_of(peer.replica.node) >= read.barrier;
 }
 
-void read_tracker::ask(poll& read, level wanted) {
-    report_exchange& reports = delta_.reports();
-    for (const auto& [id, link] : reports.links()) {
+void read_tracker::ask(poll& read, consistency_level wanted) {
+    ack_exchange& acks = delta_.acks();
+    for (const auto& [id, link] : acks.links()) {
         if (link.phase == codec::node_phase::open && !read.questions.contains(id)) {
-            read.questions.emplace(id, reports.ask(id));
+            read.questions.emplace(id, acks.ask(id));
             work_.set();
         }
     }
@@ -70,14 +70,14 @@ void read_tracker::ask(poll& read, level wanted) {
     }
     // A barrier involves all nodes and their disks, so it is used only if the linked members are too few.
     const auto is_asked = [&](const known_peer& peer) {
-        return std::ranges::any_of(reports.links(), [&](const auto& each) {
+        return std::ranges::any_of(acks.links(), [&](const auto& each) {
             return each.second.peer == peer.replica && read.questions.contains(each.first);
         });
     };
     const auto is_present = [](const known_peer& peer) {
         return !peer.is_retired;
     };
-    if (reports.has_opened() && !members_.count(wanted, true, is_asked).is_met &&
+    if (acks.has_opened() && !members_.count(wanted, true, is_asked).is_met &&
         members_.count(wanted, true, is_present).is_met) {
         read.barrier = barriers_.ask();
     }

@@ -1,6 +1,6 @@
 // Brings this node up to date with enough members before a read.
 //
-//   const acknowledgements fresh = co_await reads.read_barrier(level::majority, seconds(1));
+//   const acknowledgements fresh = co_await reads.read_barrier(consistency_level::majority, seconds(1));
 //
 // A member acknowledges a read once this node has joined everything that the member had at some moment after the read
 // began. Earlier reports prove nothing, so each read asks again. It sends a question (probe_log.hpp) to each linked
@@ -29,11 +29,11 @@ namespace phoenix::replication::detail {
 class read_tracker {
 public:
     /// The arguments must outlive the tracker. Setting `work` must cause a tick of the protocols.
-    read_tracker(net::loop& owner, delta_machine& sync, barriers& relayed, const quorum& members,
+    read_tracker(net::loop& owner, replicator& sync, barriers& relayed, const quorum& members,
                  net::event& work) noexcept
         : loop_(owner), delta_(sync), barriers_(relayed), members_(members), work_(work) {}
 
-    [[nodiscard]] net::task<acknowledgements> read_barrier(level wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<acknowledgements> read_barrier(consistency_level wanted, net::nanoseconds timeout);
 
     [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
 
@@ -55,10 +55,10 @@ private:
 
     void collect_answers(poll& read) const;
     [[nodiscard]] bool has_acknowledged(const poll& read, const known_peer& peer) const;
-    void ask(poll& read, level wanted);
+    void ask(poll& read, consistency_level wanted);
 
     net::loop& loop_;
-    delta_machine& delta_;
+    replicator& delta_;
     barriers& barriers_;
     const quorum& members_;
     net::event& work_;

@@ -31,7 +31,7 @@ namespace {
 
 } // namespace
 
-token_tracker::token_tracker(net::loop& owner, delta_machine& sync, const std::string& cluster)
+token_tracker::token_tracker(net::loop& owner, replicator& sync, const std::string& cluster)
     : loop_(owner), delta_(sync), cluster_(crdt::bytes_hash(cluster) | 1) {}
 
 causal_token token_tracker::issue() {
@@ -84,16 +84,16 @@ void token_tracker::raise_agreed(const crdt::version_vector& seen) {
         const auto agreed = agreed_below_.find(each.first);
         return agreed != agreed_below_.end() && agreed->second >= each.second;
     });
-    const report_exchange& reports = delta_.reports();
-    if (candidates.empty() || !reports.has_opened()) {
+    const ack_exchange& acks = delta_.acks();
+    if (candidates.empty() || !acks.has_opened()) {
         return;
     }
     // A hash matches only equal entries. A member with more batches than this node would never reach the token.
-    const std::vector<std::uint64_t> members = other_members(reports.peers(), reports.members());
+    const std::vector<std::uint64_t> members = other_members(acks.peers(), acks.members());
     for (const auto& each : candidates) {
         const std::uint64_t own = hash_former(seen, each.first, each.second);
         const auto agrees = [&](std::uint64_t member) {
-            const known_peer* const known = reports.peers().find(member);
+            const known_peer* const known = acks.peers().find(member);
             return known != nullptr && hash_former(known->has.entries(), each.first, each.second) == own;
         };
         if (std::ranges::all_of(members, agrees)) {
@@ -112,7 +112,7 @@ std::string token_tracker::find_missing(const causal_token& token) const {
     const crdt::version_vector& joined = delta_.joined();
     for (const auto& [origin, number] : token.batches_) {
         if (joined.at(origin) < number) {
-            return "expected the writes of node " + to_text(origin) + " up to batch " +
+            return "expected the writes of node " + to_string(origin) + " up to batch " +
                    std::to_string(number) + ", found them up to batch " + std::to_string(joined.at(origin));
         }
     }

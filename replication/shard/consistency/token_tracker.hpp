@@ -23,7 +23,7 @@ namespace phoenix::replication::detail {
 class token_tracker {
 public:
     /// `owner` and `sync` must outlive the tracker.
-    token_tracker(net::loop& owner, delta_machine& sync, const std::string& cluster);
+    token_tracker(net::loop& owner, replicator& sync, const std::string& cluster);
 
     /// Puts all local writes into batches, and returns a token for everything that the node's objects contain.
     [[nodiscard]] causal_token issue();
@@ -43,13 +43,13 @@ public:
     void update() noexcept { ticked_.notify(); }
 
 private:
-    /// Raises `agreed_below_` as far as the members agree with `seen`.
+    /// Raises `raft_below_` as far as the members agree with `seen`.
     void raise_agreed(const crdt::version_vector& seen);
     /// Describes the first part of `token` that this node lacks. Returns an empty text if it lacks nothing.
     [[nodiscard]] std::string find_missing(const causal_token& token) const;
 
     net::loop& loop_;
-    delta_machine& delta_;
+    replicator& delta_;
     const std::uint64_t cluster_;
     /// The batches that the node had before it last reloaded.
     crdt::version_vector dropped_;

@@ -13,12 +13,12 @@ constexpr std::uint64_t unsendable_batch = std::numeric_limits<std::uint64_t>::m
 
 write_mark write_tracker::mark() {
     const std::uint64_t number = delta_.close_batch(loop_.now());
-    delta_.request_reports();
+    delta_.request_acks();
     written_.advance(delta_.self(), number);
     return {delta_.self(), delta_.has_withheld_changes() ? unsendable_batch : number};
 }
 
-acknowledgements write_tracker::acknowledged(const write_mark& mark, level wanted,
+acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency_level wanted,
                                              const crdt::version_vector& received) const {
     crdt::version_vector batches;
     for (const auto& [origin, number] : written_) {
@@ -33,11 +33,11 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, level wante
     return members_.count(wanted, has_self, [&](const known_peer& peer) {
         return (wanted.is_durable() ? on_disk_.is_durable_at(peer.replica, batches)
                                     : batches.leq(peer.has.entries())) &&
-               delta_.reports().has_applied_all(peer.replica.node);
+               delta_.acks().has_applied_all(peer.replica.node);
     });
 }
 
-net::task<acknowledgements> write_tracker::until_acknowledged(write_mark mark, level wanted,
+net::task<acknowledgements> write_tracker::until_acknowledged(write_mark mark, consistency_level wanted,
                                                               net::nanoseconds timeout,
                                                               crdt::version_vector received) {
     const net::monotonic_time began = loop_.now();
@@ -53,7 +53,7 @@ net::task<acknowledgements> write_tracker::until_acknowledged(write_mark mark, l
     }
 }
 
-void write_tracker::request_sync(const write_mark& mark, level wanted) {
+void write_tracker::request_sync(const write_mark& mark, consistency_level wanted) {
     if (wanted.is_durable() && mark.origin == delta_.self() && mark.number != unsendable_batch) {
         const bool needs_peers = wanted.depends_on_members() || !wanted.is_met_by(on_disk_.has_disk(), 0, 1);
         on_disk_.request_sync(mark.number, needs_peers);
@@ -61,16 +61,16 @@ void write_tracker::request_sync(const write_mark& mark, level wanted) {
 }
 
 std::uint64_t write_tracker::progress() const noexcept {
-    const report_exchange& reports = delta_.reports();
-    return reports.peers().changes().count() + reports.members().changes().count() + on_disk_.changes();
+    const ack_exchange& acks = delta_.acks();
+    return acks.peers().changes().count() + acks.members().changes().count() + on_disk_.changes();
 }
 
 void write_tracker::update() {
-    const report_exchange& reports = delta_.reports();
+    const ack_exchange& acks = delta_.acks();
     const std::uint64_t changes = progress();
-    if (changes != changes_seen_ || reports.phase() != phase_seen_) {
+    if (changes != changes_seen_ || acks.phase() != phase_seen_) {
         changes_seen_ = changes;
-        phase_seen_ = reports.phase();
+        phase_seen_ = acks.phase();
         reported_.notify();
     }
 }

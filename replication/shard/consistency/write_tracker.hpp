@@ -1,7 +1,7 @@
 // Marks this node's writes, and finds out which members have acknowledged them.
 //
 //   const write_mark mark = writes.mark();
-//   const acknowledgements written = co_await writes.until_acknowledged(mark, level::majority, seconds(1));
+//   const acknowledgements written = co_await writes.until_acknowledged(mark, consistency_level::majority, seconds(1));
 //
 // Use it only on the loop's thread.
 #pragma once
@@ -22,7 +22,7 @@ namespace phoenix::replication::detail {
 class write_tracker {
 public:
     /// The arguments must outlive the tracker.
-    write_tracker(net::loop& owner, delta_machine& sync, durable_vectors& on_disk,
+    write_tracker(net::loop& owner, replicator& sync, durable_vectors& on_disk,
                   const quorum& members) noexcept
         : loop_(owner), delta_(sync), on_disk_(on_disk), members_(members) {}
 
@@ -31,21 +31,21 @@ public:
     [[nodiscard]] write_mark mark();
 
     /// Counts the members that have this process's writes up to `mark`, and also the batches in `received`.
-    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, level wanted,
+    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, consistency_level wanted,
                                                 const crdt::version_vector& received = {}) const;
 
-    [[nodiscard]] net::task<acknowledgements> until_acknowledged(write_mark mark, level wanted,
+    [[nodiscard]] net::task<acknowledgements> until_acknowledged(write_mark mark, consistency_level wanted,
                                                                  net::nanoseconds timeout,
                                                                  crdt::version_vector received = {});
 
     /// Like until_acknowledged(), but for everything that the node's objects contain. `mark` must be the latest one.
-    [[nodiscard]] net::task<acknowledgements> write_barrier(write_mark mark, level wanted,
+    [[nodiscard]] net::task<acknowledgements> write_barrier(write_mark mark, consistency_level wanted,
                                                             net::nanoseconds timeout) {
         return until_acknowledged(mark, wanted, timeout, delta_.covered());
     }
 
     /// If the level is durable, asks the disks that it needs to sync at once.
-    void request_sync(const write_mark& mark, level wanted);
+    void request_sync(const write_mark& mark, consistency_level wanted);
 
     /// Returns a number that changes whenever the acknowledgements or the members may have changed.
     [[nodiscard]] std::uint64_t progress() const noexcept;
@@ -57,7 +57,7 @@ public:
 
 private:
     net::loop& loop_;
-    delta_machine& delta_;
+    replicator& delta_;
     durable_vectors& on_disk_;
     const quorum& members_;
     /// The last batch of each incarnation of this process.

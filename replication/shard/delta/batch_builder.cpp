@@ -13,7 +13,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Maximum capacity that the buffer own_batches::delta_ keeps between batches, in bytes.
+/// Maximum capacity that the buffer batch_builder::delta_ keeps between batches, in bytes.
 constexpr std::size_t writer_kept_bytes = 1024UL * 1024;
 
 /// Upper bound for the part of a frame's size that does not depend on its entries.
@@ -24,16 +24,16 @@ constexpr int collected_changes_min = 4;
 
 } // namespace
 
-own_batches::own_batches(delta_context& with) : with_(with), writer_(with.options.filled(with.lowest)) {}
+batch_builder::batch_builder(delta_context& context) : context_(context), writer_(context.options.filled(context.lowest)) {}
 
-void own_batches::update_limits() {
-    writer_ = codec::entries_writer(with_.options.filled(with_.lowest));
-    for (const std::size_t place : std::exchange(set_aside_, {})) {
-        with_.objects.resume(place);
+void batch_builder::update_limits() {
+    writer_ = codec::entries_writer(context_.options.filled(context_.lowest));
+    for (const std::size_t index : std::exchange(set_aside_, {})) {
+        context_.objects.resume(index);
     }
 }
 
-net::monotonic_time own_batches::close_if_due(net::monotonic_time now, in_flight earlier) {
+net::monotonic_time batch_builder::close_if_due(net::monotonic_time now, in_flight earlier) {
     if (!is_open()) {
         open_since_ = net::no_deadline;
         return net::no_deadline;
@@ -41,15 +41,15 @@ net::monotonic_time own_batches::close_if_due(net::monotonic_time now, in_flight
     if (open_since_ == net::no_deadline) {
         open_since_ = now;
     }
-    net::monotonic_time due = net::later(open_since_, with_.options.batch_interval_max);
+    net::monotonic_time due = net::later(open_since_, context_.options.batch_interval_max);
     if (earlier == in_flight::little) {
-        const net::nanoseconds interval = with_.options.batch_interval_min;
-        const auto changes = static_cast<std::int64_t>(with_.objects.pending_changes());
+        const net::nanoseconds interval = context_.options.batch_interval_min;
+        const auto changes = static_cast<std::int64_t>(context_.objects.pending_changes());
         const bool is_sparse = (open_since_ - last_made_) / changes >= interval / collected_changes_min;
         due = std::min(due, is_sparse ? now : net::later(last_made_, interval));
     }
     if (due <= now || earlier == in_flight::nothing ||
-        with_.objects.pending_changes() >= with_.options.batch_changes_max) {
+        context_.objects.pending_changes() >= context_.options.batch_changes_max) {
         close(now);
         return net::no_deadline;
     }
@@ -57,15 +57,15 @@ net::monotonic_time own_batches::close_if_due(net::monotonic_time now, in_flight
     return due;
 }
 
-std::uint64_t own_batches::close(net::monotonic_time now) {
+std::uint64_t batch_builder::close(net::monotonic_time now) {
     closing run;
-    run.all = with_.objects.sorted_pending();
-    run.is_to_group = with_.objects.is_kept_together();
+    run.all = context_.objects.sorted_pending();
+    run.is_to_group = context_.objects.is_kept_together();
     writer_.clear();
     try {
-        for (std::size_t place = 0; place < run.all.size(); ++place) {
-            prefetch_ahead(run.all, place);
-            add(now, run, place);
+        for (std::size_t index = 0; index < run.all.size(); ++index) {
+            prefetch_ahead(run.all, index);
+            add(now, run, index);
         }
         if (!writer_.empty()) {
             end_batch(now, run, run.all.size());
@@ -73,33 +73,33 @@ std::uint64_t own_batches::close(net::monotonic_time now) {
         end_group(now, run);
         settle(run, run.all.size());
     } catch (...) {
-        with_.objects.sweep_pending();
+        context_.objects.sweep_pending();
         throw;
     }
-    with_.objects.sweep_pending();
+    context_.objects.sweep_pending();
     if (delta_.capacity() > writer_kept_bytes) {
         delta_ = crdt::byte_writer(crdt::large_strings::shared);
     }
     open_since_ = net::no_deadline;
     check();
-    const std::uint64_t last = with_.joined.vector.at(with_.objects.self());
-    if (with_.listener != nullptr) [[unlikely]] {
-        with_.listener->batch_closed(with_.objects.self(), last, set_aside_);
+    const std::uint64_t last = context_.joined.vector.at(context_.objects.self());
+    if (context_.listener != nullptr) [[unlikely]] {
+        context_.listener->batch_closed(context_.objects.self(), last, set_aside_);
     }
     return last;
 }
 
-void own_batches::add(net::monotonic_time now, closing& run, std::size_t place) {
-    const stored_object& object = *run.all[place];
+void batch_builder::add(net::monotonic_time now, closing& run, std::size_t index) {
+    const stored_object& object = *run.all[index];
     const std::string_view key = object.key();
     delta_.clear();
-    const std::uint64_t type = with_.objects.write_pending(object, delta_);
+    const std::uint64_t type = context_.objects.write_pending(object, delta_);
     if (!is_accepted(key.size(), delta_.size(), writer_.bounds())) {
         // Another node would refuse the change. The change is held back, so that it does not block other changes.
-        with_.out.log(net::log_level::error, "too_large",
-                      "a change is not sent: " + describe_too_large(object, delta_.size(), with_.lowest),
+        context_.out.log(net::log_level::error, "too_large",
+                      "a change is not sent: " + describe_too_large(object, delta_.size(), context_.lowest),
                       {{"key", std::string(key)}, {"bytes", delta_.size()}});
-        run.too_large.push_back(place);
+        run.too_large.push_back(index);
         delta_.clear();
         return;
     }
@@ -108,18 +108,18 @@ void own_batches::add(net::monotonic_time now, closing& run, std::size_t place) 
     }
     bool fits = writer_.fits(key.size(), delta_.size());
     if (!fits && !writer_.empty()) {
-        end_batch(now, run, place);
+        end_batch(now, run, index);
         fits = writer_.fits(key.size(), delta_.size());
     }
     if (fits) {
         delta_.flatten();
         writer_.add(type, key_bytes_of(key), delta_.bytes());
     } else {
-        add_large(now, run, type, place);
+        add_large(now, run, type, index);
     }
 }
 
-void own_batches::check_truncation(const stored_object& object) {
+void batch_builder::check_truncation(const stored_object& object) {
     const object_type& type = object.type();
     if (std::ranges::count(truncated_, &type) > 0) {
         return;
@@ -130,7 +130,7 @@ void own_batches::check_truncation(const stored_object& object) {
     delta->join(encoded.bytes(), nullptr);
     if (!type.fits_previous(*delta)) {
         truncated_.push_back(&type);
-        with_.out.log(
+        context_.out.log(
             net::log_level::warning, "change_truncated",
             "a change needs version " + std::to_string(type.version()) + " of the type \"" + type.name() +
                 "\", which a member lacks: this node confirms no writes until all members are upgraded",
@@ -138,16 +138,16 @@ void own_batches::check_truncation(const stored_object& object) {
     }
 }
 
-void own_batches::unsent_published() {
+void batch_builder::unsent_published() {
     std::erase_if(truncated_,
-                  [this](const object_type* each) { return with_.objects.is_current_everywhere(*each); });
+                  [this](const object_type* each) { return context_.objects.is_current_everywhere(*each); });
 }
 
-void own_batches::end_batch(net::monotonic_time now, closing& run, std::size_t end) {
+void batch_builder::end_batch(net::monotonic_time now, closing& run, std::size_t end) {
     if (run.is_to_group) {
         const std::size_t bytes = writer_.bytes() + frame_overhead;
         group_member added;
-        added.entries = std::exchange(writer_, codec::entries_writer(with_.options.filled(with_.lowest)));
+        added.entries = std::exchange(writer_, codec::entries_writer(context_.options.filled(context_.lowest)));
         return add_to_group(now, run, std::move(added), bytes);
     }
     const codec::batch_head head = next_head();
@@ -156,19 +156,19 @@ void own_batches::end_batch(net::monotonic_time now, closing& run, std::size_t e
     settle(run, end);
 }
 
-void own_batches::add_large(net::monotonic_time now, closing& run, std::uint64_t type, std::size_t place) {
-    const std::string_view key = run.all[place]->key();
+void batch_builder::add_large(net::monotonic_time now, closing& run, std::uint64_t type, std::size_t index) {
+    const std::string_view key = run.all[index]->key();
     if (run.is_to_group) {
         const std::size_t parts =
-            delta_.size() / codec::part_bytes_max(key.size(), with_.options.filled(with_.lowest)) + 1;
+            delta_.size() / codec::part_bytes_max(key.size(), context_.options.filled(context_.lowest)) + 1;
         const std::size_t bytes = delta_.size() + parts * (key.size() + frame_overhead);
         return add_to_group(now, run, {{}, type, key, delta_.split_off()}, bytes);
     }
     log_parts(now, type, key, delta_.split_off());
-    settle(run, place + 1);
+    settle(run, index + 1);
 }
 
-void own_batches::log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key,
+void batch_builder::log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key,
                             crdt::byte_rope delta) {
     const codec::batch_head head = next_head();
     std::vector<batch_piece> pieces;
@@ -176,7 +176,7 @@ void own_batches::log_parts(net::monotonic_time now, std::uint64_t type, std::st
     log_pieces(now, head.first, head.last, 1, std::move(pieces));
 }
 
-void own_batches::log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
+void batch_builder::log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
                              std::size_t changes, std::vector<batch_piece> pieces) {
     std::vector<codec::frame> frames;
     std::shared_ptr<large_batch> large = to_large_batch(std::move(pieces), frames);
@@ -186,26 +186,26 @@ void own_batches::log_pieces(net::monotonic_time now, std::uint64_t first, std::
     log(now, first, last, changes, std::move(frames), std::move(large));
 }
 
-bool own_batches::checksum_first() {
+bool batch_builder::checksum_first() {
     const std::shared_ptr<large_batch> first = unchecked_.front().lock();
-    if (first == nullptr || first->extend_checksums(with_.options.step_bytes)) {
+    if (first == nullptr || first->extend_checksums(context_.options.step_bytes)) {
         unchecked_.erase(unchecked_.begin());
     }
     return !unchecked_.empty();
 }
 
-void own_batches::add_to_group(net::monotonic_time now, closing& run, group_member added, std::size_t bytes) {
+void batch_builder::add_to_group(net::monotonic_time now, closing& run, group_member added, std::size_t bytes) {
     run.group.push_back(std::move(added));
     run.group_bytes += bytes;
     // Receivers keep a whole group in memory until its last frame has arrived, so a group's size is limited.
     if (run.group_bytes >
-        std::min<std::size_t>(with_.options.group_bytes_max, with_.lowest.object_bytes_max)) {
+        std::min<std::size_t>(context_.options.group_bytes_max, context_.lowest.object_bytes_max)) {
         run.is_to_group = false;
         end_group(now, run);
     }
 }
 
-void own_batches::end_group(net::monotonic_time now, closing& run) {
+void batch_builder::end_group(net::monotonic_time now, closing& run) {
     const bool is_group = run.is_to_group && run.group.size() > 1;
     const std::uint64_t first = next_head().first;
     const std::uint64_t last = first + run.group.size() - 1;
@@ -231,33 +231,33 @@ void own_batches::end_group(net::monotonic_time now, closing& run) {
     run.group.clear();
 }
 
-void own_batches::settle(closing& run, std::size_t end) {
+void batch_builder::settle(closing& run, std::size_t end) {
     for (; run.settled < end; ++run.settled) {
         stored_object& object = *run.all[run.settled];
         const bool is_too_large = run.too_large_settled < run.too_large.size() &&
                                   run.too_large[run.too_large_settled] == run.settled;
         if (is_too_large) {
             ++run.too_large_settled;
-            set_aside_.insert(object.place());
-            with_.objects.set_aside(object);
+            set_aside_.insert(object.index());
+            context_.objects.set_aside(object);
         } else {
-            set_aside_.erase(object.place());
-            with_.objects.settle(object);
+            set_aside_.erase(object.index());
+            context_.objects.settle(object);
         }
     }
 }
 
-codec::batch_head own_batches::next_head(std::uint64_t batches) const {
-    const crdt::replica_id& self = with_.objects.self();
-    const std::uint64_t number = with_.joined.vector.at(self) + 1 + batches;
-    const crdt::timestamp& latest = with_.objects.timestamps().last();
+codec::batch_head batch_builder::next_head(std::uint64_t batches) const {
+    const crdt::replica_id& self = context_.objects.self();
+    const std::uint64_t number = context_.joined.vector.at(self) + 1 + batches;
+    const crdt::timestamp& latest = context_.objects.timestamps().last();
     return {to_wire(self), number, number, {latest.wall_us, latest.logical}, 0};
 }
 
-void own_batches::add_parts(std::vector<batch_piece>& to, const codec::batch_head& head, std::uint64_t type,
+void batch_builder::add_parts(std::vector<batch_piece>& to, const codec::batch_head& head, std::uint64_t type,
                             std::string_view key, crdt::byte_rope delta) const {
-    const std::size_t part_max = codec::part_bytes_max(key.size(), with_.options.filled(with_.lowest));
-    if (delta.size() > with_.options.step_bytes) {
+    const std::size_t part_max = codec::part_bytes_max(key.size(), context_.options.filled(context_.lowest));
+    if (delta.size() > context_.options.step_bytes) {
         to.emplace_back(large_delta(head, type, key, std::move(delta), part_max));
         return;
     }
@@ -267,25 +267,25 @@ void own_batches::add_parts(std::vector<batch_piece>& to, const codec::batch_hea
         codec::batch_part part;
         part.head = head;
         part.part = {type, key_bytes_of(key), offset, delta.size(), bytes};
-        to.emplace_back(codec::encode(part, with_.lowest));
+        to.emplace_back(codec::encode(part, context_.lowest));
     }
 }
 
-void own_batches::log(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
+void batch_builder::log(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
                       std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
-    const crdt::replica_id& self = with_.objects.self();
-    with_.joined.append(self, {first, last, std::move(frames), 0, now, self.node, std::move(large), changes});
+    const crdt::replica_id& self = context_.objects.self();
+    context_.joined.append(self, {first, last, std::move(frames), 0, now, self.node, std::move(large), changes});
     last_made_ = now;
     last_number_ = last;
-    ++with_.counters.batches_made;
+    ++context_.counters.batches_made;
     // The next report tells peers that this node has the batch. They also learn that from the batch itself,
     // so the report is not urgent.
-    with_.reports.schedule(net::later(now, with_.options.reports.interval));
+    context_.acks.schedule(net::later(now, context_.options.acks.interval));
 }
 
-void own_batches::check() const noexcept {
+void batch_builder::check() const noexcept {
     PHOENIX_ASSERT(is_open() == (open_since_ != net::no_deadline),
-                   "changes are pending exactly while a batch is open", with_.objects.pending(), open_since_);
+                   "changes are pending exactly while a batch is open", context_.objects.pending(), open_since_);
 }
 
 } // namespace phoenix::replication

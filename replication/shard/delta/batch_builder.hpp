@@ -1,6 +1,6 @@
 // Makes batches of a node's local changes.
 //
-//   own_batches own(context);
+//   batch_builder own(context);
 //   own.close_if_due(now, in_flight::nothing);      // at the end of each turn
 //   const std::uint64_t number = own.close(now);    // every change made until now is in this batch or an earlier one
 //
@@ -39,11 +39,11 @@ enum class in_flight : std::uint8_t {
     backlog,
 };
 
-class own_batches {
+class batch_builder {
 public:
-    explicit own_batches(delta_context& with);
+    explicit batch_builder(delta_context& context);
 
-    [[nodiscard]] bool is_open() const noexcept { return with_.objects.pending() > 0; }
+    [[nodiscard]] bool is_open() const noexcept { return context_.objects.pending() > 0; }
 
     /// Closes the open batch if it is due. Returns the time at which the batch must be closed at the latest, or
     /// net::no_deadline if none is open.
@@ -99,13 +99,13 @@ private:
         std::size_t group_bytes = 0;
     };
 
-    void add(net::monotonic_time now, closing& run, std::size_t place);
+    void add(net::monotonic_time now, closing& run, std::size_t index);
     /// Adds the object's type to `truncated_` if its previous version cannot express the pending delta.
     void check_truncation(const stored_object& object);
     /// Ends the batch that `writer_` holds. The next batch begins with the change at index `end` of closing::all.
     void end_batch(net::monotonic_time now, closing& run, std::size_t end);
     /// Makes a multi-part batch for a single change that does not fit into one frame.
-    void add_large(net::monotonic_time now, closing& run, std::uint64_t type, std::size_t place);
+    void add_large(net::monotonic_time now, closing& run, std::uint64_t type, std::size_t index);
     void add_to_group(net::monotonic_time now, closing& run, group_member added, std::size_t bytes);
     /// Appends the collected batches to the batch log as one group. Appends them as ordinary batches instead if there
     /// is only one, or if their total size exceeds the limit for a group.
@@ -127,7 +127,7 @@ private:
              std::vector<codec::frame> frames, std::shared_ptr<large_batch> large = nullptr);
     void check() const noexcept;
 
-    delta_context& with_;
+    delta_context& context_;
     /// The writer and the buffer are used only by close(). They are members so that their memory is reused.
     codec::entries_writer writer_;
     crdt::byte_writer delta_{crdt::large_strings::shared};

@@ -52,8 +52,8 @@ codec::batch_head head_of(const codec::frame& first, const codec::limits& limits
 template <class Delta>
 void batch_joiner::join_entry(std::uint64_t type, std::string_view key, const Delta& delta) {
     try {
-        if (const auto place = objects_.join(type, key, delta)) {
-            changed_.push_back(*place);
+        if (const auto index = objects_.join(type, key, delta)) {
+            changed_.push_back(*index);
         }
     } catch (const std::system_error& e) {
         dropped_ = describe_invalid(objects_.types(), type, key, e);

@@ -25,16 +25,16 @@ template <class Feed>
 std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const codec::batch_head& head,
                                                 Feed feed) {
     const crdt::replica_id origin = from_wire(head.origin);
-    batch_joiner joiner(with_.objects, with_.options.frames, with_.buffers, [&](std::uint64_t type) {
-        return origin != from_.peer && with_.reports.members().lacks_type(from_.peer.node, type);
+    batch_joiner joiner(context_.objects, context_.options.frames, context_.buffers, [&](std::uint64_t type) {
+        return origin != from_.peer && context_.acks.members().lacks_type(from_.peer.node, type);
     });
     const auto describe = [&](const std::string& fault) {
-        return "node " + to_text(from_.peer) + " sent batch " + std::to_string(head.first) + " of node " +
-               to_text(origin) + " with an invalid entry: " + fault;
+        return "node " + to_string(from_.peer) + " sent batch " + std::to_string(head.first) + " of node " +
+               to_string(origin) + " with an invalid entry: " + fault;
     };
     // Future local writes must get higher timestamps than the entries of this batch. The clock advances before the
     // join, because an invalid entry throws while the entries before it stay joined.
-    with_.reports.receive_timestamp({head.latest.wall_us, head.latest.logical});
+    context_.acks.receive_timestamp({head.latest.wall_us, head.latest.logical});
     try {
         feed(joiner);
     } catch (const std::system_error& e) {
@@ -47,12 +47,12 @@ std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const c
     if (joiner.dropped().empty()) [[likely]] {
         return joiner.changed().size();
     }
-    with_.out.log(net::log_level::warning, "entry_dropped", describe(joiner.dropped()),
+    context_.out.log(net::log_level::warning, "entry_dropped", describe(joiner.dropped()),
                   {{"peer", from_.peer.node}});
-    with_.joined.skip_log(origin, head.last);
+    context_.joined.skip_log(origin, head.last);
     // As after a transfer, the disk needs a snapshot.
-    ++with_.counters.transfers_joined;
-    with_.reports.schedule(now);
+    ++context_.counters.transfers_joined;
+    context_.acks.schedule(now);
     return std::nullopt;
 }
 
@@ -62,8 +62,8 @@ void batch_receiver::receive_batch(net::monotonic_time now, const codec::receive
     if (parts_) {
         throw_error(errc::protocol_violation, "expected the next part of a batch, found another batch");
     }
-    const auto batch = codec::batch_view::read(frame.payload(), with_.options.frames);
-    with_.reports.check_types(from_, batch.entries());
+    const auto batch = codec::batch_view::read(frame.payload(), context_.options.frames);
+    context_.acks.check_types(from_, batch.entries());
     const bool is_wanted = begin_batch(now, batch.head());
     if (group_) {
         ++frames_received_;
@@ -77,28 +77,28 @@ void batch_receiver::receive_batch(net::monotonic_time now, const codec::receive
             log(now, batch.head(), batch.entries().size(), std::move(frames));
         }
     } else if (PHOENIX_PLANTED(echo_loop)) {
-        with_.out.send(from_.id, frame.share());
+        context_.out.send(from_.id, frame.share());
     }
     check();
 }
 
 bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& head) {
     const crdt::replica_id origin = from_wire(head.origin);
-    report_guard& guard = with_.reports.guard();
+    ack_guard& guard = context_.acks.guard();
     guard.check_origin(from_.peer, origin, head.last);
-    const std::uint64_t joined = with_.joined.vector.at(origin);
-    guard.check_room(from_.peer, with_.joined.vector.entries().size(), joined == 0 ? 1 : 0);
+    const std::uint64_t joined = context_.joined.vector.at(origin);
+    guard.check_room(from_.peer, context_.joined.vector.entries().size(), joined == 0 ? 1 : 0);
     if (head.first > joined + 1 && !PHOENIX_PLANTED(vector_over_gap)) {
-        throw_error(errc::protocol_violation, "joining a batch of node " + to_text(origin) +
+        throw_error(errc::protocol_violation, "joining a batch of node " + to_string(origin) +
                                                   ": expected number " + std::to_string(joined + 1) +
                                                   ", found " + std::to_string(head.first));
     }
-    with_.reports.receive_batch(now, from_, origin, head.last);
+    context_.acks.receive_batch(now, from_, origin, head.last);
     crdt::version_vector has;
     has.advance(origin, head.last);
     sender_.apply_peer_vector(now, has);
     if (head.last <= joined) {
-        ++with_.counters.batches_redundant;
+        ++context_.counters.batches_redundant;
         prune_sender(now, origin, head.last);
     }
     return head.last > joined;
@@ -106,14 +106,14 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
 
 void batch_receiver::prune_sender(net::monotonic_time now, const crdt::replica_id& origin,
                                   std::uint64_t duplicate) {
-    const logged_batch* const first = with_.joined.log.find(origin, duplicate);
+    const logged_batch* const first = context_.joined.log.find(origin, duplicate);
     // If the origin delivers its batches itself, the other peers already delay them.
     if (first == nullptr || first->from_node == origin.node || from_.peer.node == origin.node) {
         return;
     }
-    if (with_.tree.should_prune(now, origin.node, first->from_node, from_.peer.node)) {
-        with_.out.send(from_.id, codec::encode(codec::batch_prune{origin.node}, with_.lowest));
-        ++with_.counters.prunes_sent;
+    if (context_.tree.should_prune(now, origin.node, first->from_node, from_.peer.node)) {
+        context_.out.send(from_.id, codec::encode(codec::batch_prune{origin.node}, context_.lowest));
+        ++context_.counters.prunes_sent;
     }
 }
 
@@ -133,14 +133,14 @@ void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
                          std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
     const crdt::replica_id origin = from_wire(head.origin);
     const bool is_stamp_refused =
-        crdt::timestamp{head.latest.wall_us, head.latest.logical} > with_.objects.timestamps().last();
-    with_.joined.append(origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node,
+        crdt::timestamp{head.latest.wall_us, head.latest.logical} > context_.objects.timestamps().last();
+    context_.joined.append(origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node,
                                  std::move(large), changes, is_stamp_refused});
-    ++with_.counters.batches_joined;
-    with_.reports.schedule(net::later(now, with_.options.reports.interval));
+    ++context_.counters.batches_joined;
+    context_.acks.schedule(net::later(now, context_.options.acks.interval));
     if (origin != from_.peer) {
         // Report at once: writers on the origin may be waiting, but the origin cannot request this report directly.
-        with_.reports.schedule(now, origin);
+        context_.acks.schedule(now, origin);
     }
 }
 
@@ -160,18 +160,18 @@ batch_receiver::incoming_batch& batch_receiver::find_or_begin_parts(net::monoton
                     "expected the first part of a batch, found the part from byte " +
                         std::to_string(message.part.offset));
     }
-    with_.reports.check_type(from_, message.part.type, key_text(message.part.key));
+    context_.acks.check_type(from_, message.part.type, key_text(message.part.key));
     const bool is_wanted = begin_batch(now, message.head);
     parts_.emplace(incoming_batch{});
     parts_->head = message.head;
     parts_->is_new = is_wanted;
     const codec::object_part& first = message.part;
-    const bool is_large = first.total > with_.options.step_bytes && first.total > first.bytes.size();
+    const bool is_large = first.total > context_.options.step_bytes && first.total > first.bytes.size();
     // A large delta is later re-encoded with the size of its first part. Another implementation may send parts that are
     // too large for that, or so small that repeated keys and heads would dominate. Such frames are kept as they are.
     const bool has_usual_size =
         first.bytes.size() >= first.key.size() + part_overhead_bytes &&
-        first.bytes.size() <= codec::part_bytes_max(first.key.size(), with_.options.frames);
+        first.bytes.size() <= codec::part_bytes_max(first.key.size(), context_.options.frames);
     if (is_large && has_usual_size) {
         parts_->part_bytes = first.bytes.size();
     }
@@ -179,7 +179,7 @@ batch_receiver::incoming_batch& batch_receiver::find_or_begin_parts(net::monoton
 }
 
 void batch_receiver::receive_part(net::monotonic_time now, const codec::received_frame& frame) {
-    const auto message = codec::decode<codec::batch_part>(frame.payload(), with_.options.frames);
+    const auto message = codec::decode<codec::batch_part>(frame.payload(), context_.options.frames);
     ++frames_received_;
     incoming_batch& batch = find_or_begin_parts(now, message);
     bool is_whole = message.part.offset + message.part.bytes.size() == message.part.total;
@@ -194,9 +194,9 @@ void batch_receiver::receive_part(net::monotonic_time now, const codec::received
         } else {
             batch.frames.push_back(frame.share());
         }
-        is_whole = batch.object.take(message.part, with_.options.frames.object_bytes_max, &with_.buffers);
+        is_whole = batch.object.take(message.part, context_.options.frames.object_bytes_max, &context_.buffers);
         if (PHOENIX_PLANTED(chunk_joined_in_part)) {
-            with_.joined.vector.advance(from_wire(message.head.origin), message.head.last);
+            context_.joined.vector.advance(from_wire(message.head.origin), message.head.last);
         }
     }
     if (is_whole) {
@@ -234,7 +234,7 @@ large_delta batch_receiver::to_large_delta(const incoming_batch& whole) {
 void batch_receiver::acknowledge() {
     if (frames_acknowledged_ != frames_received_) {
         frames_acknowledged_ = frames_received_;
-        with_.out.send(from_.id, codec::encode(codec::batch_ack{frames_received_}, with_.lowest));
+        context_.out.send(from_.id, codec::encode(codec::batch_ack{frames_received_}, context_.lowest));
     }
 }
 
@@ -244,8 +244,8 @@ bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_hea
     if (head.last != head.first) {
         // This node would skip the true batches with the further numbers.
         throw_error(errc::protocol_violation,
-                    "node " + to_text(from_.peer) + " sent a batch of node " +
-                        to_text(from_wire(head.origin)) + ": expected one number, found " +
+                    "node " + to_string(from_.peer) + " sent a batch of node " +
+                        to_string(from_wire(head.origin)) + ": expected one number, found " +
                         std::to_string(head.first) + " to " + std::to_string(head.last));
     }
     if (!group_ && head.group_last == 0) {
@@ -285,9 +285,9 @@ void batch_receiver::hold(const codec::frame& frame) {
 
 void batch_receiver::count_in_group(std::size_t bytes) {
     group_->bytes += bytes;
-    if (group_->bytes > with_.options.frames.object_bytes_max) {
+    if (group_->bytes > context_.options.frames.object_bytes_max) {
         throw_error(errc::limit_exceeded, "receiving a group of batches: expected at most " +
-                                              std::to_string(with_.options.frames.object_bytes_max) +
+                                              std::to_string(context_.options.frames.object_bytes_max) +
                                               " bytes (frames.object_bytes_max), found more");
     }
 }
@@ -319,7 +319,7 @@ void batch_receiver::join_group(net::monotonic_time now, incoming_group whole) {
 }
 
 void batch_receiver::check() const noexcept {
-    const std::size_t bytes_max = with_.options.frames.object_bytes_max;
+    const std::size_t bytes_max = context_.options.frames.object_bytes_max;
     PHOENIX_ASSERT(held_bytes() <= 2 * bytes_max, "at most one object and one group are held", held_bytes(),
                    bytes_max);
     PHOENIX_ASSERT(!group_ || (group_->head.first <= group_->next && group_->next <= group_->head.last),

@@ -31,9 +31,9 @@ namespace phoenix::replication {
 class batch_receiver {
 public:
     /// `sender` sends batches to the same peer. All arguments must outlive the receiver.
-    batch_receiver(delta_context& with, batch_sender& sender, uncovered_objects& uncovered,
+    batch_receiver(delta_context& context, batch_sender& sender, uncovered_objects& uncovered,
                    peer_link& from) noexcept
-        : with_(with), sender_(sender), uncovered_(uncovered), from_(from) {}
+        : context_(context), sender_(sender), uncovered_(uncovered), from_(from) {}
 
     /// Receives a single-frame batch. Throws std::system_error if the peer violated the protocol. Joins made before the
     /// error are not undone.
@@ -100,7 +100,7 @@ private:
              std::vector<codec::frame> frames, std::shared_ptr<large_batch> large = nullptr);
     void check() const noexcept;
 
-    delta_context& with_;
+    delta_context& context_;
     batch_sender& sender_;
     uncovered_objects& uncovered_;
     peer_link& from_;

@@ -20,23 +20,23 @@ constexpr std::uint64_t unrequested_bytes_max = 16UL * 1024;
 
 } // namespace
 
-batch_sender::batch_sender(delta_context& with, peer_link& to, std::uint64_t window_bytes,
-                           const codec::member& abilities)
-    : with_(with), to_(to),
-      window_bytes_max_(std::min<std::uint64_t>(window_bytes, with.options.window_bytes)),
-      accepted_(lowered(with.options.frames, abilities)), readable_(with.objects.types(), abilities.types) {}
+batch_sender::batch_sender(delta_context& context, peer_link& to, std::uint64_t window_bytes,
+                           const codec::member& capabilities)
+    : context_(context), to_(to),
+      window_bytes_max_(std::min<std::uint64_t>(window_bytes, context.options.window_bytes)),
+      accepted_(lowered(context.options.frames, capabilities)), readable_(context.objects.types(), capabilities.types) {}
 
 void batch_sender::find_unsent() {
-    with_.joined.vector.visit_changes(unsent_revision_, [&](const crdt::replica_id& origin, std::uint64_t) {
+    context_.joined.vector.visit_changes(unsent_revision_, [&](const crdt::replica_id& origin, std::uint64_t) {
         if (origin == to_.peer) {
             return;
         }
-        const auto place = std::ranges::lower_bound(unsent_, origin);
-        if (place == unsent_.end() || *place != origin) {
-            unsent_.insert(place, origin);
+        const auto index = std::ranges::lower_bound(unsent_, origin);
+        if (index == unsent_.end() || *index != origin) {
+            unsent_.insert(index, origin);
         }
     });
-    unsent_revision_ = with_.joined.vector.revision();
+    unsent_revision_ = context_.joined.vector.revision();
 }
 
 net::monotonic_time batch_sender::serve(net::monotonic_time now) {
@@ -44,7 +44,7 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
         send_parts();
         return !large_ || has_room_for_part() ? now : net::no_deadline;
     }
-    if (unsent_revision_ == with_.joined.vector.revision() && next_due_ > now && !to_.lacks_watermark &&
+    if (unsent_revision_ == context_.joined.vector.revision() && next_due_ > now && !to_.lacks_watermark &&
         !to_.has_further_watermark) {
         return next_due_;
     }
@@ -71,10 +71,10 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
         send_parts();
         due = now;
     } else {
-        request_report_if_due(has_room);
+        request_ack_if_due(has_room);
     }
     std::erase_if(unsent_, [&](const crdt::replica_id& origin) {
-        return with_.joined.vector.at(origin) <= sent_.at(origin);
+        return context_.joined.vector.at(origin) <= sent_.at(origin);
     });
     next_due_ = due;
     check();
@@ -83,12 +83,12 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
 
 bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_id& origin,
                                    net::monotonic_time& due) {
-    const std::uint64_t last = with_.joined.vector.at(origin);
+    const std::uint64_t last = context_.joined.vector.at(origin);
     std::uint64_t next = sent_.at(origin) + 1;
     while (next <= last) {
-        const logged_batch* batch = with_.joined.log.find(origin, next);
+        const logged_batch* batch = context_.joined.log.find(origin, next);
         if (batch == nullptr && to_.has_further_watermark) [[unlikely]] {
-            batch = with_.unsent.find_batch(origin, next);
+            batch = context_.unsent.find_batch(origin, next);
         }
         if (batch == nullptr) {
             is_peer_behind_ = true;
@@ -106,8 +106,8 @@ bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_
             return true;
         }
         PHOENIX_ASSERT(batch->last <= last, "a batch is sent after it was joined", batch->last, last);
-        if (with_.listener != nullptr) [[unlikely]] {
-            with_.listener->sending_batch(to_.id, origin, batch->first, batch->last, with_.out);
+        if (context_.listener != nullptr) [[unlikely]] {
+            context_.listener->sending_batch(to_.id, origin, batch->first, batch->last, context_.out);
         }
         send(now, origin, *batch);
         if (large_) [[unlikely]] {
@@ -125,7 +125,7 @@ void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin,
     for (const codec::frame& each : batch.frames) {
         const bool is_part = batch.frames.size() > 1 || each.kind() == codec::frame_kind::batch_part;
         parts_sent_ += is_part ? 1 : 0;
-        with_.out.send(to_.id, each);
+        context_.out.send(to_.id, each);
     }
     if (batch.large != nullptr) [[unlikely]] {
         large_.emplace(batch.large);
@@ -142,19 +142,19 @@ void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin,
         // Send an acknowledgement together with this batch, so that the peer need not delay its own next batch.
         to_.is_acknowledgement_due = true;
     }
-    ++with_.counters.batches_sent;
+    ++context_.counters.batches_sent;
 }
 
 void batch_sender::send_parts() {
-    for (std::size_t bytes = 0; bytes < with_.options.step_bytes && has_room_for_part();) {
+    for (std::size_t bytes = 0; bytes < context_.options.step_bytes && has_room_for_part();) {
         codec::frame next = large_->next();
         if (next.empty()) {
             // The batch cannot be completed. On the next link, is_damaged() causes a state transfer.
-            return with_.out.fail(to_.id, "the memory of a batch has changed by itself");
+            return context_.out.fail(to_.id, "the memory of a batch has changed by itself");
         }
         bytes += next.bytes().size();
         ++parts_sent_;
-        with_.out.send(to_.id, std::move(next));
+        context_.out.send(to_.id, std::move(next));
         if (large_->is_done()) {
             large_.reset();
             return recheck();
@@ -167,25 +167,25 @@ bool batch_sender::has_room_for_part() const noexcept {
     return in_flight == 0 || (in_flight + 1) * large_->part_bytes() <= window_bytes_max_;
 }
 
-void batch_sender::request_report_if_due(bool has_room) {
+void batch_sender::request_ack_if_due(bool has_room) {
     const bool is_due = is_report_wanted_ || !has_room ||
                         unrequested_bytes_ >= std::min(unrequested_bytes_max, window_bytes_max_ / 2);
     if (is_due && unrequested_bytes_ > 0) {
-        with_.out.send(to_.id, codec::encode(codec::report_request{}, with_.lowest));
+        context_.out.send(to_.id, codec::encode(codec::ack_request{}, context_.lowest));
         unrequested_bytes_ = 0;
     }
     is_report_wanted_ = is_report_wanted_ && (!has_room || is_peer_behind_);
 }
 
 net::monotonic_time batch_sender::earliest(const crdt::replica_id& origin, const logged_batch& batch) const {
-    if (batch.from_node == with_.objects.self().node) {
+    if (batch.from_node == context_.objects.self().node) {
         return batch.arrived;
     }
-    const known_peer* const peer = with_.reports.peers().find(to_.peer);
+    const known_peer* const peer = context_.acks.peers().find(to_.peer);
     const bool comes_anyway =
         pruned_.contains(origin.node) ||
         (peer != nullptr && (peer->is_neighbour(origin.node) || peer->is_neighbour(batch.from_node)));
-    return comes_anyway ? net::later(batch.arrived, with_.options.forward_delay) : batch.arrived;
+    return comes_anyway ? net::later(batch.arrived, context_.options.forward_delay) : batch.arrived;
 }
 
 bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch) const {
@@ -196,7 +196,7 @@ bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch
                                : is_new || are_intact(batch.frames, batch.bytes)) {
         return false;
     }
-    with_.out.log(net::log_level::error, "batch_damaged",
+    context_.out.log(net::log_level::error, "batch_damaged",
                   "the memory of a batch has changed by itself, so node " + std::to_string(to_.peer.node) +
                       " gets a state transfer instead. Check the memory of this machine",
                   {{"peer", to_.peer.node}});
@@ -210,7 +210,7 @@ bool batch_sender::is_accepted(const logged_batch& batch) const {
     if (batch.first != batch.last && batch.bytes > accepted_.object_bytes_max) [[unlikely]] {
         return false;
     }
-    if (accepted_ == with_.options.frames && readable_.empty()) [[likely]] {
+    if (accepted_ == context_.options.frames && readable_.empty()) [[likely]] {
         return true;
     }
     const auto accepts = [this](const auto& piece) {
@@ -228,12 +228,12 @@ bool batch_sender::is_accepted(const codec::frame& frame) const {
         return false;
     }
     if (frame.kind() == codec::frame_kind::batch_part) {
-        const auto message = codec::decode<codec::batch_part>(frame.payload(), with_.options.frames);
+        const auto message = codec::decode<codec::batch_part>(frame.payload(), context_.options.frames);
         return message.part.total <= accepted_.object_bytes_max &&
                message.part.key.size() <= accepted_.key_bytes_max &&
                !readable_.needs_other_version(message.part.type);
     }
-    const auto batch = codec::batch_view::read(frame.payload(), with_.options.frames);
+    const auto batch = codec::batch_view::read(frame.payload(), context_.options.frames);
     return batch.entries().size() <= accepted_.entries_max &&
            std::ranges::all_of(batch.entries(), [&](const codec::entry& each) {
                return each.key.size() <= accepted_.key_bytes_max && !readable_.needs_other_version(each.type);
@@ -259,7 +259,7 @@ void batch_sender::apply_peer_vector(net::monotonic_time now, const crdt::versio
 }
 
 void batch_sender::prune(std::uint64_t origin) {
-    if (with_.reports.peers().find(origin) != nullptr) {
+    if (context_.acks.peers().find(origin) != nullptr) {
         pruned_.insert(origin);
     }
 }

@@ -34,9 +34,9 @@ namespace phoenix::replication {
 class batch_sender {
 public:
     /// Limits the total size of the batches in flight to the lower of `window_bytes` and delta_options::window_bytes.
-    /// `abilities` lists the peer's limits and types.
-    batch_sender(delta_context& with, peer_link& to, std::uint64_t window_bytes,
-                 const codec::member& abilities = {});
+    /// `capabilities` lists the peer's limits and types.
+    batch_sender(delta_context& context, peer_link& to, std::uint64_t window_bytes,
+                 const codec::member& capabilities = {});
 
     /// Sends batches that the peer lacks, as far as the send window allows. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
@@ -48,7 +48,7 @@ public:
     void prune(std::uint64_t origin);
 
     /// Makes serve() request a report as soon as it has sent all batches that are due.
-    void request_report() noexcept {
+    void request_ack() noexcept {
         is_report_wanted_ = true;
         recheck();
     }
@@ -97,7 +97,7 @@ private:
     /// Sends more frames of `large_` if the peer has acknowledged enough. Resets `large_` after its last frame.
     void send_parts();
     [[nodiscard]] bool has_room_for_part() const noexcept;
-    void request_report_if_due(bool has_room);
+    void request_ack_if_due(bool has_room);
     [[nodiscard]] net::monotonic_time earliest(const crdt::replica_id& origin,
                                                const logged_batch& batch) const;
     /// True if the frames no longer match their checksums. The peer would refuse such frames on every attempt.
@@ -107,7 +107,7 @@ private:
     [[nodiscard]] bool is_accepted(const large_delta& delta) const;
     void check() const noexcept;
 
-    delta_context& with_;
+    delta_context& context_;
     peer_link& to_;
     std::uint64_t window_bytes_max_;
     /// The limits of this node, lowered to those of the peer.

@@ -25,7 +25,7 @@ struct delta_context {
     /// The lowest limits among all members. These limits apply to encoding.
     const codec::limits& lowest;
     joined_batches& joined;
-    report_exchange& reports;
+    ack_exchange& acks;
     watermarks& marks;
     protocol_output& out;
     delta_counters& counters;

@@ -24,7 +24,7 @@ std::uint64_t delta_options::bulk_window() const noexcept {
 void delta_options::validate() const {
     constexpr options_check expect("delta_options");
     frames.validate();
-    reports.validate();
+    acks.validate();
     expect(
         codec::part_bytes_max(frames.key_bytes_max, filled(frames)) >= part_bytes_min, "frames.key_bytes_max",
         "small enough that a key and a part of its object fit into the lower of frames.frame_bytes_max and "
@@ -40,7 +40,7 @@ void delta_options::validate() const {
     expect(batch_interval_max >= net::nanoseconds(0), "batch_interval_max", "no less than zero");
     expect(batch_changes_max > 0, "batch_changes_max", "at least 1");
     expect(batch_objects_max > 0, "batch_objects_max", "at least 1");
-    expect(forward_delay >= reports.interval, "forward_delay", "at least reports.interval");
+    expect(forward_delay >= acks.interval, "forward_delay", "at least reports.interval");
     expect(stall_max > forward_delay, "stall_max", "more than forward_delay");
 }
 

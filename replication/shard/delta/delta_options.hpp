@@ -58,7 +58,7 @@ struct delta_options {
     /// makes no progress for this long.
     net::nanoseconds stall_max = std::chrono::seconds(10);
 
-    report_options reports;
+    ack_options acks;
 
     /// Limits of frames and objects that this node accepts. This node's own batches stay within the lowest limits of
     /// all members, since batches are forwarded unchanged. Limits can therefore be raised one node at a time. Lower

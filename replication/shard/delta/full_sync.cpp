@@ -2,7 +2,7 @@
 
 namespace phoenix::replication {
 
-std::string to_text(const full_sync_result& result) {
+std::string to_string(const full_sync_result& result) {
     const std::string peer = "node " + std::to_string(result.peer);
     const std::string objects =
         std::to_string(result.transfer.objects) + (result.transfer.objects == 1 ? " object" : " objects");

@@ -2,7 +2,7 @@
 //
 //   const full_sync_result result = co_await node.request_full_sync(2);
 //   if (!result) {
-//       std::cerr << to_text(result) << '\n';
+//       std::cerr << to_string(result) << '\n';
 //   }
 #pragma once
 
@@ -34,6 +34,6 @@ struct [[nodiscard]] full_sync_result {
 };
 
 /// Returns one line that describes the result. For a failure, it gives the reason and advice.
-[[nodiscard]] std::string to_text(const full_sync_result& result);
+[[nodiscard]] std::string to_string(const full_sync_result& result);
 
 } // namespace phoenix::replication

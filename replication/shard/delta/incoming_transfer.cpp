@@ -35,18 +35,18 @@ void incoming_transfer::receive(net::monotonic_time now, const peer_link& from,
 }
 
 void incoming_transfer::receive_behind(const peer_link& from, const codec::received_frame& frame) {
-    const auto message = codec::decode<codec::behind>(frame.payload(), with_.options.frames);
-    with_.reports.guard().check_vector(from.peer, message.has, with_.joined.vector.entries());
+    const auto message = codec::decode<codec::behind>(frame.payload(), context_.options.frames);
+    context_.acks.guard().check_vector(from.peer, message.has, context_.joined.vector.entries());
     announced_[from.id] = from_wire(message.has);
 }
 
 net::monotonic_time incoming_transfer::serve(net::monotonic_time now) {
     if (target_) {
-        const net::monotonic_time stalled = net::later(target_->progress, with_.options.stall_max);
+        const net::monotonic_time stalled = net::later(target_->progress, context_.options.stall_max);
         if (stalled > now) {
             return stalled;
         }
-        cancel(now, with_.reports.links().at(target_->from()));
+        cancel(now, context_.acks.links().at(target_->from()));
     }
     const net::monotonic_time due = request(now);
     check();
@@ -56,7 +56,7 @@ net::monotonic_time incoming_transfer::serve(net::monotonic_time now) {
 void incoming_transfer::request_full_sync(std::uint64_t node, sync_callback callback) {
     // An overtaken process may still be linked beside its successor.
     const peer_link* latest = nullptr;
-    for (const auto& [id, link] : with_.reports.links()) {
+    for (const auto& [id, link] : context_.acks.links()) {
         if (link.peer.node == node &&
             (latest == nullptr || link.peer.incarnation > latest->peer.incarnation)) {
             latest = &link;
@@ -83,15 +83,15 @@ std::optional<full_sync_outcome> incoming_transfer::find_sync_obstacle(const pee
     const auto is_missing = [&](const crdt::version_vector& mark) {
         return !mark.leq(from.has);
     };
-    if (std::ranges::any_of(with_.marks.all(), is_missing) ||
-        std::ranges::any_of(with_.reports.links(), is_ahead)) {
+    if (std::ranges::any_of(context_.marks.all(), is_missing) ||
+        std::ranges::any_of(context_.acks.links(), is_ahead)) {
         return full_sync_outcome::stale;
     }
     if (from.phase != codec::node_phase::open) {
         return full_sync_outcome::not_ready;
     }
     // The vector of an incomplete peer would make this node skip batches whose changes it has not received.
-    return with_.reports.is_complete(from) ? std::nullopt : std::optional(full_sync_outcome::incomplete);
+    return context_.acks.is_complete(from) ? std::nullopt : std::optional(full_sync_outcome::incomplete);
 }
 
 void incoming_transfer::finish_sync(net::monotonic_time now, const peer_link& from,
@@ -104,7 +104,7 @@ void incoming_transfer::finish_sync(net::monotonic_time now, const peer_link& fr
 
 net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
     if (sync_) {
-        const peer_link& from = with_.reports.links().at(sync_->link);
+        const peer_link& from = context_.acks.links().at(sync_->link);
         const std::optional<full_sync_outcome> obstacle = find_sync_obstacle(from);
         if (!obstacle) {
             incomplete_due_ = net::no_deadline;
@@ -114,11 +114,11 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
     }
     const peer_link* incomplete = nullptr;
     for (const auto& [link, has] : announced_) {
-        if (has.leq(with_.joined.vector.entries()) || !with_.marks.accepts_transfer(link)) {
+        if (has.leq(context_.joined.vector.entries()) || !context_.marks.accepts_transfer(link)) {
             continue;
         }
-        const peer_link& from = with_.reports.links().at(link);
-        if (with_.reports.is_complete(from)) {
+        const peer_link& from = context_.acks.links().at(link);
+        if (context_.acks.is_complete(from)) {
             incomplete_due_ = net::no_deadline;
             return request_from(now, from);
         }
@@ -127,9 +127,9 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
     if (incomplete == nullptr) {
         incomplete_due_ = net::no_deadline;
     } else if (incomplete_due_ == net::no_deadline || (incomplete_due_ <= now && is_fed())) {
-        incomplete_due_ = net::later(now, with_.options.stall_max);
+        incomplete_due_ = net::later(now, context_.options.stall_max);
     } else if (incomplete_due_ <= now) {
-        with_.out.log(net::log_level::warning, "transfer_incomplete",
+        context_.out.log(net::log_level::warning, "transfer_incomplete",
                       "no peer with all data offers a state transfer: taking one from node " +
                           std::to_string(incomplete->peer.node) +
                           ", which has skipped some objects or changes",
@@ -140,25 +140,25 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
 }
 
 bool incoming_transfer::is_fed() const {
-    return std::ranges::any_of(with_.reports.links(), [&](const auto& each) {
-        return with_.reports.is_complete(each.second) && !each.second.has.leq(with_.joined.vector.entries());
+    return std::ranges::any_of(context_.acks.links(), [&](const auto& each) {
+        return context_.acks.is_complete(each.second) && !each.second.has.leq(context_.joined.vector.entries());
     });
 }
 
 net::monotonic_time incoming_transfer::request_from(net::monotonic_time now, const peer_link& from) {
     const auto earlier = completed_.find(from.peer.node);
     const bool is_same = earlier != completed_.end() && earlier->second.source == from.peer;
-    with_.joined.sources.add_transfer(with_.marks.with_marks_of(from.id, from.has),
-                                      with_.joined.vector.entries());
+    context_.joined.sources.add_transfer(context_.marks.with_marks_of(from.id, from.has),
+                                      context_.joined.vector.entries());
     target_.emplace(++requests_, from.id, now);
-    with_.out.log(net::log_level::info, "transfer_requested",
+    context_.out.log(net::log_level::info, "transfer_requested",
                   "requesting a state transfer from node " + std::to_string(from.peer.node),
                   {{"peer", from.peer.node}});
-    const bool wants_all = sync_ || (lacks_objects_ && with_.reports.is_complete(from));
+    const bool wants_all = sync_ || (lacks_objects_ && context_.acks.is_complete(from));
     const codec::identity since_of = sync_ ? codec::identity() : to_wire(from.peer);
     const std::uint64_t since = wants_all ? codec::since_ever : is_same ? earlier->second.until : 0;
-    with_.out.send(from.id, codec::encode(codec::transfer_request{requests_, since_of, since}, with_.lowest));
-    return net::later(now, with_.options.stall_max);
+    context_.out.send(from.id, codec::encode(codec::transfer_request{requests_, since_of, since}, context_.lowest));
+    return net::later(now, context_.options.stall_max);
 }
 
 transfer_target* incoming_transfer::find(const peer_link& from, std::uint64_t transfer) noexcept {
@@ -167,7 +167,7 @@ transfer_target* incoming_transfer::find(const peer_link& from, std::uint64_t tr
 
 void incoming_transfer::acknowledge(net::monotonic_time now, const peer_link& from, std::uint64_t messages) {
     target_->progress = now;
-    with_.out.send(from.id, codec::encode(codec::transfer_ack{target_->id(), messages}, with_.lowest));
+    context_.out.send(from.id, codec::encode(codec::transfer_ack{target_->id(), messages}, context_.lowest));
     if (PHOENIX_PLANTED(vector_before_last_chunk)) {
         advance_vector(target_->has());
     }
@@ -175,23 +175,23 @@ void incoming_transfer::acknowledge(net::monotonic_time now, const peer_link& fr
 
 void incoming_transfer::advance_vector(const crdt::version_vector& has) {
     for (const auto& [origin, number] : has) {
-        with_.joined.vector.advance(origin, number);
+        context_.joined.vector.advance(origin, number);
     }
 }
 
 void incoming_transfer::receive_begin(net::monotonic_time now, const peer_link& from,
                                       const codec::received_frame& frame) {
-    const auto message = codec::decode<codec::transfer_begin>(frame.payload(), with_.options.frames);
+    const auto message = codec::decode<codec::transfer_begin>(frame.payload(), context_.options.frames);
     if (transfer_target* const target = find(from, message.transfer)) {
-        with_.reports.guard().check_vector(from.peer, message.has, with_.joined.vector.entries());
-        if (incomplete_due_ == net::no_deadline && !with_.reports.is_complete(from)) {
+        context_.acks.guard().check_vector(from.peer, message.has, context_.joined.vector.entries());
+        if (incomplete_due_ == net::no_deadline && !context_.acks.is_complete(from)) {
             // The peer was complete when this node requested the transfer, but is incomplete now.
             finish_sync(now, from, full_sync_outcome::incomplete);
             return cancel(now, from);
         }
         target->begin(message);
         target->progress = now;
-        with_.reports.receive_timestamp(target->latest());
+        context_.acks.receive_timestamp(target->latest());
     }
 }
 
@@ -200,49 +200,49 @@ void incoming_transfer::take(net::monotonic_time now, const peer_link& from, Joi
     // If this node has all batches of the peer, a full sync only repairs objects, or brings back records of removals
     // that were forgotten here. Publishing would put old data into new batches, which could undo later removals if this
     // node became stale before delivering them.
-    const bool is_repair = sync_ && from.has.leq(with_.joined.vector.entries());
+    const bool is_repair = sync_ && from.has.leq(context_.joined.vector.entries());
     std::vector<std::size_t> repaired;
     acknowledge(now, from, join(is_repair ? repaired : uncovered_.changed_by(from)));
 }
 
 void incoming_transfer::receive_objects(net::monotonic_time now, const peer_link& from,
                                         const codec::received_frame& frame) {
-    const auto message = codec::transfer_objects_view::read(frame.payload(), with_.options.frames);
+    const auto message = codec::transfer_objects_view::read(frame.payload(), context_.options.frames);
     if (transfer_target* const target = find(from, message.transfer())) {
-        with_.reports.check_types(from, message.entries());
+        context_.acks.check_types(from, message.entries());
         target->bytes += codec::frame_bytes(frame.payload().size());
-        take(now, from, [&](auto& changed) { return target->take(message, with_.objects, changed); });
+        take(now, from, [&](auto& changed) { return target->take(message, context_.objects, changed); });
     }
 }
 
 void incoming_transfer::receive_part(net::monotonic_time now, const peer_link& from,
                                      const codec::received_frame& frame) {
-    const codec::limits& frames = with_.options.frames;
+    const codec::limits& frames = context_.options.frames;
     const auto message = codec::decode<codec::transfer_part>(frame.payload(), frames);
     if (transfer_target* const target = find(from, message.transfer)) {
         target->bytes += codec::frame_bytes(frame.payload().size());
-        with_.reports.check_type(from, message.part.type, key_text(message.part.key));
+        context_.acks.check_type(from, message.part.type, key_text(message.part.key));
         take(now, from, [&](auto& changed) {
-            return target->take(message, with_.objects, frames.object_bytes_max, changed, &with_.buffers);
+            return target->take(message, context_.objects, frames.object_bytes_max, changed, &context_.buffers);
         });
     }
 }
 
 void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& from,
                                     const codec::received_frame& frame) {
-    const auto message = codec::decode<codec::transfer_end>(frame.payload(), with_.options.frames);
+    const auto message = codec::decode<codec::transfer_end>(frame.payload(), context_.options.frames);
     if (transfer_target* const target = find(from, message.transfer)) {
         const crdt::version_vector& has = target->finish(message);
         if (!has.leq(from.has)) {
             // This node would skip the true batches with these numbers.
-            with_.out.log(net::log_level::warning, "transfer_unreported",
-                          "node " + to_text(from.peer) +
+            context_.out.log(net::log_level::warning, "transfer_unreported",
+                          "node " + to_string(from.peer) +
                               " sent a transfer: expected batches that it has reported, found further ones",
                           {{"peer", from.peer.node}});
             return cancel(now, from);
         }
         for (const std::uint64_t type : message.left_out) {
-            with_.reports.check_type(from, type, {});
+            context_.acks.check_type(from, type, {});
         }
         if (sync_) {
             const auto obstacle =
@@ -252,53 +252,53 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
                 return cancel(now, from);
             }
         }
-        if (!with_.marks.accepts_transfer(from.id)) {
+        if (!context_.marks.accepts_transfer(from.id)) {
             // Old batches from another peer have made this node stale. Data in these batches may have been removed
             // since, and the transfer may lack those removals.
             finish_sync(now, from, full_sync_outcome::stale);
             return cancel(now, from);
         }
         warn_if_stale(from);
-        const auto& members = with_.reports.members().rows();
+        const auto& members = context_.acks.members().rows();
         if (const auto source = members.find(from.peer.node); source != members.end()) {
             // The peer had skipped changes of these types, so this node now lacks them, too. Mark a type as skipped
             // only if it is unknown here. Marking a known type would make this node incomplete. If the changes no
             // longer existed anywhere, all nodes would then stay incomplete forever.
             for (const std::uint64_t type : source->second.skipped) {
-                if (with_.objects.types().find(type) == nullptr) {
-                    with_.objects.skip_type(type);
+                if (context_.objects.types().find(type) == nullptr) {
+                    context_.objects.skip_type(type);
                 }
             }
         }
         for (const std::uint64_t type : message.left_out) {
-            with_.objects.skip_type(type);
+            context_.objects.skip_type(type);
         }
-        lacks_objects_ = !with_.reports.is_complete(from);
+        lacks_objects_ = !context_.acks.is_complete(from);
         advance_vector(has);
         // A peer that lacks this node's watermark may be stale, and should then send batches rather than objects. So
         // its `behind` frame is dropped. The peer repeats that frame if this node still needs a transfer.
-        const crdt::version_vector marks = with_.marks.with_marks_of(from.id, {});
+        const crdt::version_vector marks = context_.marks.with_marks_of(from.id, {});
         std::erase_if(announced_, [&](const auto& each) {
-            const peer_link& other = with_.reports.links().at(each.first);
+            const peer_link& other = context_.acks.links().at(each.first);
             return other.id == from.id || other.lacks_watermark || !marks.leq(other.has);
         });
         completed_[from.peer.node] = {from.peer, message.since};
         finish_sync(now, from, full_sync_outcome::done);
         end(now, from);
-        ++with_.counters.transfers_joined;
-        with_.out.log(net::log_level::info, "transfer_received",
+        ++context_.counters.transfers_joined;
+        context_.out.log(net::log_level::info, "transfer_received",
                       "received a state transfer from node " + std::to_string(from.peer.node),
                       {{"peer", from.peer.node}});
-        with_.reports.schedule(now);
+        context_.acks.schedule(now);
     }
 }
 
 void incoming_transfer::warn_if_stale(const peer_link& from) {
-    if (!with_.marks.writers_to_hand_over(from.id)) {
+    if (!context_.marks.writers_to_hand_over(from.id)) {
         return;
     }
-    ++with_.counters.stale_handovers;
-    with_.out.log(net::log_level::warning, "transfer_stale",
+    ++context_.counters.stale_handovers;
+    context_.out.log(net::log_level::warning, "transfer_stale",
                   "this node and node " + std::to_string(from.peer.node) +
                       " have each missed removals that the other has forgotten: removed data may return",
                   {{"peer", from.peer.node}});
@@ -315,11 +315,11 @@ void incoming_transfer::link_down(net::monotonic_time now, const peer_link& gone
 
 void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
     finish_sync(now, from, full_sync_outcome::interrupted);
-    with_.out.send(from.id, codec::encode(codec::transfer_cancel{target_->id()}, with_.lowest));
+    context_.out.send(from.id, codec::encode(codec::transfer_cancel{target_->id()}, context_.lowest));
     // The peer is asked again only after it has repeated its announcement. Until then, only other peers are asked.
     announced_.erase(from.id);
     end(now, from);
-    with_.out.log(net::log_level::info, "transfer_cancelled",
+    context_.out.log(net::log_level::info, "transfer_cancelled",
                   "cancelled the state transfer from node " + std::to_string(from.peer.node),
                   {{"peer", from.peer.node}});
 }
@@ -332,10 +332,10 @@ void incoming_transfer::end(net::monotonic_time now, const peer_link& from) {
 }
 
 void incoming_transfer::check() const noexcept {
-    PHOENIX_ASSERT(!target_ || with_.reports.links().contains(target_->from()),
+    PHOENIX_ASSERT(!target_ || context_.acks.links().contains(target_->from()),
                    "a transfer comes from a linked peer", target_ ? target_->from() : link_id());
-    PHOENIX_ASSERT(announced_.size() <= with_.reports.links().size(), "only linked peers announce transfers",
-                   announced_.size(), with_.reports.links().size());
+    PHOENIX_ASSERT(announced_.size() <= context_.acks.links().size(), "only linked peers announce transfers",
+                   announced_.size(), context_.acks.links().size());
 }
 
 } // namespace phoenix::replication

@@ -6,7 +6,7 @@
 //
 // A peer that no longer keeps such a batch announces this in a `behind` frame. This node then requests a transfer from
 // one of the peers that sent such a frame. A peer is incomplete if it has skipped objects or changes that this node can
-// read (report_exchange::is_complete). An incomplete peer is asked only if no other peer provides the missing data in
+// read (ack_exchange::is_complete). An incomplete peer is asked only if no other peer provides the missing data in
 // time. An incomplete transfer is then better than none, since the skipped data may no longer exist on any node.
 //
 // A full sync is a transfer of all objects that the user has requested. Nothing depends on it, so it is refused
@@ -34,8 +34,8 @@ class incoming_transfer {
 public:
     using sync_callback = std::function<void(const full_sync_result&)>;
 
-    incoming_transfer(delta_context& with, uncovered_objects& uncovered) noexcept
-        : with_(with), uncovered_(uncovered) {}
+    incoming_transfer(delta_context& context, uncovered_objects& uncovered) noexcept
+        : context_(context), uncovered_(uncovered) {}
 
     [[nodiscard]] bool is_active() const noexcept { return target_.has_value(); }
 
@@ -70,7 +70,7 @@ public:
     /// changed since the previous one. Must be called after this node has dropped its state.
     void reset() noexcept { completed_.clear(); }
 
-    /// Must be called before report_exchange::link_down().
+    /// Must be called before ack_exchange::link_down().
     void link_down(net::monotonic_time now, const peer_link& gone);
 
 private:
@@ -113,7 +113,7 @@ private:
     net::monotonic_time request(net::monotonic_time now);
     void check() const noexcept;
 
-    delta_context& with_;
+    delta_context& context_;
     uncovered_objects& uncovered_;
     std::optional<transfer_target> target_;
     /// The requested full sync. If `target_` is set too, it is the transfer for this request.

@@ -13,9 +13,9 @@
 namespace phoenix::replication {
 
 std::vector<codec::vector_entry> outgoing_transfer::missing_at_peer(std::size_t entries_max) const {
-    const std::size_t room = std::min(entries_max, entries_per_frame(with_.lowest));
+    const std::size_t room = std::min(entries_max, entries_per_frame(context_.lowest));
     std::vector<codec::vector_entry> missing;
-    for (const auto& [origin, number] : with_.joined.vector.entries()) {
+    for (const auto& [origin, number] : context_.joined.vector.entries()) {
         if (number > to_.has.at(origin) && missing.size() < room) {
             missing.push_back({to_wire(origin), number});
         }
@@ -24,13 +24,13 @@ std::vector<codec::vector_entry> outgoing_transfer::missing_at_peer(std::size_t 
 }
 
 bool outgoing_transfer::is_handing_over() const {
-    return !to_.lacks_watermark && with_.marks.writers_to_hand_over(to_.id).has_value();
+    return !to_.lacks_watermark && context_.marks.writers_to_hand_over(to_.id).has_value();
 }
 
 net::monotonic_time outgoing_transfer::objects_due(net::monotonic_time now) {
-    const bool makes_progress = !sender_.window().empty() && !with_.unsent.is_covered_by(to_.has);
+    const bool makes_progress = !sender_.window().empty() && !context_.unsent.is_covered_by(to_.has);
     if (makes_progress || objects_due_ == net::no_deadline) {
-        objects_due_ = net::later(now, with_.options.stall_max / 2);
+        objects_due_ = net::later(now, context_.options.stall_max / 2);
     }
     return objects_due_;
 }
@@ -40,16 +40,16 @@ net::monotonic_time outgoing_transfer::announce(net::monotonic_time now) {
         // If the peer still lacks batches after this transfer, it gets another announcement when the transfer ends.
         return net::no_deadline;
     }
-    if (is_handing_over() && with_.unsent.find_interval(to_.has) == nullptr && objects_due(now) > now) {
+    if (is_handing_over() && context_.unsent.find_interval(to_.has) == nullptr && objects_due(now) > now) {
         next_announcement_ = {};
         return objects_due_;
     }
     if (next_announcement_ <= now) {
         // The announcement is repeated, since the peer's transfer from another node may have failed.
-        next_announcement_ = net::later(now, with_.options.stall_max / 4);
+        next_announcement_ = net::later(now, context_.options.stall_max / 4);
         // A sample of the missing batches is enough: the peer only checks whether it still lacks any of them.
         constexpr std::size_t sample_max = 32;
-        with_.out.send(to_.id, codec::encode(codec::behind{missing_at_peer(sample_max)}, with_.lowest));
+        context_.out.send(to_.id, codec::encode(codec::behind{missing_at_peer(sample_max)}, context_.lowest));
     }
     return next_announcement_;
 }
@@ -61,46 +61,46 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
     if (source_ && !source_->is_over()) {
         throw_error(errc::protocol_violation, "expected one transfer at a time, found a request for another");
     }
-    const delta_interval* const interval = with_.unsent.find_interval(to_.has);
+    const delta_interval* const interval = context_.unsent.find_interval(to_.has);
     if (is_handing_over() && (interval != nullptr || objects_due(now) > now)) {
         begin_deltas(message.transfer, interval);
     } else {
         begin_objects(message);
     }
-    with_.unsent.split_after(brings_);
+    context_.unsent.split_after(brings_);
     sender_.set_progress(now);
-    ++with_.counters.transfers_sent;
-    with_.out.log(net::log_level::info, "transfer_sending",
+    ++context_.counters.transfers_sent;
+    context_.out.log(net::log_level::info, "transfer_sending",
                   "sending a state transfer to node " + std::to_string(to_.peer.node),
                   {{"peer", to_.peer.node}});
-    const crdt::timestamp& latest = with_.objects.timestamps().last();
+    const crdt::timestamp& latest = context_.objects.timestamps().last();
     const codec::transfer_begin begin{message.transfer,
                                       to_wire(brings_),
                                       {latest.wall_us, latest.logical},
-                                      deltas_ ? deltas_->size() : with_.objects.size()};
+                                      deltas_ ? deltas_->size() : context_.objects.size()};
     began_ = now;
     objects_expected_ = begin.objects;
-    with_.out.send(to_.id, codec::encode(begin, with_.lowest));
+    context_.out.send(to_.id, codec::encode(begin, context_.lowest));
     check();
 }
 
 void outgoing_transfer::begin_objects(const codec::transfer_request& message) {
-    object_store& objects = with_.objects;
+    object_store& objects = context_.objects;
     const bool is_known = from_wire(message.since_of) == objects.self() && message.since <= objects.changes();
     transfer_progress::entry before = interrupted_.find(to_.peer);
     if (message.since != codec::since_ever) {
         since_ =
-            std::max({is_known ? message.since : 0, before.since, with_.reports.history().find(to_.has)});
+            std::max({is_known ? message.since : 0, before.since, context_.acks.history().find(to_.has)});
     } else {
         const bool resumes = before.since == 0 && message.since_of != codec::identity();
         before = resumes ? before : transfer_progress::entry{to_.peer};
         since_ = 0;
     }
     source_.emplace(message.transfer, objects, since_, before.reached, sender_.readable());
-    if (auto writers = with_.marks.writers_to_hand_over(to_.id)) {
+    if (auto writers = context_.marks.writers_to_hand_over(to_.id)) {
         source_->keep_only(*std::move(writers));
-        ++with_.counters.stale_handovers;
-        with_.out.log(net::log_level::warning, "transfer_stale",
+        ++context_.counters.stale_handovers;
+        context_.out.log(net::log_level::warning, "transfer_stale",
                       "this node no longer has all batches that node " + std::to_string(to_.peer.node) +
                           " lacks, and hands over whole objects: removed data may return in these objects",
                       {{"peer", to_.peer.node}});
@@ -117,15 +117,15 @@ void outgoing_transfer::begin_deltas(std::uint64_t id, const delta_interval* int
         brings_.advance(interval->origin, interval->last);
         objects_due_ = net::no_deadline;
         if (to_.has.at(interval->origin) >= interval->first) {
-            ++with_.counters.stale_handovers;
-            with_.out.log(net::log_level::warning, "transfer_stale",
+            ++context_.counters.stale_handovers;
+            context_.out.log(net::log_level::warning, "transfer_stale",
                           "this node hands over joined deltas, of which node " +
                               std::to_string(to_.peer.node) +
                               " already has a part: data that was removed from this part may return",
                           {{"peer", to_.peer.node}});
         }
     } else {
-        deltas_ = std::make_shared<object_store>(with_.objects.types(), with_.objects.self());
+        deltas_ = std::make_shared<object_store>(context_.objects.types(), context_.objects.self());
     }
     source_.emplace(id, *deltas_, 0, transfer_mark{}, sender_.readable());
     source_->omit_change_number();
@@ -163,7 +163,7 @@ std::optional<transfer_status> outgoing_transfer::status(net::monotonic_time now
 }
 
 bool outgoing_transfer::has_room() const noexcept {
-    return source_ && !source_->is_over() && source_->in_flight() < with_.options.transfer_window_bytes;
+    return source_ && !source_->is_over() && source_->in_flight() < context_.options.transfer_window_bytes;
 }
 
 bool outgoing_transfer::serve() {
@@ -172,11 +172,11 @@ bool outgoing_transfer::serve() {
     }
     // Unlike batches, these objects are not forwarded, so only the limits of this peer matter.
     const codec::limits accepted =
-        with_.options.filled(with_.reports.members().limits_for(to_.peer.node, with_.options.frames));
+        context_.options.filled(context_.acks.members().limits_for(to_.peer.node, context_.options.frames));
     for (const std::size_t before = source_->in_flight();
-         has_room() && source_->in_flight() - before < with_.options.step_bytes;) {
-        with_.out.send(to_.id, deltas_ ? source_->next(*deltas_, accepted, with_.out)
-                                       : source_->next(with_.objects, accepted, with_.out, with_.is_corrupt));
+         has_room() && source_->in_flight() - before < context_.options.step_bytes;) {
+        context_.out.send(to_.id, deltas_ ? source_->next(*deltas_, accepted, context_.out)
+                                       : source_->next(context_.objects, accepted, context_.out, context_.is_corrupt));
     }
     check();
     if (!source_->is_over() || !brings_.leq(to_.has)) {
@@ -185,7 +185,7 @@ bool outgoing_transfer::serve() {
     source_.reset();
     deltas_.reset();
     interrupted_.erase(to_.peer.node);
-    with_.out.log(net::log_level::info, "transfer_sent",
+    context_.out.log(net::log_level::info, "transfer_sent",
                   "node " + std::to_string(to_.peer.node) + " has received its state transfer",
                   {{"peer", to_.peer.node}});
     // Batches that are newer than the transfer may have been evicted already, so the peer may need another transfer.
@@ -196,12 +196,12 @@ bool outgoing_transfer::serve() {
 
 void outgoing_transfer::check() const noexcept {
     const std::size_t frame_max =
-        codec::frame_bytes(with_.options.filled(with_.options.frames).frame_bytes_max);
-    PHOENIX_ASSERT(!source_ || source_->in_flight() < with_.options.transfer_window_bytes + frame_max,
+        codec::frame_bytes(context_.options.filled(context_.options.frames).frame_bytes_max);
+    PHOENIX_ASSERT(!source_ || source_->in_flight() < context_.options.transfer_window_bytes + frame_max,
                    "a transfer exceeds its window by less than a frame", source_ ? source_->in_flight() : 0,
-                   with_.options.transfer_window_bytes, frame_max);
-    PHOENIX_ASSERT(since_ <= with_.objects.changes(), "`since` is at most the number of the last change",
-                   since_, with_.objects.changes());
+                   context_.options.transfer_window_bytes, frame_max);
+    PHOENIX_ASSERT(since_ <= context_.objects.changes(), "`since` is at most the number of the last change",
+                   since_, context_.objects.changes());
 }
 
 } // namespace phoenix::replication

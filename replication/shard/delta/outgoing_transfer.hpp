@@ -60,9 +60,9 @@ private:
 class outgoing_transfer {
 public:
     /// `sender` sends batches to the same peer. All arguments must outlive the transfer.
-    outgoing_transfer(delta_context& with, batch_sender& sender, const peer_link& to,
+    outgoing_transfer(delta_context& context, batch_sender& sender, const peer_link& to,
                       transfer_progress& interrupted) noexcept
-        : with_(with), sender_(sender), to_(to), interrupted_(interrupted) {}
+        : context_(context), sender_(sender), to_(to), interrupted_(interrupted) {}
 
     [[nodiscard]] bool is_active() const noexcept { return source_.has_value(); }
 
@@ -105,7 +105,7 @@ private:
     missing_at_peer(std::size_t entries_max = std::numeric_limits<std::size_t>::max()) const;
     void check() const noexcept;
 
-    delta_context& with_;
+    delta_context& context_;
     batch_sender& sender_;
     const peer_link& to_;
     transfer_progress& interrupted_;

@@ -1,6 +1,6 @@
 // The versions of this node's types that a peer can read.
 //
-//   const readable_types theirs(objects.types(), abilities.types);
+//   const readable_types theirs(objects.types(), capabilities.types);
 //   if (theirs.needs_other_version(entry.type)) { ... }       // the peer would skip this entry of a batch
 //   object_store::write_state(object, theirs.version_of(object.type()), out);
 #pragma once

@@ -16,13 +16,13 @@ namespace phoenix::replication {
 
 class repeated_removals {
 public:
-    explicit repeated_removals(delta_context& with) noexcept : with_(with) {}
+    explicit repeated_removals(delta_context& context) noexcept : context_(context) {}
 
     /// Must be called when the member list has changed.
     void members_changed() noexcept;
 
     /// True if the node has peers, and some removals have not been queued for sending yet.
-    [[nodiscard]] bool is_due() const noexcept { return next_ != no_place && !with_.reports.links().empty(); }
+    [[nodiscard]] bool is_due() const noexcept { return next_ != no_index && !context_.acks.links().empty(); }
 
     /// Must be called in each tick before batches are sent, since it notes which changes the peers lack. Unless
     /// `must_wait` is true, queues the removals of some more objects. Returns true if another tick is needed at once.
@@ -32,13 +32,13 @@ private:
     /// Lowers `since_` to the last change that all peers have. Returns true if all peers have reported their vectors.
     bool note_peers();
     /// Returns the size of the object's removals in bytes.
-    std::size_t repeat(std::size_t place);
+    std::size_t repeat(std::size_t index);
 
-    delta_context& with_;
+    delta_context& context_;
     /// The last seen sum of codec::member::listing and `exclusion` in this node's row of the member list.
     std::uint64_t absences_ = 0;
     /// The search continues at the place `next_`, with the objects that have changed after change number `since_`.
-    std::size_t next_ = no_place;
+    std::size_t next_ = no_index;
     std::optional<std::uint64_t> since_;
 };
 

@@ -24,13 +24,13 @@ constexpr net::nanoseconds between_releases = std::chrono::seconds(1);
 
 } // namespace
 
-delta_machine::delta_machine(object_store& objects, const delta_options& how,
+replicator::replicator(object_store& objects, const delta_options& options,
                              std::vector<std::uint64_t> members)
-    : objects_(objects), options_(how), lowest_(how.frames),
-      joined_(how.buffer_bytes_max, how.buffer_batches_max),
-      reports_(objects, joined_.vector, options_.reports, lowest_, out_, std::move(members)),
-      marks_(reports_, joined_.sources, lowest_),
-      context_{objects_, options_, lowest_, joined_, reports_, marks_, out_, counters_}, own_(context_),
+    : objects_(objects), options_(options), lowest_(options.frames),
+      joined_(options.buffer_bytes_max, options.buffer_batches_max),
+      acks_(objects, joined_.vector, options_.acks, lowest_, out_, std::move(members)),
+      marks_(acks_, joined_.sources, lowest_),
+      context_{objects_, options_, lowest_, joined_, acks_, marks_, out_, counters_}, own_(context_),
       uncovered_(context_), removals_(context_), incoming_(context_, uncovered_) {
     options_.validate();
     joined_.log.on_overflow([this](const crdt::replica_id& origin, logged_batch batch) {
@@ -44,22 +44,22 @@ delta_machine::delta_machine(object_store& objects, const delta_options& how,
     }
 }
 
-delta_machine::~delta_machine() = default;
+replicator::~replicator() = default;
 
-std::span<const frame_kind> delta_machine::kinds() const noexcept {
+std::span<const frame_kind> replicator::kinds() const noexcept {
     static constexpr std::array all{
         frame_kind::report,         frame_kind::batch,         frame_kind::batch_part,
         frame_kind::batch_ack,      frame_kind::behind,        frame_kind::transfer_request,
         frame_kind::transfer_begin, frame_kind::transfer_part, frame_kind::transfer_objects,
         frame_kind::transfer_ack,   frame_kind::transfer_end,  frame_kind::transfer_cancel,
-        frame_kind::report_request, frame_kind::batch_prune,
+        frame_kind::ack_request, frame_kind::batch_prune,
     };
     return all;
 }
 
 // --- Links.
 
-void delta_machine::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
+void replicator::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
     PHOENIX_ASSERT(peer.replica.node != objects_.self().node, "a node has no link to itself",
                    peer.replica.node);
     PHOENIX_ASSERT(!links_.contains(link), "each link has an id of its own", link);
@@ -67,13 +67,13 @@ void delta_machine::link_up(net::monotonic_time now, link_id link, const link_pe
         std::ranges::none_of(links_, [&](const auto& each) { return each.second.peer.peer == peer.replica; }),
         "there is one link to each process: take the old one down first", peer.replica.node,
         peer.replica.incarnation);
-    peer_link& reported = reports_.link_up(now, link, peer.replica);
+    peer_link& reported = acks_.link_up(now, link, peer.replica);
     links_.emplace(std::piecewise_construct, std::tuple(link),
                    std::forward_as_tuple(context_, reported, peer, uncovered_, interrupted_));
     check();
 }
 
-void delta_machine::link_down(net::monotonic_time now, link_id link) noexcept {
+void replicator::link_down(net::monotonic_time now, link_id link) noexcept {
     if (const auto found = links_.find(link); found != links_.end()) {
         incoming_.link_down(now, found->second.peer);
         found->second.transfer.interrupt();
@@ -85,20 +85,20 @@ void delta_machine::link_down(net::monotonic_time now, link_id link) noexcept {
     // The vector of an absent peer is about to be dropped (peer_table::retire).
     context_.unsent.update_held();
     // If link_up() failed midway, `reports_` can have a link that is not in `links_`.
-    reports_.link_down(now, link);
+    acks_.link_down(now, link);
     check();
 }
 
 // --- Incoming frames.
 
-void delta_machine::receive(net::monotonic_time now, link_id id, const codec::received_frame& frame) {
+void replicator::receive(net::monotonic_time now, link_id id, const codec::received_frame& frame) {
     const auto found = links_.find(id);
     PHOENIX_ASSERT(found != links_.end(), "frames are received on links that are up", id);
     receive_on(now, found->second, frame);
     check();
 }
 
-void delta_machine::receive_on(net::monotonic_time now, link_state& link,
+void replicator::receive_on(net::monotonic_time now, link_state& link,
                                const codec::received_frame& frame) {
     const codec::limits& frames = options_.frames;
     switch (frame.kind()) {
@@ -113,9 +113,9 @@ void delta_machine::receive_on(net::monotonic_time now, link_state& link,
         return receive_report(now, link, codec::decode<codec::report>(frame.payload(), frames));
     case frame_kind::batch_prune:
         return link.sender.prune(codec::decode<codec::batch_prune>(frame.payload(), frames).origin);
-    case frame_kind::report_request:
-        static_cast<void>(codec::decode<codec::report_request>(frame.payload(), frames));
-        return receive_report_request(link);
+    case frame_kind::ack_request:
+        static_cast<void>(codec::decode<codec::ack_request>(frame.payload(), frames));
+        return receive_ack_request(link);
     case frame_kind::transfer_request:
         return link.transfer.receive(now, codec::decode<codec::transfer_request>(frame.payload(), frames));
     case frame_kind::transfer_ack:
@@ -130,31 +130,31 @@ void delta_machine::receive_on(net::monotonic_time now, link_state& link,
         return incoming_.receive(now, link.peer, frame);
     default:
         throw_error(errc::protocol_violation, "expected a frame of delta synchronization, found " +
-                                                  std::string(codec::to_text(frame.kind())));
+                                                  std::string(codec::to_string(frame.kind())));
     }
 }
 
-void delta_machine::receive_report(net::monotonic_time now, link_state& link, const codec::report& message) {
-    if (reports_.receive(now, link.peer, message)) {
+void replicator::receive_report(net::monotonic_time now, link_state& link, const codec::report& message) {
+    if (acks_.receive(now, link.peer, message)) {
         link.sender.set_progress(now);
     }
     link.sender.apply_peer_vector(now, link.peer.reported);
 }
 
-void delta_machine::receive_report_request(link_state& from) {
+void replicator::receive_ack_request(link_state& from) {
     from.peer.is_acknowledgement_due = true;
     // The peer may also be waiting for reports from nodes that it reaches only through this node.
-    const known_peer* const asking = reports_.peers().find(from.peer.peer);
+    const known_peer* const asking = acks_.peers().find(from.peer.peer);
     for (auto& [id, link] : links_) {
         if (&link != &from && asking != nullptr && !asking->is_neighbour(link.peer.peer.node)) {
-            link.sender.request_report();
+            link.sender.request_ack();
         }
     }
 }
 
 // --- Ticks.
 
-void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
+void replicator::tick(net::monotonic_time now, protocol_output& out) {
     next_tick_ = net::no_deadline;
     apply_members();
     if (removals_.is_due() && removals_.serve(own_in_flight() == in_flight::backlog)) {
@@ -167,12 +167,12 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
     const bool is_publishing = !uncovered_.last_batch().empty() && is_under_way(uncovered_.last_batch());
     wake_at(own_.close_if_due(now, own_in_flight()));
     wake_at(incoming_.serve(now));
-    if (own_.is_open() && reports_.needs_closed_batch(now)) {
+    if (own_.is_open() && acks_.needs_closed_batch(now)) {
         own_.close(now);
     }
     if (is_publishing) {
         // The next objects are published only after the peers have acknowledged the previous ones.
-        request_reports();
+        request_acks();
     }
     for (auto& [id, link] : links_) {
         try {
@@ -199,25 +199,25 @@ void delta_machine::tick(net::monotonic_time now, protocol_output& out) {
     check();
 }
 
-net::monotonic_time delta_machine::next_tick() const noexcept {
-    return std::min(next_tick_, reports_.next_due());
+net::monotonic_time replicator::next_tick() const noexcept {
+    return std::min(next_tick_, acks_.next_due());
 }
 
-net::monotonic_time delta_machine::note_changes(net::monotonic_time now) {
+net::monotonic_time replicator::note_changes(net::monotonic_time now) {
     // True if the batches in this node's version vector contain every change in the store.
     const bool is_in_batches = !own_.is_open() && !incoming_.is_active() && uncovered_.is_empty();
-    if (!is_in_batches || objects_.changes() == reports_.history().last()) {
+    if (!is_in_batches || objects_.changes() == acks_.history().last()) {
         return net::no_deadline;
     }
     if (next_note_ <= now) {
-        reports_.history().add(objects_.changes(), joined());
+        acks_.history().add(objects_.changes(), joined());
         next_note_ = net::later(now, between_notes);
         return net::no_deadline;
     }
     return next_note_;
 }
 
-void delta_machine::trim_log() {
+void replicator::trim_log() {
     if (!context_.unsent.empty() && !links_.empty()) [[unlikely]] {
         context_.unsent.trim();
     }
@@ -227,7 +227,7 @@ void delta_machine::trim_log() {
     }
     joined_.log.trim(options_.buffer_bytes_kept,
                      [this](const crdt::replica_id& origin, std::uint64_t number) {
-                         return reports_.is_held_by_all(origin, number);
+                         return acks_.is_held_by_all(origin, number);
                      });
     if (!marks_.all().empty()) {
         // Batches that a watermark covers are never sent: a peer that lacks one gets a state transfer.
@@ -237,7 +237,7 @@ void delta_machine::trim_log() {
     }
 }
 
-void delta_machine::serve_large_values(net::monotonic_time now) {
+void replicator::serve_large_values(net::monotonic_time now) {
     if (own_.checksum_some()) {
         wake_at(now);
     }
@@ -252,8 +252,8 @@ void delta_machine::serve_large_values(net::monotonic_time now) {
     }
 }
 
-void delta_machine::apply_members() {
-    const member_list& members = reports_.members();
+void replicator::apply_members() {
+    const member_list& members = acks_.members();
     if (members_revision_ == members.changes().count()) {
         return;
     }
@@ -266,7 +266,7 @@ void delta_machine::apply_members() {
     }
 }
 
-void delta_machine::serve(net::monotonic_time now, link_state& link) {
+void replicator::serve(net::monotonic_time now, link_state& link) {
     if (link.peer.has_reported) {
         wake_at(link.sender.serve(now));
         if (link.sender.is_peer_behind()) {
@@ -275,7 +275,7 @@ void delta_machine::serve(net::monotonic_time now, link_state& link) {
         serve_transfer(now, link);
     }
     link.receiver.acknowledge();
-    reports_.serve(now, link.peer);
+    acks_.serve(now, link.peer);
     if (!link.sender.window().empty() || link.transfer.is_active()) {
         const net::monotonic_time stalled = net::later(link.sender.last_progress(), options_.stall_max);
         if (stalled <= now) {
@@ -287,7 +287,7 @@ void delta_machine::serve(net::monotonic_time now, link_state& link) {
     }
 }
 
-void delta_machine::serve_transfer(net::monotonic_time now, link_state& link) {
+void replicator::serve_transfer(net::monotonic_time now, link_state& link) {
     if (link.transfer.has_room()) {
         // The peer must know which batches cover the transferred objects. So this node first puts every change into a
         // batch, including changes that arrived without one. It then reports these batches to the peer.
@@ -308,8 +308,8 @@ void delta_machine::serve_transfer(net::monotonic_time now, link_state& link) {
             wake_at(now);
             return;
         }
-        if (!reports_.has_reported_all(link.peer)) {
-            reports_.send(now, link.peer);
+        if (!acks_.has_reported_all(link.peer)) {
+            acks_.send(now, link.peer);
         }
     }
     if (link.transfer.serve()) {
@@ -317,7 +317,7 @@ void delta_machine::serve_transfer(net::monotonic_time now, link_state& link) {
     }
 }
 
-bool delta_machine::is_under_way(const crdt::version_vector& batches) const {
+bool replicator::is_under_way(const crdt::version_vector& batches) const {
     if (!own_.is_open() && !batches.leq(joined_.vector.entries())) {
         // The batch was never made, because all of its changes were too large for a member.
         return false;
@@ -327,7 +327,7 @@ bool delta_machine::is_under_way(const crdt::version_vector& batches) const {
            });
 }
 
-in_flight delta_machine::own_in_flight() const {
+in_flight replicator::own_in_flight() const {
     // Without links, no peer waits for the changes, so they can be collected for longer.
     in_flight most = links_.empty() ? in_flight::backlog : in_flight::nothing;
     for (const auto& [id, link] : links_) {
@@ -340,20 +340,20 @@ in_flight delta_machine::own_in_flight() const {
 
 // --- Local changes.
 
-void delta_machine::request_reports() noexcept {
+void replicator::request_acks() noexcept {
     for (auto& [id, link] : links_) {
-        link.sender.request_report();
+        link.sender.request_ack();
     }
 }
 
-void delta_machine::publish_leftovers(net::monotonic_time now) {
+void replicator::publish_leftovers(net::monotonic_time now) {
     while (!uncovered_.is_elsewhere()) {
         uncovered_.publish_some(incoming_.is_active());
         own_.close(now);
     }
 }
 
-bool delta_machine::try_publish_leftovers(net::monotonic_time now) {
+bool replicator::try_publish_leftovers(net::monotonic_time now) {
     if (!uncovered_.is_elsewhere() && !marks_.probe_staleness()) {
         return false;
     }
@@ -361,35 +361,35 @@ bool delta_machine::try_publish_leftovers(net::monotonic_time now) {
     return true;
 }
 
-void delta_machine::begin_incarnation(net::monotonic_time now, std::uint64_t incarnation) {
+void replicator::begin_incarnation(net::monotonic_time now, std::uint64_t incarnation) {
     own_.close(now);
     own_.begin_incarnation();
     objects_.set_self({objects_.self().node, incarnation});
-    reports_.guard().reset_overtaken();
+    acks_.guard().reset_fenced();
     check();
 }
 
 // --- Status.
 
-delta_counters delta_machine::counters() const noexcept {
+delta_counters replicator::counters() const noexcept {
     delta_counters all = counters_;
-    all.stamps_refused = reports_.refused_timestamps();
+    all.stamps_refused = acks_.refused_timestamps();
     return all;
 }
 
-bool delta_machine::is_transferring() const noexcept {
+bool replicator::is_transferring() const noexcept {
     return incoming_.is_active() ||
            std::ranges::any_of(links_, [](const auto& each) { return each.second.transfer.is_active(); });
 }
 
-bool delta_machine::has_skipped_changes() const {
+bool replicator::has_skipped_changes() const {
     return std::ranges::any_of(objects_.skipped_types(),
                                [this](std::uint64_t id) { return objects_.types().find(id) != nullptr; });
 }
 
-void delta_machine::check() const noexcept {
-    PHOENIX_ASSERT(links_.size() == reports_.links().size(),
-                   "the machine and the reports have the same links", links_.size(), reports_.links().size());
+void replicator::check() const noexcept {
+    PHOENIX_ASSERT(links_.size() == acks_.links().size(),
+                   "the machine and the reports have the same links", links_.size(), acks_.links().size());
 }
 
 } // namespace phoenix::replication

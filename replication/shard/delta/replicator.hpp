@@ -1,6 +1,6 @@
 // Delta synchronization of one node with its peers, as a pure state machine: no socket, no clock, no coroutine.
 //
-//   delta_machine sync(objects);
+//   replicator sync(objects);
 //   sync.link_up(now, link, {peer});                // a session is authenticated
 //   sync.receive(now, link, frame);                 // a frame that came on this link
 //   objects.edit<...>(...);                         // changes made here
@@ -48,13 +48,13 @@
 
 namespace phoenix::replication {
 
-class delta_machine final : public protocol {
+class replicator final : public protocol {
 public:
     struct link_state {
-        link_state(delta_context& with, peer_link& to, const link_peer& process, uncovered_objects& uncovered,
+        link_state(delta_context& context, peer_link& to, const link_peer& process, uncovered_objects& uncovered,
                    transfer_progress& interrupted)
-            : peer(to), sender(with, to, process.window_bytes, process.abilities),
-              receiver(with, sender, uncovered, to), transfer(with, sender, to, interrupted) {}
+            : peer(to), sender(context, to, process.window_bytes, process.capabilities),
+              receiver(context, sender, uncovered, to), transfer(context, sender, to, interrupted) {}
 
         peer_link& peer;
         batch_sender sender;
@@ -64,10 +64,10 @@ public:
 
     /// `objects` must outlive the machine, and only the machine may take the store's pending changes. For
     /// `members`, see member_list. Throws errc::invalid_options.
-    explicit delta_machine(object_store& objects, const delta_options& how = {},
+    explicit replicator(object_store& objects, const delta_options& options = {},
                            std::vector<std::uint64_t> members = {});
 
-    ~delta_machine() override;
+    ~replicator() override;
 
     // --- protocol
 
@@ -106,7 +106,7 @@ public:
     [[nodiscard]] crdt::buffer_allocator& buffers() noexcept { return context_.buffers; }
 
     /// Asks all peers for an immediate report on the batches made so far, because a caller is waiting for the reports.
-    void request_reports() noexcept;
+    void request_acks() noexcept;
 
     /// True if some changes are not sent because they are larger than a member accepts.
     [[nodiscard]] bool has_unsendable_changes() const noexcept { return own_.has_set_aside(); }
@@ -167,7 +167,7 @@ public:
                        std::function<bool(std::uint64_t)> was_unchecked);
 
     /// Records that these objects contain changes whose batches are not restored. `has` must cover those batches.
-    void restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& places,
+    void restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& indices,
                            const crdt::version_vector& has);
 
     /// Must be called after the last batch was restored. `changes` and `has` are the values that
@@ -203,9 +203,9 @@ public:
     /// The batches that this node has joined, its own included.
     [[nodiscard]] const crdt::version_vector& joined() const noexcept { return joined_.vector.entries(); }
 
-    [[nodiscard]] report_exchange& reports() noexcept { return reports_; }
+    [[nodiscard]] ack_exchange& acks() noexcept { return acks_; }
 
-    [[nodiscard]] const report_exchange& reports() const noexcept { return reports_; }
+    [[nodiscard]] const ack_exchange& acks() const noexcept { return acks_; }
 
     [[nodiscard]] const batch_log& log() const noexcept { return joined_.log; }
 
@@ -251,7 +251,7 @@ private:
     [[nodiscard]] bool is_under_way(const crdt::version_vector& batches) const;
     void receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
     void receive_report(net::monotonic_time now, link_state& link, const codec::report& message);
-    void receive_report_request(link_state& from);
+    void receive_ack_request(link_state& from);
     void check() const noexcept;
 
     void wake_at(net::monotonic_time when) noexcept { next_tick_ = std::min(next_tick_, when); }
@@ -264,10 +264,10 @@ private:
     joined_batches joined_;
     protocol_output out_;
     delta_counters counters_;
-    report_exchange reports_;
+    ack_exchange acks_;
     watermarks marks_;
     delta_context context_;
-    own_batches own_;
+    batch_builder own_;
     uncovered_objects uncovered_;
     repeated_removals removals_;
     incoming_transfer incoming_;

@@ -1,4 +1,4 @@
-// The functions of delta_machine that restore a node's state from disk, or drop that state.
+// The functions of replicator that restore a node's state from disk, or drop that state.
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/delta/batch_frames.hpp>
@@ -9,14 +9,14 @@
 
 namespace phoenix::replication {
 
-void delta_machine::restore_vector(const crdt::version_vector& has) {
+void replicator::restore_vector(const crdt::version_vector& has) {
     joined_.sources.add_origins(has);
     for (const auto& [origin, number] : has) {
         joined_.vector.advance(origin, number);
     }
 }
 
-void delta_machine::restore_batch(net::monotonic_time now, std::vector<codec::frame> frames,
+void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame> frames,
                                   bool is_stamp_refused, std::function<bool(std::uint64_t)> was_unchecked) {
     const codec::batch_head head = head_of(frames.front(), options_.frames);
     const crdt::replica_id origin = from_wire(head.origin);
@@ -35,7 +35,7 @@ void delta_machine::restore_batch(net::monotonic_time now, std::vector<codec::fr
     const std::vector<std::size_t>& changed = joiner.changed();
     if (!joiner.dropped().empty()) {
         out_.log(net::log_level::warning, "entry_dropped",
-                 "the journal has a batch of node " + to_text(origin) +
+                 "the journal has a batch of node " + to_string(origin) +
                      " with an invalid entry: " + joiner.dropped(),
                  {{"peer", origin.node}});
     }
@@ -51,26 +51,26 @@ void delta_machine::restore_batch(net::monotonic_time now, std::vector<codec::fr
     }
 }
 
-void delta_machine::restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& places,
+void replicator::restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& indices,
                                       const crdt::version_vector& has) {
     joined_.sources.add_origins(has);
-    uncovered_.add(places);
+    uncovered_.add(indices);
     uncovered_.cover_by(has, now);
 }
 
-void delta_machine::end_restore(std::uint64_t changes, const crdt::version_vector& has) {
+void replicator::end_restore(std::uint64_t changes, const crdt::version_vector& has) {
     // A history entry is a promise: the batches in its version vector contain all changes up to its change number. The
     // promise would be false while a batch is open, or while some changes have arrived without their batches
     // (`uncovered_`).
     if (uncovered_.is_empty() && !own_.is_open() && changes > 0) {
-        reports_.history().add(changes, has);
+        acks_.history().add(changes, has);
         if (objects_.changes() > changes) {
-            reports_.history().add(objects_.changes(), joined());
+            acks_.history().add(objects_.changes(), joined());
         }
     }
 }
 
-crdt::version_vector delta_machine::covered() const {
+crdt::version_vector replicator::covered() const {
     crdt::version_vector all = joined();
     all.merge(uncovered_.covered_by());
     for (const auto& [id, link] : links_) {
@@ -81,7 +81,7 @@ crdt::version_vector delta_machine::covered() const {
     return all;
 }
 
-bool delta_machine::hand_over(net::monotonic_time now) {
+bool replicator::hand_over(net::monotonic_time now) {
     if (incoming_.is_active() || removals_.is_due()) {
         return false;
     }
@@ -91,10 +91,10 @@ bool delta_machine::hand_over(net::monotonic_time now) {
         return !peer.has_further_watermark || peer.phase != codec::node_phase::open || all.leq(peer.has);
     };
     return !own_.is_open() && !own_.has_set_aside() && !uncovered_.has_refused() &&
-           std::ranges::all_of(reports_.links(), has_all);
+           std::ranges::all_of(acks_.links(), has_all);
 }
 
-void delta_machine::drop_state() {
+void replicator::drop_state() {
     PHOENIX_ASSERT(links_.empty() && joined_.vector.at(self()) == 0,
                    "a node drops its state before its new incarnation has links or batches", links_.size(),
                    joined_.vector.at(self()));
@@ -104,7 +104,7 @@ void delta_machine::drop_state() {
     context_.unsent.clear();
     joined_.sources = {};
     marks_.clear();
-    reports_.history() = {};
+    acks_.history() = {};
     uncovered_.reset();
     incoming_.reset();
     interrupted_ = {};

@@ -7,14 +7,14 @@
 namespace phoenix::replication {
 
 void send_window::sent(const crdt::replica_id& origin, std::uint64_t last, std::size_t bytes) {
-    auto place = by_origin_.find(origin);
-    if (place == by_origin_.end() && spare_) {
+    auto index = by_origin_.find(origin);
+    if (index == by_origin_.end() && spare_) {
         spare_.key() = origin;
-        place = by_origin_.insert(std::move(spare_)).position;
-    } else if (place == by_origin_.end()) {
-        place = by_origin_.try_emplace(origin).first;
+        index = by_origin_.insert(std::move(spare_)).position;
+    } else if (index == by_origin_.end()) {
+        index = by_origin_.try_emplace(origin).first;
     }
-    place->second.push_back({last, bytes});
+    index->second.push_back({last, bytes});
     ++batches_;
     bytes_ += bytes;
     check();

@@ -15,21 +15,21 @@ namespace phoenix::replication {
 transfer_source::transfer_source(std::uint64_t id, const object_store& objects, std::uint64_t since,
                                  const transfer_mark& reached, readable_types readable)
     : id_(id), since_(since), readable_(std::move(readable)), before_(reached), until_(objects.changes()),
-      places_(objects.places()), left_out_(reached.left_out) {}
+      indices_(objects.indices()), left_out_(reached.left_out) {}
 
 transfer_mark transfer_source::reached() const {
-    return acked_place_ >= before_.place ? transfer_mark{acked_place_, until_, left_out_} : before_;
+    return acked_index_ >= before_.index ? transfer_mark{acked_index_, until_, left_out_} : before_;
 }
 
 bool transfer_source::find_next(const object_store& objects) {
-    if (place_ < before_.place) {
-        place_ =
-            std::min(before_.place, objects.table().find_changed(place_, std::max(since_, before_.until)));
+    if (index_ < before_.index) {
+        index_ =
+            std::min(before_.index, objects.table().find_changed(index_, std::max(since_, before_.until)));
     }
-    if (place_ >= before_.place) {
-        place_ = std::min(places_, objects.table().find_changed(place_, since_));
+    if (index_ >= before_.index) {
+        index_ = std::min(indices_, objects.table().find_changed(index_, since_));
     }
-    return place_ < places_;
+    return index_ < indices_;
 }
 
 codec::frame transfer_source::next(const object_store& objects, const codec::limits& limits,
@@ -43,9 +43,9 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
     std::vector<picked> all;
     std::size_t key_bytes = 0;
     while (find_next(objects)) {
-        const stored_object& object = objects.at(place_);
+        const stored_object& object = objects.at(index_);
         if (is_corrupt && is_corrupt(object)) {
-            ++place_;
+            ++index_;
             continue;
         }
         const std::size_t begin = states.size();
@@ -62,7 +62,7 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
                     {{"key", std::string(object.key())}, {"bytes", states.size() - begin}});
             states.truncate(begin);
             left_out_.insert(type);
-            ++place_;
+            ++index_;
             continue;
         }
         const bool fits = writer.fits(object.key().size(), states.size() - begin);
@@ -76,7 +76,7 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
         }
         all.push_back({type, object.key(), begin, states.size()});
         key_bytes += object.key().size();
-        ++place_;
+        ++index_;
         ++objects_;
     }
     if (all.empty() && large_key_) {
@@ -103,7 +103,7 @@ void transfer_source::begin_parts(std::uint64_t type, const stored_object& objec
     large_type_ = type;
     large_bytes_ = std::move(state);
     large_sent_ = 0;
-    ++place_;
+    ++index_;
     ++objects_;
 }
 
@@ -127,7 +127,7 @@ codec::frame transfer_source::next_part(const codec::limits& limits) {
 
 codec::frame transfer_source::count(codec::frame made) {
     ++messages_;
-    unacked_.push_back({made.bytes().size(), large_key_ ? place_ - 1 : place_});
+    unacked_.push_back({made.bytes().size(), large_key_ ? index_ - 1 : index_});
     in_flight_ += made.bytes().size();
     bytes_ += made.bytes().size();
     check();
@@ -138,7 +138,7 @@ bool transfer_source::acked(std::uint64_t messages) {
     const std::uint64_t before = acked_;
     while (acked_ < messages && !unacked_.empty()) {
         in_flight_ -= unacked_.front().bytes;
-        acked_place_ = unacked_.front().place;
+        acked_index_ = unacked_.front().index;
         unacked_.pop_front();
         ++acked_;
     }
@@ -151,8 +151,8 @@ void transfer_source::check() const noexcept {
                    unacked_.size(), messages_);
     PHOENIX_ASSERT(!unacked_.empty() || in_flight_ == 0, "no bytes are in flight without a frame",
                    in_flight_);
-    PHOENIX_ASSERT(acked_place_ <= place_, "a peer acknowledges only objects that were sent", acked_place_,
-                   place_);
+    PHOENIX_ASSERT(acked_index_ <= index_, "a peer acknowledges only objects that were sent", acked_index_,
+                   index_);
 }
 
 } // namespace phoenix::replication

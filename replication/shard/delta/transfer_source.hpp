@@ -24,10 +24,10 @@
 
 namespace phoenix::replication {
 
-/// Progress of a peer in an interrupted transfer: it has the objects before `place` (an index in the store),
+/// Progress of a peer in an interrupted transfer: it has the objects before `index` (an index in the store),
 /// with all changes up to change number `until`. The next transfer resumes there.
 struct transfer_mark {
-    std::size_t place = 0;
+    std::size_t index = 0;
     std::uint64_t until = 0;
     /// The types whose objects were left out, entirely or in part (codec::transfer_end::left_out).
     std::set<std::uint64_t> left_out = {};
@@ -98,8 +98,8 @@ private:
     transfer_mark before_;
     /// The store's last change number and its number of places, both as of the start of the transfer.
     std::uint64_t until_;
-    std::size_t places_;
-    std::size_t place_ = 0;
+    std::size_t indices_;
+    std::size_t index_ = 0;
     std::uint64_t messages_ = 0;
     std::uint64_t objects_ = 0;
     std::uint64_t bytes_ = 0;
@@ -116,12 +116,12 @@ private:
     struct flight {
         std::size_t bytes;
         /// Once the frame has arrived, the receiver has all objects before this place.
-        std::size_t place;
+        std::size_t index;
     };
 
     std::deque<flight> unacked_;
     std::uint64_t acked_ = 0;
-    std::size_t acked_place_ = 0;
+    std::size_t acked_index_ = 0;
     std::size_t in_flight_ = 0;
 };
 

@@ -40,8 +40,8 @@ void transfer_target::expect_next(std::uint64_t sequence) const {
 void transfer_target::join(object_store& objects, std::uint64_t type, std::string_view key,
                            const crdt::byte_source& state, std::vector<std::size_t>& changed) {
     try {
-        if (const auto place = objects.join_state(type, key, state)) {
-            changed.push_back(*place);
+        if (const auto index = objects.join_state(type, key, state)) {
+            changed.push_back(*index);
         }
     } catch (const std::system_error& e) {
         throw std::system_error(e.code(),

@@ -12,38 +12,38 @@ namespace phoenix::replication {
 
 std::vector<std::size_t>& uncovered_objects::changed_by(const peer_link& from) noexcept {
     has_new_objects_ = true;
-    return from.has.leq(with_.joined.vector.entries()) ? unnumbered_ : places_;
+    return from.has.leq(context_.joined.vector.entries()) ? unnumbered_ : indices_;
 }
 
-void uncovered_objects::add(const std::vector<std::size_t>& places) {
-    places_.insert(places_.end(), places.begin(), places.end());
-    has_new_objects_ = has_new_objects_ || !places.empty();
+void uncovered_objects::add(const std::vector<std::size_t>& indices) {
+    indices_.insert(indices_.end(), indices.begin(), indices.end());
+    has_new_objects_ = has_new_objects_ || !indices.empty();
     // Removes duplicates: the same objects are added again whenever a peer repeats a malformed batch.
-    if (places_.size() > 2 * distinct_ + with_.options.batch_changes_max) {
-        std::ranges::sort(places_);
-        places_.erase(std::ranges::unique(places_).begin(), places_.end());
-        distinct_ = places_.size();
+    if (indices_.size() > 2 * distinct_ + context_.options.batch_changes_max) {
+        std::ranges::sort(indices_);
+        indices_.erase(std::ranges::unique(indices_).begin(), indices_.end());
+        distinct_ = indices_.size();
     }
 }
 
 void uncovered_objects::cover_by(const crdt::version_vector& has, net::monotonic_time now) {
     covered_by_.merge(has);
-    with_.joined.sources.add_leftovers(has);
+    context_.joined.sources.add_leftovers(has);
     for (const auto& [origin, number] : has) {
-        if (has_new_objects_ && number > with_.joined.vector.at(origin)) {
-            with_.reports.members().add_uncovered(origin, number);
+        if (has_new_objects_ && number > context_.joined.vector.at(origin)) {
+            context_.acks.members().add_uncovered(origin, number);
         }
     }
     has_new_objects_ = false;
     if (publish_due_ == net::no_deadline) {
-        publish_due_ = net::later(now, 3 * with_.options.stall_max);
+        publish_due_ = net::later(now, 3 * context_.options.stall_max);
     }
 }
 
 void uncovered_objects::stop_waiting(net::monotonic_time now) noexcept {
-    if (!places_.empty() && waits_until_ <= now) {
+    if (!indices_.empty() && waits_until_ <= now) {
         publish_due_ = now;
-        waits_until_ = net::later(now, 3 * with_.options.stall_max);
+        waits_until_ = net::later(now, 3 * context_.options.stall_max);
     }
 }
 
@@ -51,7 +51,7 @@ net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_re
     // No further objects are published until the peers have received last_batch(). Otherwise, the log could evict
     // batches that were not sent yet.
     net::monotonic_time due = refused_.empty() ? net::no_deadline : retry_refused(now);
-    if (!is_under_way && has_unnumbered() && with_.marks.probe_staleness()) {
+    if (!is_under_way && has_unnumbered() && context_.marks.probe_staleness()) {
         publish_unnumbered();
         due = has_unnumbered() ? now : due;
     }
@@ -59,19 +59,19 @@ net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_re
     if (is_receiving || publish_due_ == net::no_deadline) {
         return due;
     }
-    if (covered_by_.leq(with_.joined.vector.entries())) {
+    if (covered_by_.leq(context_.joined.vector.entries())) {
         drop();
         return due;
     }
     const bool is_coming = std::ranges::any_of(
-        with_.reports.links(), [&](const auto& each) { return covered_by_.leq(each.second.has); });
+        context_.acks.links(), [&](const auto& each) { return covered_by_.leq(each.second.has); });
     if (is_coming && publish_due_ <= now) {
-        publish_due_ = net::later(now, with_.options.stall_max);
+        publish_due_ = net::later(now, context_.options.stall_max);
     }
     if (publish_due_ > now) {
         return std::min(due, publish_due_);
     }
-    if (!is_under_way && with_.marks.probe_staleness()) {
+    if (!is_under_way && context_.marks.probe_staleness()) {
         publish_some(is_receiving);
     }
     return due;
@@ -79,23 +79,23 @@ net::monotonic_time uncovered_objects::serve(net::monotonic_time now, bool is_re
 
 bool uncovered_objects::publish_some(bool is_receiving) {
     publish_unnumbered();
-    const bool is_covered = !is_receiving && covered_by_.leq(with_.joined.vector.entries());
+    const bool is_covered = !is_receiving && covered_by_.leq(context_.joined.vector.entries());
     if (!is_covered) {
-        publish_some(places_);
+        publish_some(indices_);
     }
-    if (is_covered || places_.empty()) {
+    if (is_covered || indices_.empty()) {
         drop();
     }
-    return places_.empty() && unnumbered_.empty();
+    return indices_.empty() && unnumbered_.empty();
 }
 
 net::monotonic_time uncovered_objects::retry_refused(net::monotonic_time now) {
-    const auto has_changed = [this](std::size_t place) {
-        const stored_object* const found = with_.objects.table().find_at(place);
+    const auto has_changed = [this](std::size_t index) {
+        const stored_object* const found = context_.objects.table().find_at(index);
         return found == nullptr || found->changed() > refused_at_;
     };
     if (retry_due_ <= now) {
-        retry_due_ = net::later(now, with_.options.stall_max);
+        retry_due_ = net::later(now, context_.options.stall_max);
         if (std::ranges::any_of(refused_, has_changed)) {
             update_limits();
         }
@@ -104,12 +104,12 @@ net::monotonic_time uncovered_objects::retry_refused(net::monotonic_time now) {
 }
 
 bool uncovered_objects::has_unnumbered() const {
-    return !unnumbered_.empty() || with_.objects.may_have_unsent();
+    return !unnumbered_.empty() || context_.objects.may_have_unsent();
 }
 
 void uncovered_objects::publish_unnumbered() {
     if (unnumbered_.empty()) {
-        with_.objects.find_unsent(with_.options.batch_changes_max, unnumbered_);
+        context_.objects.find_unsent(context_.options.batch_changes_max, unnumbered_);
     }
     publish_some(unnumbered_);
 }
@@ -126,73 +126,73 @@ void uncovered_objects::reset() {
 }
 
 void uncovered_objects::drop() {
-    places_.clear();
+    indices_.clear();
     distinct_ = 0;
     covered_by_ = {};
     publish_due_ = net::no_deadline;
 }
 
 bool uncovered_objects::is_held_by(const peer_link& peer, bool is_fed_elsewhere) const {
-    return unnumbered_.empty() && (places_.empty() || (!is_fed_elsewhere && covered_by_.leq(peer.has)));
+    return unnumbered_.empty() && (indices_.empty() || (!is_fed_elsewhere && covered_by_.leq(peer.has)));
 }
 
 bool uncovered_objects::is_elsewhere() const {
     const bool is_covered =
-        places_.empty() || std::ranges::any_of(with_.reports.links(), [&](const auto& each) {
+        indices_.empty() || std::ranges::any_of(context_.acks.links(), [&](const auto& each) {
             return each.second.phase != codec::node_phase::stopping && covered_by_.leq(each.second.has);
         });
     return is_covered && !has_unnumbered();
 }
 
-void uncovered_objects::publish_some(std::vector<std::size_t>& places) {
-    if (places.empty()) {
+void uncovered_objects::publish_some(std::vector<std::size_t>& indices) {
+    if (indices.empty()) {
         return;
     }
-    const std::size_t rest = places.size() - std::min(places.size(), with_.options.batch_changes_max);
-    const auto first = places.begin() + static_cast<std::ptrdiff_t>(rest);
-    std::sort(first, places.end(), std::greater<>());
-    places.erase(std::unique(first, places.end()), places.end());
-    for (std::size_t bytes = 0; places.size() > rest && bytes < with_.options.window_bytes;) {
-        const std::size_t place = places.back();
-        places.pop_back();
-        bytes += publish(place);
+    const std::size_t rest = indices.size() - std::min(indices.size(), context_.options.batch_changes_max);
+    const auto first = indices.begin() + static_cast<std::ptrdiff_t>(rest);
+    std::sort(first, indices.end(), std::greater<>());
+    indices.erase(std::unique(first, indices.end()), indices.end());
+    for (std::size_t bytes = 0; indices.size() > rest && bytes < context_.options.window_bytes;) {
+        const std::size_t index = indices.back();
+        indices.pop_back();
+        bytes += publish(index);
     }
 }
 
-std::size_t uncovered_objects::publish(std::size_t place) {
-    const stored_object* const found = with_.objects.table().find_at(place);
+std::size_t uncovered_objects::publish(std::size_t index) {
+    const stored_object* const found = context_.objects.table().find_at(index);
     if (found == nullptr) {
         return 0;
     }
-    const auto writers = with_.marks.writers_to_hand_over();
+    const auto writers = context_.marks.writers_to_hand_over();
     const std::unique_ptr<stored_object> part = writers ? found->part_of(*writers) : nullptr;
     const stored_object& object = part ? *part : *found;
-    with_.counters.stale_handovers += writers ? 1 : 0;
+    context_.counters.stale_handovers += writers ? 1 : 0;
     crdt::byte_writer state(crdt::large_strings::shared);
-    with_.objects.write_state(object, state);
-    const codec::limits accepted = with_.options.filled(with_.lowest);
+    context_.objects.write_state(object, state);
+    const codec::limits accepted = context_.options.filled(context_.lowest);
     if (!is_accepted(object.key().size(), state.size(), accepted)) {
         // Publishing would make this state a pending delta that cannot be sent. Later small changes would be joined
         // into that delta, and could not be sent either.
-        with_.out.log(net::log_level::error, "too_large",
+        context_.out.log(net::log_level::error, "too_large",
                       "the state of an object is not sent: " +
                           describe_too_large(object, state.size(), accepted),
                       {{"key", std::string(object.key())}, {"bytes", state.size()}});
-        refused_at_ = refused_.empty() ? with_.objects.changes() : refused_at_;
-        refused_.push_back(place);
+        refused_at_ = refused_.empty() ? context_.objects.changes() : refused_at_;
+        refused_.push_back(index);
         return 0;
     }
-    with_.objects.publish(place, object);
-    const crdt::replica_id& self = with_.objects.self();
+    context_.objects.publish(index, object);
+    const crdt::replica_id& self = context_.objects.self();
     last_batch_ = {};
-    last_batch_.advance(self, with_.joined.vector.at(self) + 1);
-    ++with_.counters.objects_published;
+    last_batch_.advance(self, context_.joined.vector.at(self) + 1);
+    ++context_.counters.objects_published;
     return state.size();
 }
 
 void uncovered_objects::check(bool is_receiving) const noexcept {
-    PHOENIX_ASSERT(is_receiving || places_.empty() || !covered_by_.empty(),
-                   "some batch contains the changes of these objects", places_.size(), covered_by_.size());
+    PHOENIX_ASSERT(is_receiving || indices_.empty() || !covered_by_.empty(),
+                   "some batch contains the changes of these objects", indices_.size(), covered_by_.size());
 }
 
 } // namespace phoenix::replication

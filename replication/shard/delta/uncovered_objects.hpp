@@ -28,14 +28,14 @@ namespace phoenix::replication {
 
 class uncovered_objects {
 public:
-    explicit uncovered_objects(delta_context& with) noexcept : with_(with) {}
+    explicit uncovered_objects(delta_context& context) noexcept : context_(context) {}
 
     /// Returns a list of store indexes. The caller appends each object that a transfer from this peer has changed.
     [[nodiscard]] std::vector<std::size_t>& changed_by(const peer_link& from) noexcept;
 
-    void add(const std::vector<std::size_t>& places);
+    void add(const std::vector<std::size_t>& indices);
 
-    [[nodiscard]] bool is_empty() const noexcept { return places_.empty() && unnumbered_.empty(); }
+    [[nodiscard]] bool is_empty() const noexcept { return indices_.empty() && unnumbered_.empty(); }
 
     /// The batch with the most recently published objects, or the first such batch if the objects filled several.
     [[nodiscard]] const crdt::version_vector& last_batch() const noexcept { return last_batch_; }
@@ -85,20 +85,20 @@ private:
     void publish_unnumbered();
     /// Removes objects from the end of `places`, and publishes them. Stops after delta_options::batch_changes_max
     /// objects, or after about as many bytes as fit into the send window of a link.
-    void publish_some(std::vector<std::size_t>& places);
+    void publish_some(std::vector<std::size_t>& indices);
     /// Publishes an object, unless its state is larger than a member accepts. Returns the number of bytes published.
-    std::size_t publish(std::size_t place);
+    std::size_t publish(std::size_t index);
     void drop();
     void check(bool is_receiving) const noexcept;
 
-    delta_context& with_;
-    std::vector<std::size_t> places_;
-    /// The size of `places_` when duplicates were last removed.
+    delta_context& context_;
+    std::vector<std::size_t> indices_;
+    /// The size of `indices_` when duplicates were last removed.
     std::size_t distinct_ = 0;
     /// True if objects have arrived since the last call of cover_by().
     bool has_new_objects_ = false;
     crdt::version_vector last_batch_;
-    /// Batches that contain all changes of the objects in `places_`.
+    /// Batches that contain all changes of the objects in `indices_`.
     crdt::version_vector covered_by_;
     net::monotonic_time publish_due_ = net::no_deadline;
     /// stop_waiting() does nothing before this time.
@@ -106,7 +106,7 @@ private:
     /// Objects with changes that no batch contains. Either object_store::find_unsent() has found these objects, or a
     /// faulty peer has transferred changes that are in none of its reported batches.
     std::vector<std::size_t> unnumbered_;
-    /// Objects from `unnumbered_` and `places_` that a member would refuse. Publishing is retried once the objects or
+    /// Objects from `unnumbered_` and `indices_` that a member would refuse. Publishing is retried once the objects or
     /// the limits have changed.
     std::vector<std::size_t> refused_;
     /// The store's change number at the time `refused_` became non-empty, and the earliest time for a retry.

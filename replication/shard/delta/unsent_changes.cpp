@@ -103,9 +103,9 @@ void unsent_changes::split_after(const crdt::version_vector& batches) {
 }
 
 void unsent_changes::update_held(const crdt::replica_id& origin) {
-    const report_exchange& reports = context_.reports;
-    const std::uint64_t held = held_in_every_majority(reports.peers(), reports.members(), origin);
-    held_.advance(origin, std::min(held, reports.joined().at(origin)));
+    const ack_exchange& acks = context_.acks;
+    const std::uint64_t held = held_in_every_majority(acks.peers(), acks.members(), origin);
+    held_.advance(origin, std::min(held, acks.joined().at(origin)));
 }
 
 const crdt::version_vector& unsent_changes::update_held() {
@@ -119,7 +119,7 @@ bool unsent_changes::is_needed(const crdt::replica_id& origin, std::uint64_t num
     if (number > held_.at(origin)) {
         update_held(origin);
     }
-    return number > held_.at(origin) || std::ranges::any_of(context_.reports.links(), [&](const auto& each) {
+    return number > held_.at(origin) || std::ranges::any_of(context_.acks.links(), [&](const auto& each) {
                return each.second.has_further_watermark && number > each.second.has.at(origin);
            });
 }

@@ -58,16 +58,16 @@ void absence_monitor::await_unknown_nodes(std::function<std::size_t()> named_nod
         return;
     }
     named_nodes_ = std::move(named_nodes);
-    context_.delta.reports().set_may_miss_members(true);
+    context_.delta.acks().set_may_miss_members(true);
     recheck();
 }
 
 void absence_monitor::check_unknown_nodes(protocol_output& out) {
-    report_exchange& reports = context_.delta.reports();
+    ack_exchange& acks = context_.delta.acks();
     if (!named_nodes_) {
         return;
     }
-    const member_list& members = reports.members();
+    const member_list& members = acks.members();
     const std::uint64_t named = named_nodes_();
     const std::uint64_t known = members.rows().size() - members.rows().count(members.self());
     if (members.configured().empty() && named > known) {
@@ -81,16 +81,16 @@ void absence_monitor::check_unknown_nodes(protocol_output& out) {
                 {{"named", named}, {"known", known}});
     }
     named_nodes_ = nullptr;
-    reports.set_may_miss_members(false);
+    acks.set_may_miss_members(false);
 }
 
 void absence_monitor::find_absent(net::monotonic_time now) {
-    const report_exchange& reports = context_.delta.reports();
+    const ack_exchange& acks = context_.delta.acks();
     std::map<std::uint64_t, net::monotonic_time> found;
     bool are_all_linked = true;
-    for (const std::uint64_t node : awaited_members(reports.peers(), reports.members())) {
-        are_all_linked = are_all_linked && reports.neighbours().is_linked(node);
-        if (!reports.neighbours().is_reachable(now, node)) {
+    for (const std::uint64_t node : awaited_members(acks.peers(), acks.members())) {
+        are_all_linked = are_all_linked && acks.neighbours().is_linked(node);
+        if (!acks.neighbours().is_reachable(now, node)) {
             const auto known = absent_.find(node);
             found.emplace(node, known != absent_.end() ? known->second : now);
         }
@@ -130,13 +130,13 @@ bool absence_monitor::is_short_of_memory() const {
 }
 
 void absence_monitor::judge(net::monotonic_time now, protocol_output& out) {
-    const forgetting_options& options = context_.options;
+    const gc_options& options = context_.options;
     const bool is_exceeded = is_above_bound();
     exceeded_since_ = is_exceeded ? std::min(exceeded_since_, now) : net::no_deadline;
 
     const bool has_waited = now - std::ranges::min(std::views::values(absent_)) >= options.absence_min;
     const bool may_exclude = options.on_absence == absence_policy::exclude;
-    const bool is_majority = context_.delta.reports().members().is_majority_without(absent());
+    const bool is_majority = context_.delta.acks().members().is_majority_without(absent());
     needs_exclusion_ = may_exclude && is_majority && ((is_exceeded && has_waited) || is_short_of_memory());
     // A provisional time may be ahead, and make live objects look expired.
     if (!needs_exclusion_ || context_.objects.is_time_provisional()) {
@@ -161,7 +161,7 @@ void absence_monitor::count_answers(net::monotonic_time now, protocol_output& ou
         return;
     }
     request_ = 0;
-    if (!context_.delta.reports().members().is_majority_without(*unreachable)) {
+    if (!context_.delta.acks().members().is_majority_without(*unreachable)) {
         return;
     }
     const bool is_urgent = is_short_of_memory() && memory_gauge_() > context_.memory_max / 8 * 7;
@@ -194,10 +194,10 @@ void absence_monitor::refuse_writes(protocol_output& out) {
     }
 }
 
-void absence_monitor::describe(net::monotonic_time now, forgetting_status& status) const {
+void absence_monitor::describe(net::monotonic_time now, gc_status& status) const {
     status.pinned_bytes += census_.pinned_bytes();
     status.absent = absent();
-    status.excluded = context_.delta.reports().members().excluded();
+    status.excluded = context_.delta.acks().members().excluded();
     if (!absent_.empty() && status.pinned_bytes > 0 && status.blocked_by == 0) {
         status.blocked_by = absent_.begin()->first;
         status.waiting = now - absent_.begin()->second;

@@ -5,7 +5,7 @@
 //   const net::monotonic_time due = absences.serve(now, out);
 //
 // Expired and removed data stays in memory until all members have confirmed it. Once that data exceeds its bound
-// (forgetting_options::pinned_bytes_max), the monitor requests a barrier, whose answers name the members to which each
+// (gc_options::pinned_bytes_max), the monitor requests a barrier, whose answers name the members to which each
 // node has no link. If the nodes that answer are a majority, they *exclude* the members that none of them can reach:
 // expiry and forgetting no longer wait for these. An excluded node remains a member, and its first link ends the
 // exclusion. Without a majority, the node refuses writes instead. Not thread-safe.
@@ -27,7 +27,7 @@ namespace phoenix::replication {
 
 class absence_monitor {
 public:
-    explicit absence_monitor(forgetting_context& context) noexcept : context_(context), census_(context) {}
+    explicit absence_monitor(gc_context& context) noexcept : context_(context), census_(context) {}
 
     /// See node::set_memory_gauge().
     void set_memory_gauge(std::function<std::size_t()> gauge) noexcept { memory_gauge_ = std::move(gauge); }
@@ -55,7 +55,7 @@ public:
     /// True if the pinned data calls for an exclusion, and a majority is within reach.
     [[nodiscard]] bool needs_exclusion() const noexcept { return needs_exclusion_; }
 
-    void describe(net::monotonic_time now, forgetting_status& status) const;
+    void describe(net::monotonic_time now, gc_status& status) const;
 
 private:
     void check_unknown_nodes(protocol_output& out);
@@ -66,7 +66,7 @@ private:
     void count_answers(net::monotonic_time now, protocol_output& out);
     void refuse_writes(protocol_output& out);
 
-    forgetting_context& context_;
+    gc_context& context_;
     memory_census census_;
     std::function<std::size_t()> memory_gauge_;
     /// Set only while expiry waits for unknown nodes.

@@ -15,24 +15,24 @@ constexpr std::size_t folds_per_barrier = 8192;
 
 } // namespace
 
-net::monotonic_time folder::serve(net::monotonic_time now) {
+net::monotonic_time counter_pruner::serve(net::monotonic_time now) {
     // Data can still arrive after the loading phase, so start over after a later transfer. But do not start over if a
     // fold was prepared. An incarnation has only one share to fold into, so it must not fold an object twice.
-    if (step_ == step::done && !has_asked_ && with_.delta.counters().transfers_joined != transfers_) {
+    if (step_ == step::done && !has_asked_ && context_.delta.counters().transfers_joined != transfers_) {
         reset();
     }
     // A transfer that is under way may bring counts that other members lack.
-    if (step_ == step::done || absent_ != 0 || !can_fold() || !with_.delta.is_covered()) {
+    if (step_ == step::done || absent_ != 0 || !can_fold() || !context_.delta.is_covered()) {
         return net::no_deadline;
     }
     if (step_ == step::waiting) {
-        transfers_ = with_.delta.counters().transfers_joined;
+        transfers_ = context_.delta.counters().transfers_joined;
         step_ = is_needed() ? step::preparing : step::done;
     } else if (step_ == step::preparing) {
         prepare_some();
-    } else if (!with_.barrier.has_passed(request_) && !PHOENIX_PLANTED(folded_without_closing)) {
+    } else if (!context_.barrier.has_passed(request_) && !PHOENIX_PLANTED(folded_without_closing)) {
         return net::no_deadline;
-    } else if (with_.delta.reports().members().arrivals() != arrivals_) {
+    } else if (context_.delta.acks().members().arrivals() != arrivals_) {
         ask();
     } else {
         complete_some();
@@ -40,67 +40,67 @@ net::monotonic_time folder::serve(net::monotonic_time now) {
     return now;
 }
 
-bool folder::can_fold() const {
-    const object_store& objects = with_.objects;
+bool counter_pruner::can_fold() const {
+    const object_store& objects = context_.objects;
     return std::ranges::all_of(objects.types().all(), [&](const auto& type) {
         return !type->is_foldable() ||
                (objects.can_change(*type, {}) && objects.is_current_everywhere(*type));
     });
 }
 
-bool folder::is_needed() const {
-    const crdt::replica_id& self = with_.objects.self();
+bool counter_pruner::is_needed() const {
+    const crdt::replica_id& self = context_.objects.self();
     const auto is_former = [&](const auto& each) {
         return each.replica.node == self.node && each.replica < self;
     };
-    return std::ranges::any_of(with_.objects.types().all(), &object_type::is_foldable) &&
-           std::ranges::any_of(with_.delta.joined(), is_former);
+    return std::ranges::any_of(context_.objects.types().all(), &object_type::is_foldable) &&
+           std::ranges::any_of(context_.delta.joined(), is_former);
 }
 
-void folder::prepare_some() {
-    const net::monotonic_time end = with_.clock() + with_.turn_max;
-    for (std::size_t left = folds_per_turn; left > 0 && with_.clock() < end; --left, ++place_) {
-        place_ = with_.objects.table().find_present(place_);
-        if (place_ == no_place || prepared_.size() == folds_per_barrier) {
+void counter_pruner::prepare_some() {
+    const net::monotonic_time end = context_.clock() + context_.turn_max;
+    for (std::size_t left = folds_per_turn; left > 0 && context_.clock() < end; --left, ++index_) {
+        index_ = context_.objects.table().find_present(index_);
+        if (index_ == no_index || prepared_.size() == folds_per_barrier) {
             step_ = prepared_.empty() ? step::done : step::completing;
             if (!prepared_.empty()) {
                 ask();
             }
             return;
         }
-        if (with_.objects.fold(place_, fold_step::prepare)) {
-            prepared_.push_back(place_);
+        if (context_.objects.fold(index_, fold_step::prepare)) {
+            prepared_.push_back(index_);
         }
     }
 }
 
-void folder::ask() {
+void counter_pruner::ask() {
     has_asked_ = true;
-    request_ = with_.barrier.ask();
-    arrivals_ = with_.delta.reports().members().arrivals();
+    request_ = context_.barrier.ask();
+    arrivals_ = context_.delta.acks().members().arrivals();
 }
 
-void folder::complete_some() {
-    const net::monotonic_time end = with_.clock() + with_.turn_max;
-    for (std::size_t left = folds_per_turn; left > 0 && !prepared_.empty() && with_.clock() < end;
+void counter_pruner::complete_some() {
+    const net::monotonic_time end = context_.clock() + context_.turn_max;
+    for (std::size_t left = folds_per_turn; left > 0 && !prepared_.empty() && context_.clock() < end;
          --left, prepared_.pop_back()) {
         // The object may have been forgotten. If another object has taken its place, fold() finds nothing prepared.
-        const bool exists = with_.objects.table().find_at(prepared_.back()) != nullptr;
-        folded_ += exists && with_.objects.fold(prepared_.back(), fold_step::complete) ? 1 : 0;
+        const bool exists = context_.objects.table().find_at(prepared_.back()) != nullptr;
+        folded_ += exists && context_.objects.fold(prepared_.back(), fold_step::complete) ? 1 : 0;
     }
     if (prepared_.empty()) {
         prepared_.shrink_to_fit();
-        with_.barrier.announce_fold();
+        context_.barrier.announce_fold();
         step_ = step::preparing;
     }
 }
 
-void folder::describe(forgetting_status& status) const {
+void counter_pruner::describe(gc_status& status) const {
     status.folded_objects = folded_;
     if (step_ != step::done && absent_ != 0 && is_needed()) {
         status.fold_blocked_by = absent_;
     } else if (step_ == step::completing) {
-        status.fold_blocked_by = with_.barrier.find_blocker(request_);
+        status.fold_blocked_by = context_.barrier.find_blocker(request_);
     }
 }
 

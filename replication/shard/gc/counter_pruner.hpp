@@ -20,25 +20,25 @@
 
 namespace phoenix::replication {
 
-class folder {
+class counter_pruner {
 public:
-    explicit folder(forgetting_context& with) noexcept : with_(with) {}
+    explicit counter_pruner(gc_context& context) noexcept : context_(context) {}
 
     /// Does a small part of the work. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
     /// Must be called when the members have changed.
-    void members_changed() noexcept { absent_ = with_.delta.reports().members().find_absent(); }
+    void members_changed() noexcept { absent_ = context_.delta.acks().members().find_absent(); }
 
     /// Must be called when the node has a new incarnation.
     void reset() noexcept {
         step_ = step::waiting;
         has_asked_ = false;
-        place_ = 0;
+        index_ = 0;
         prepared_.clear();
     }
 
-    void describe(forgetting_status& status) const;
+    void describe(gc_status& status) const;
 
 private:
     enum class step : std::uint8_t { waiting, preparing, completing, done };
@@ -50,7 +50,7 @@ private:
     void ask();
     void complete_some();
 
-    forgetting_context& with_;
+    gc_context& context_;
     step step_ = step::waiting;
     /// A former member that may still return; 0 if there is none.
     std::uint64_t absent_ = 0;
@@ -60,8 +60,8 @@ private:
     std::uint64_t request_ = 0;
     /// The value of member_list::arrivals() at the last request.
     std::uint64_t arrivals_ = 0;
-    /// The next place that prepare_some() visits; no_place after the last one.
-    std::size_t place_ = 0;
+    /// The next place that prepare_some() visits; no_index after the last one.
+    std::size_t index_ = 0;
     /// The places of the objects whose folds are prepared.
     std::vector<std::size_t> prepared_;
     std::uint64_t folded_ = 0;

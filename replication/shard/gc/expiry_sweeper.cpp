@@ -13,14 +13,14 @@ constexpr std::size_t expired_per_turn = 512;
 
 } // namespace
 
-expiry_sweeper::expiry_sweeper(forgetting_context& with) : with_(with) {
-    if (std::ranges::any_of(with_.objects.types().all(), &object_type::is_expirable)) {
-        with_.objects.add_observer(*this);
+expiry_sweeper::expiry_sweeper(gc_context& context) : context_(context) {
+    if (std::ranges::any_of(context_.objects.types().all(), &object_type::is_expirable)) {
+        context_.objects.add_observer(*this);
     }
 }
 
 expiry_sweeper::~expiry_sweeper() {
-    with_.objects.remove_observer(*this);
+    context_.objects.remove_observer(*this);
 }
 
 void expiry_sweeper::note(const stored_object& object) noexcept {
@@ -29,9 +29,9 @@ void expiry_sweeper::note(const stored_object& object) noexcept {
     }
     try {
         if (const std::uint64_t deadline = object.deadline(); deadline != never && !object.is_removed()) {
-            waiting_.set(object.place(), deadline);
+            waiting_.set(object.index(), deadline);
         } else {
-            waiting_.erase(object.place());
+            waiting_.erase(object.index());
         }
     } catch (const std::bad_alloc&) {
         // The object is still hidden at its deadline, but it is removed only after its next change.
@@ -42,28 +42,28 @@ net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
     if (waiting_.size() == 0 || now < due_) {
         return waiting_.size() == 0 ? net::no_deadline : due_;
     }
-    due_ = net::later(now, with_.options.interval);
-    if (!with_.is_first_member()) {
+    due_ = net::later(now, context_.options.interval);
+    if (!context_.is_first_member()) {
         return due_;
     }
-    object_store& objects = with_.objects;
-    const std::uint64_t settled = with_.delta.reports().settled_until();
+    object_store& objects = context_.objects;
+    const std::uint64_t settled = context_.delta.acks().stable_time();
     for (std::size_t left = expired_per_turn; left > 0; --left) {
-        const std::optional<std::size_t> place = waiting_.pop(settled);
-        if (!place) {
+        const std::optional<std::size_t> index = waiting_.pop(settled);
+        if (!index) {
             return due_;
         }
         // A repair replaces states without notifying the sweeper, so the object at this place may be gone by now.
-        const stored_object* const object = objects.table().find_at(*place);
+        const stored_object* const object = objects.table().find_at(*index);
         if (object == nullptr || object->is_removed()) {
             continue;
         }
         if (object->deadline() > settled) {
             note(*object);
         } else if (objects.can_change(object->type(), object->key())) {
-            objects.remove(*place);
+            objects.remove(*index);
         } else {
-            waiting_.set(*place, settled + 1);
+            waiting_.set(*index, settled + 1);
         }
     }
     return due_ = now;

@@ -14,7 +14,7 @@ namespace phoenix::replication {
 class expiry_sweeper final : private change_observer {
 public:
     /// Precondition: the store is empty.
-    explicit expiry_sweeper(forgetting_context& with);
+    explicit expiry_sweeper(gc_context& context);
 
     expiry_sweeper(const expiry_sweeper&) = delete;
     expiry_sweeper& operator=(const expiry_sweeper&) = delete;
@@ -24,13 +24,13 @@ public:
     net::monotonic_time serve(net::monotonic_time now);
 
 private:
-    void changed_here(const stored_object& object) noexcept override { note(object); }
+    void changed_locally(const stored_object& object) noexcept override { note(object); }
 
-    void changed_elsewhere(const stored_object& object) noexcept override { note(object); }
+    void changed_remotely(const stored_object& object) noexcept override { note(object); }
 
     void note(const stored_object& object) noexcept;
 
-    forgetting_context& with_;
+    gc_context& context_;
     /// The objects that have a deadline and are not removed.
     deadline_index waiting_;
     net::monotonic_time due_{};

@@ -1,10 +1,10 @@
 // Forgets three kinds of data: removed data (tombstone_collector.hpp), the counter shares of former incarnations (folder.hpp),
 // and expired objects (expiry_sweeper.hpp).
 //
-//   forgetter forgetting({objects, delta, barrier, members, options, memory_max, is_copying, clock});
+//   garbage_collector forgetting({objects, delta, barrier, members, options, memory_max, is_copying, clock});
 //   self.add(forgetting);                           // after the other protocols of the context
 //
-// The forgetter sends no frames of its own. Once all changes of this node are in batches and on disk, the forgetter
+// The garbage_collector sends no frames of its own. Once all changes of this node are in batches and on disk, the garbage_collector
 // lets the barrier protocol answer the requests of other nodes. Forgetting depends on every member's answer, not on
 // age, so an absent member delays forgetting, folding and the removal of expired objects, within the bound of
 // absence_monitor.hpp. tests/models/garbage_collection.py is a model of the rules. Not thread-safe.
@@ -26,12 +26,12 @@
 
 namespace phoenix::replication {
 
-class forgetter final : public protocol {
+class garbage_collector final : public protocol {
 public:
     /// Throws errc::invalid_options.
-    explicit forgetter(forgetting_context with);
+    explicit garbage_collector(gc_context context);
 
-    /// `disk` must outlive the forgetter.
+    /// `disk` must outlive the garbage_collector.
     void set_disk(persistence& disk) noexcept { disk_ = &disk; }
 
     [[nodiscard]] std::string_view name() const noexcept override { return "forgetting"; }
@@ -62,7 +62,7 @@ public:
 
     [[nodiscard]] absence_monitor& absences() noexcept { return absences_; }
 
-    [[nodiscard]] forgetting_status status(net::monotonic_time now) const;
+    [[nodiscard]] gc_status status(net::monotonic_time now) const;
 
 private:
     /// Seals and publishes this node's barrier row (shard/progress/barriers.hpp).
@@ -72,10 +72,10 @@ private:
     [[nodiscard]] bool awaits_disk(net::monotonic_time now, protocol_output& out);
     void announce_exclusions(protocol_output& out);
 
-    forgetting_context with_;
+    gc_context context_;
     persistence* disk_ = nullptr;
-    collector collector_;
-    folder folder_;
+    tombstone_collector collector_;
+    counter_pruner pruner_;
     expiry_sweeper expiry_;
     absence_monitor absences_;
     /// The excluded members at the last call of announce_exclusions().

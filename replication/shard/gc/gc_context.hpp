@@ -1,4 +1,4 @@
-// The state that the parts of the forgetter share.
+// The state that the parts of the garbage_collector share.
 #pragma once
 
 #include <phoenix/replication/shard/delta/replicator.hpp>
@@ -15,15 +15,15 @@
 
 namespace phoenix::replication {
 
-struct forgetting_context {
+struct gc_context {
     /// Work on objects of unknown size is interrupted after this time, so that the loop can run other tasks.
     static constexpr net::nanoseconds turn_max = std::chrono::milliseconds(1);
 
     object_store& objects;
-    delta_machine& delta;
+    replicator& delta;
     barriers& barrier;
     member_exchange& members;
-    forgetting_options options;
+    gc_options options;
     /// node_options::memory_max.
     std::size_t memory_max;
     /// Returns true while a repair is in progress or a snapshot is being written. Both copy objects.

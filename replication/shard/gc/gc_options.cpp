@@ -4,8 +4,8 @@
 
 namespace phoenix::replication {
 
-void forgetting_options::validate() const {
-    constexpr options_check expect("forgetting_options");
+void gc_options::validate() const {
+    constexpr options_check expect("gc_options");
     expect(interval > net::nanoseconds(0), "interval", "above zero");
     expect(search_interval > net::nanoseconds(0), "search_interval", "above zero");
     expect(copies_bytes_max > 0, "copies_bytes_max", "at least 1");

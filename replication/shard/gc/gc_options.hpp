@@ -17,7 +17,7 @@ enum class absence_policy : std::uint8_t {
     refuse_writes,
 };
 
-struct forgetting_options {
+struct gc_options {
     /// If false, this node neither forgets nor folds anything. It still lets the other nodes do so.
     bool is_enabled = true;
 

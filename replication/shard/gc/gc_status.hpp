@@ -10,7 +10,7 @@
 
 namespace phoenix::replication {
 
-struct forgetting_status {
+struct gc_status {
     /// The batches whose removals may have been forgotten. A node that lacks any of them may have to reload its data.
     crdt::version_vector watermark;
     /// The number of objects that are removed but not yet forgotten. `pinned_bytes` is a lower bound on the memory used
@@ -37,7 +37,7 @@ struct forgetting_status {
     /// (shard/delta/unsent_changes.hpp).
     std::size_t unsent_deltas = 0;
     /// Counters since the start of the process.
-    std::uint64_t forgotten_objects = 0;
+    std::uint64_t collected_objects = 0;
     std::uint64_t folded_objects = 0;
     std::uint64_t reloads = 0;
 };

@@ -35,14 +35,14 @@ net::monotonic_time memory_census::serve(net::monotonic_time now) {
     net::nanoseconds spent{0};
     for (std::size_t left = census_objects_per_turn; left > 0 && spent < context_.turn_max; --left) {
         pass_.index = objects.find_present(pass_.index);
-        if (pass_.index == no_place) {
+        if (pass_.index == no_index) {
             break;
         }
         count(objects.at(pass_.index++), cluster_time);
         spent = context_.clock() - began;
     }
     pass_.duration += spent;
-    if (pass_.index != no_place) {
+    if (pass_.index != no_index) {
         return now;
     }
     end_pass(now);
@@ -66,7 +66,7 @@ void memory_census::count(const stored_object& object, std::uint64_t cluster_tim
 }
 
 void memory_census::end_pass(net::monotonic_time now) {
-    const forgetting_options& options = context_.options;
+    const gc_options& options = context_.options;
     const net::nanoseconds pause = pause_per_pass * pass_.duration;
     state_.is_counting = false;
     state_.expired_bytes = pass_.expired_bytes;

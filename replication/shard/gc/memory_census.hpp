@@ -5,7 +5,7 @@
 //   if (census.pinned_bytes() > limit) { ... }
 //
 // The size of an object is that of its encoding, plus the fixed size of its C++ type. Most passes over the objects
-// encode only the expired ones. A full pass encodes all, and is made once in forgetting_options::search_interval.
+// encode only the expired ones. A full pass encodes all, and is made once in gc_options::search_interval.
 // Not thread-safe.
 #pragma once
 
@@ -19,7 +19,7 @@ namespace phoenix::replication {
 
 class memory_census {
 public:
-    explicit memory_census(forgetting_context& context) noexcept : context_(context) {}
+    explicit memory_census(gc_context& context) noexcept : context_(context) {}
 
     /// Does a small part of the work. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
@@ -58,7 +58,7 @@ private:
     void count(const stored_object& object, std::uint64_t cluster_time);
     void end_pass(net::monotonic_time now);
 
-    forgetting_context& context_;
+    gc_context& context_;
     state state_;
     pass pass_;
 };

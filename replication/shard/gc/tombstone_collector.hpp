@@ -27,9 +27,9 @@
 
 namespace phoenix::replication {
 
-class collector {
+class tombstone_collector {
 public:
-    explicit collector(forgetting_context& with) noexcept : with_(with) {}
+    explicit tombstone_collector(gc_context& context) noexcept : context_(context) {}
 
     /// Does a small part of the work. Returns the latest time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
@@ -39,13 +39,13 @@ public:
 
     [[nodiscard]] std::size_t copied_bytes() const noexcept { return copied_bytes_; }
 
-    void describe(net::monotonic_time now, forgetting_status& status) const;
+    void describe(net::monotonic_time now, gc_status& status) const;
 
 private:
     enum class step : std::uint8_t { idle, searching, first_barrier, second_barrier, erasing };
 
     struct copied_state {
-        std::size_t place;
+        std::size_t index;
         crdt::byte_rope state;
     };
 
@@ -59,7 +59,7 @@ private:
     [[nodiscard]] bool is_known_to_all() const;
     void begin_erasing();
     /// Returns true if the object is pinned, and notes the cause in `pinned_by_`.
-    bool skip_if_pinned(std::size_t place);
+    bool skip_if_pinned(std::size_t index);
     /// Schedules a new visit of all objects if some are no longer pinned. Returns the latest time for the next call.
     net::monotonic_time unpin_if_due(net::monotonic_time now);
     /// Returns true once all copies were used and all removed objects were visited.
@@ -69,7 +69,7 @@ private:
     [[nodiscard]] net::monotonic_time removals_due() const noexcept;
     [[nodiscard]] bool may_erase() const;
 
-    forgetting_context& with_;
+    gc_context& context_;
     step step_ = step::idle;
     net::monotonic_time began_{};
     net::monotonic_time collection_due_{};
@@ -102,9 +102,9 @@ private:
     /// No search continues or begins before this time, so that searches take little of the processor's time.
     net::monotonic_time rest_until_{};
     net::nanoseconds search_time_{0};
-    /// The place that the current search has reached; no_place if no search is in progress. The search checks objects
+    /// The place that the current search has reached; no_index if no search is in progress. The search checks objects
     /// whose change number exceeds `searched_`. `search_changes_` is the latest change number as of the search's start.
-    std::size_t search_place_ = no_place;
+    std::size_t search_index_ = no_index;
     std::uint64_t searched_ = 0;
     std::uint64_t search_changes_ = 0;
     /// The value of barriers::folds_heard() when the last search began.

@@ -32,11 +32,11 @@ constexpr std::size_t copied_at_once = 1024UL * 1024;
 constexpr auto end_record = record_kind{0x454E44};
 
 [[nodiscard]] net::file_options writing(bool truncates) noexcept {
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
-    how.truncate = truncates;
-    return how;
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
+    options.truncate = truncates;
+    return options;
 }
 
 /// Copies a part of a file. Returns the number of bytes copied, which is less than `bytes` if `from` ends early.

@@ -27,7 +27,7 @@ namespace phoenix::replication {
 class durable_vectors final : public protocol {
 public:
     /// `self` is this node's current identity. It and `guard` must outlive the protocol.
-    durable_vectors(const crdt::replica_id& self, report_guard& guard, const codec::limits& frames) noexcept
+    durable_vectors(const crdt::replica_id& self, ack_guard& guard, const codec::limits& frames) noexcept
         : self_(self), guard_(guard), frames_(frames) {}
 
     /// `own` must outlive the protocol.
@@ -82,7 +82,7 @@ private:
     void send_requests(protocol_output& out);
 
     const crdt::replica_id& self_;
-    report_guard& guard_;
+    ack_guard& guard_;
     codec::limits frames_;
     /// The batches of this process that callers want on this node's disk, and on the disks of its peers.
     crdt::version_vector wanted_here_;

@@ -136,11 +136,11 @@ private:
     content.push_back(codec::encode(end, limits));
     content.push_back(codec::encode(covered, limits));
     ++head.id;
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
-    how.truncate = true;
-    net::file file = co_await net::file::open(snapshot_path(directory, head.id), how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
+    options.truncate = true;
+    net::file file = co_await net::file::open(snapshot_path(directory, head.id), options);
     block_writer blocks(file, snapshot_head_bytes, head.id, codec::compression::zlib);
     for (const codec::frame& each : content) {
         co_await blocks.add(each.bytes());
@@ -169,11 +169,11 @@ private:
         append_record(segment, {each.kind, first, first - 1, begin.generation}, pieces);
         ++first;
     }
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
-    how.truncate = true;
-    net::file file = co_await net::file::open(directory + "/repaired", how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
+    options.truncate = true;
+    net::file file = co_await net::file::open(directory + "/repaired", options);
     co_await file.write_at(0, segment);
     co_await file.sync_data();
     // The new segment supersedes the old ones, even if a crash occurs before they are renamed below.
@@ -210,16 +210,16 @@ std::string describe(const record& each) {
         if (frame.kind() == codec::frame_kind::batch) {
             const auto batch = codec::batch_view::read(frame.payload(), any_limits());
             const codec::batch_head& head = batch.head();
-            text = "batch " + to_text(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
+            text = "batch " + to_string(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
                    std::to_string(std::max(head.last, head.group_last));
             objects += batch.entries().size();
         } else if (frame.kind() == codec::frame_kind::batch_part) {
             const codec::batch_head head = codec::decode<codec::batch_part>(frame, any_limits()).head;
-            text = "batch " + to_text(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
+            text = "batch " + to_string(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
                    std::to_string(std::max(head.last, head.group_last));
             objects = std::max<std::size_t>(objects, 1);
         } else {
-            text = codec::to_text(frame.kind());
+            text = codec::to_string(frame.kind());
         }
     });
     return objects == 0 ? text

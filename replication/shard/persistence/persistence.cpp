@@ -28,11 +28,11 @@ constexpr net::nanoseconds finish_if_full = std::chrono::milliseconds(200);
 
 } // namespace
 
-persistence::persistence(net::loop& owner, object_store& objects, delta_machine& delta,
+persistence::persistence(net::loop& owner, object_store& objects, replicator& delta,
                          member_exchange& members, clock_exchange& clocks, std::string_view cluster,
-                         std::string directory, const durability_options& how, std::function<void()> wake)
+                         std::string directory, const durability_options& options, std::function<void()> wake)
     : loop_(owner), objects_(objects), delta_(delta), members_(members), clocks_(clocks),
-      cluster_(type_id(std::string(cluster), 1)), directory_(std::move(directory)), options_(how),
+      cluster_(type_id(std::string(cluster), 1)), directory_(std::move(directory)), options_(options),
       wake_(std::move(wake)) {
     options_.validate();
     static_cast<void>(delta_.set_observer(this));
@@ -94,7 +94,7 @@ void persistence::update_owner() {
 // --- Appending.
 
 void persistence::append_members() {
-    const member_list& all = delta_.reports().members();
+    const member_list& all = delta_.acks().members();
     members_seen_ = all.changes().count();
     codec::members page;
     const auto append = [&] {
@@ -183,7 +183,7 @@ void persistence::tick() {
     if (open_group_ || objects_.has_strict_changes()) {
         commit();
     }
-    if (delta_.reports().members().changes().count() != members_seen_) {
+    if (delta_.acks().members().changes().count() != members_seen_) {
         append_members();
     }
     if (const std::uint64_t transfers = delta_.counters().transfers_joined; transfers != transfers_seen_) {
@@ -224,7 +224,7 @@ void persistence::commit() {
 }
 
 persistence::position persistence::save() {
-    if (delta_.reports().members().changes().count() != members_seen_) {
+    if (delta_.acks().members().changes().count() != members_seen_) {
         append_members();
     }
     commit();

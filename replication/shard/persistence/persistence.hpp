@@ -50,9 +50,9 @@ class persistence final : private batch_observer {
 public:
     /// All references must outlive the object. `directory` must exist, and belongs to this node alone. `wake` must
     /// schedule a call of tick().
-    persistence(net::loop& owner, object_store& objects, delta_machine& delta, member_exchange& members,
+    persistence(net::loop& owner, object_store& objects, replicator& delta, member_exchange& members,
                 clock_exchange& clocks, std::string_view cluster, std::string directory,
-                const durability_options& how, std::function<void()> wake);
+                const durability_options& options, std::function<void()> wake);
 
     persistence(const persistence&) = delete;
     persistence& operator=(const persistence&) = delete;
@@ -173,7 +173,7 @@ private:
     [[nodiscard]] bool has_all_durable() const noexcept { return durable_.entries().leq(delta_.joined()); }
 
     [[nodiscard]] bool is_open() const noexcept {
-        return delta_.reports().phase() == codec::node_phase::open;
+        return delta_.acks().phase() == codec::node_phase::open;
     }
 
     [[nodiscard]] bool needs_snapshot() const noexcept;
@@ -186,7 +186,7 @@ private:
 
     net::loop& loop_;
     object_store& objects_;
-    delta_machine& delta_;
+    replicator& delta_;
     member_exchange& members_;
     clock_exchange& clocks_;
     const std::uint64_t cluster_;

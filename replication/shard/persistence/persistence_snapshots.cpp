@@ -91,7 +91,7 @@ net::task<> persistence::write_snapshot() {
     snapshot_content content;
     content.has = delta_.joined();
     content.latest = objects_.timestamps().last();
-    for (const auto& [node, row] : delta_.reports().members().rows()) {
+    for (const auto& [node, row] : delta_.acks().members().rows()) {
         content.members.push_back(row);
     }
     content.watermarks = delta_.marks().all();

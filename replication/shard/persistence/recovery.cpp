@@ -15,7 +15,7 @@
 
 namespace phoenix::replication {
 
-recovery::recovery(net::loop& owner, object_store& objects, delta_machine& delta, member_exchange& members,
+recovery::recovery(net::loop& owner, object_store& objects, replicator& delta, member_exchange& members,
                    clock_exchange& clocks, std::string directory, std::uint64_t cluster, bool has_peers)
     : loop_(owner), objects_(objects), delta_(delta), members_(members), clocks_(clocks),
       directory_(std::move(directory)), cluster_(cluster), has_peers_(has_peers) {}
@@ -128,7 +128,7 @@ void recovery::restore_members(std::span<const codec::member> rows) {
 }
 
 void recovery::restore_leftovers(const crdt::version_vector& covered) {
-    std::vector<std::size_t> all(objects_.places());
+    std::vector<std::size_t> all(objects_.indices());
     std::iota(all.begin(), all.end(), std::size_t{0});
     delta_.restore_leftovers(loop_.now(), all, covered);
 }
@@ -146,10 +146,10 @@ void recovery::report_damage(const std::string& what) {
 }
 
 net::task<> recovery::mark_damage() {
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
-    const net::file mark = co_await net::file::open(damage_mark(directory_), how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
+    const net::file mark = co_await net::file::open(damage_mark(directory_), options);
     co_await net::sync_directory(directory_);
 }
 

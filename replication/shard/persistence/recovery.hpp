@@ -51,7 +51,7 @@ struct recovered_data {
 class recovery {
 public:
     /// All references must outlive the object. `cluster` is a hash of the cluster's name.
-    recovery(net::loop& owner, object_store& objects, delta_machine& delta, member_exchange& members,
+    recovery(net::loop& owner, object_store& objects, replicator& delta, member_exchange& members,
              clock_exchange& clocks, std::string directory, std::uint64_t cluster, bool has_peers);
 
     /// Throws errc::unreadable_data if the data is damaged and there are no peers, errc::unknown_type if it contains
@@ -74,7 +74,7 @@ private:
 
     net::loop& loop_;
     object_store& objects_;
-    delta_machine& delta_;
+    replicator& delta_;
     member_exchange& members_;
     clock_exchange& clocks_;
     const std::string directory_;

@@ -109,10 +109,10 @@ net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, sn
                                         const object_store& objects, codec::limits limits,
                                         codec::compression algorithm, snapshot_gate until_durable) {
     const codec::limits vectors = any_limits();
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
-    net::file file = co_await net::file::open(path, how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
+    net::file file = co_await net::file::open(path, options);
     co_await net::sync_directory(directory_of(path));
     // While the file is overwritten, it must not look like a complete snapshot.
     const std::vector<std::byte> no_head(snapshot_head_bytes);
@@ -183,9 +183,9 @@ net::task<std::optional<snapshot_head>> find_snapshot(std::string directory) {
 }
 
 net::task<> renew_snapshot_head(std::string path, snapshot_head head) {
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    net::file file = co_await net::file::open(std::move(path), how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    net::file file = co_await net::file::open(std::move(path), options);
     const std::vector<std::byte> encoded = encode_head(head);
     co_await file.write_at(0, encoded);
     co_await file.sync_data();
@@ -286,7 +286,7 @@ public:
         default:
             throw_error(errc::protocol_violation,
                         "reading a snapshot: expected a frame of a state transfer, found " +
-                            std::string(codec::to_text(frame.kind())));
+                            std::string(codec::to_string(frame.kind())));
         }
         changed_.clear();
     }

@@ -11,16 +11,16 @@
 
 namespace phoenix::replication {
 
-report_exchange::report_exchange(object_store& objects, const tracked_vector& joined,
-                                 const report_options& how, const codec::limits& frames, protocol_output& out,
+ack_exchange::ack_exchange(object_store& objects, const tracked_vector& joined,
+                                 const ack_options& options, const codec::limits& frames, protocol_output& out,
                                  std::vector<std::uint64_t> members)
-    : objects_(objects), joined_(joined), options_(how), frames_(frames), out_(out),
+    : objects_(objects), joined_(joined), options_(options), frames_(frames), out_(out),
       members_(objects.self().node, std::move(members)), peers_(objects.self().node), around_(peers_),
-      guard_(objects.self(), joined, peers_, how) {}
+      guard_(objects.self(), joined, peers_, options) {}
 
 // --- Links.
 
-peer_link& report_exchange::link_up(net::monotonic_time now, link_id link, const crdt::replica_id& peer) {
+peer_link& ack_exchange::link_up(net::monotonic_time now, link_id link, const crdt::replica_id& peer) {
     guard_.check_node(peer, peer);
     peers_.meet_on_link(peer);
     peer_link& made = links_.try_emplace(link, link, peer, peers_, around_).first->second;
@@ -34,7 +34,7 @@ peer_link& report_exchange::link_up(net::monotonic_time now, link_id link, const
     return made;
 }
 
-void report_exchange::link_down(net::monotonic_time now, link_id link) {
+void ack_exchange::link_down(net::monotonic_time now, link_id link) {
     if (links_.erase(link) > 0) {
         update_neighbourhood();
         retire_absent(now);
@@ -43,7 +43,7 @@ void report_exchange::link_down(net::monotonic_time now, link_id link) {
     check();
 }
 
-void report_exchange::update_neighbourhood() {
+void ack_exchange::update_neighbourhood() {
     std::vector<crdt::replica_id> linked;
     for (const auto& [id, link] : links_) {
         linked.push_back(link.peer);
@@ -51,7 +51,7 @@ void report_exchange::update_neighbourhood() {
     around_.set_linked(std::move(linked));
 }
 
-void report_exchange::retire_absent(net::monotonic_time now) {
+void ack_exchange::retire_absent(net::monotonic_time now) {
     std::vector<std::uint64_t> absent;
     for (const auto& [node, known] : peers_.all()) {
         if (!known.is_retired && !around_.is_present(now, known)) {
@@ -65,21 +65,21 @@ void report_exchange::retire_absent(net::monotonic_time now) {
 
 // --- The phase of this node.
 
-void report_exchange::set_phase(codec::node_phase phase) noexcept {
+void ack_exchange::set_phase(codec::node_phase phase) noexcept {
     phase_ = phase;
     has_opened_ = phase == codec::node_phase::open || (has_opened_ && phase != codec::node_phase::loading);
     schedule({});
     check();
 }
 
-void report_exchange::ask_all() noexcept {
+void ack_exchange::ask_all() noexcept {
     for (auto& [id, link] : links_) {
         link.last_of_all = link.questions.ask();
     }
     schedule({});
 }
 
-void report_exchange::time_stepped_back() {
+void ack_exchange::time_stepped_back() {
     peers_.forget_times_after(objects_.wall_time());
     for (auto& [id, link] : links_) {
         link.claim.reset();
@@ -89,7 +89,7 @@ void report_exchange::time_stepped_back() {
 
 // --- Outgoing reports.
 
-void report_exchange::schedule(net::monotonic_time due) noexcept {
+void ack_exchange::schedule(net::monotonic_time due) noexcept {
     if (due >= all_due_) {
         return;
     }
@@ -99,7 +99,7 @@ void report_exchange::schedule(net::monotonic_time due) noexcept {
     }
 }
 
-void report_exchange::schedule(net::monotonic_time due, const crdt::replica_id& origin) noexcept {
+void ack_exchange::schedule(net::monotonic_time due, const crdt::replica_id& origin) noexcept {
     for (auto& [id, link] : links_) {
         if (link.peer == origin) {
             link.report_due = std::min(link.report_due, due);
@@ -107,7 +107,7 @@ void report_exchange::schedule(net::monotonic_time due, const crdt::replica_id& 
     }
 }
 
-net::monotonic_time report_exchange::next_due() const noexcept {
+net::monotonic_time ack_exchange::next_due() const noexcept {
     net::monotonic_time next = net::no_deadline;
     for (const auto& [id, link] : links_) {
         next = std::min({next, link.report_due, link.page_due});
@@ -115,15 +115,15 @@ net::monotonic_time report_exchange::next_due() const noexcept {
     return next;
 }
 
-bool report_exchange::is_timed(const peer_link& to, net::monotonic_time now) const noexcept {
+bool ack_exchange::is_timed(const peer_link& to, net::monotonic_time now) const noexcept {
     return to.page_due <= now || to.reported_phase != phase_ || to.questions.has_unanswered();
 }
 
-bool report_exchange::needs_closed_batch(net::monotonic_time now) const noexcept {
+bool ack_exchange::needs_closed_batch(net::monotonic_time now) const noexcept {
     return std::ranges::any_of(links_, [&](const auto& each) { return is_timed(each.second, now); });
 }
 
-void report_exchange::serve(net::monotonic_time now, peer_link& to) {
+void ack_exchange::serve(net::monotonic_time now, peer_link& to) {
     settle_claim(now, to);
     if (to.report_due <= now || to.page_due <= now) {
         send(now, to);
@@ -132,28 +132,28 @@ void report_exchange::serve(net::monotonic_time now, peer_link& to) {
     }
 }
 
-codec::report report_exchange::empty_report() const {
+codec::report ack_exchange::empty_report() const {
     const crdt::timestamp& latest = objects_.timestamps().last();
     return {.latest = {latest.wall_us, latest.logical}, .phase = phase_};
 }
 
-void report_exchange::acknowledge(peer_link& to) {
+void ack_exchange::acknowledge(peer_link& to) {
     to.awaits_report = to.is_acknowledgement_due = false;
-    codec::peer_report own{.about = to_wire(objects_.self()), .has = to.own.take_unreported(joined_)};
+    codec::peer_ack own{.about = to_wire(objects_.self()), .has = to.own.take_unreported(joined_)};
     if (!own.has.empty()) {
-        report_writer writer(empty_report(), frames_, out_, to.id);
+        ack_writer writer(empty_report(), frames_, out_, to.id);
         writer.add(std::move(own));
         writer.finish(!to.has_told_all);
     }
 }
 
-void report_exchange::send(net::monotonic_time now, peer_link& to) {
+void ack_exchange::send(net::monotonic_time now, peer_link& to) {
     const bool has_page = to.page_due <= now;
     const bool has_time = is_timed(to, now);
     to.report_due = net::no_deadline;
     to.awaits_report = to.is_acknowledgement_due = false;
     all_due_ = net::no_deadline;
-    codec::peer_report own;
+    codec::peer_ack own;
     own.about = to_wire(objects_.self());
     own.has = to.own.take_unreported(joined_);
     if (has_page) {
@@ -169,9 +169,9 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
         // Subtract one microsecond, since further writes can still happen in the current microsecond.
         own.joined_us = objects_.is_time_provisional() ? ++provisional_reports_
                                                        : std::max<std::uint64_t>(objects_.wall_time(), 2) - 1;
-        own.settled_us = settled_here();
+        own.stable_us = settled_here();
     }
-    std::vector<codec::peer_report> rows;
+    std::vector<codec::peer_ack> rows;
     to.others.add_rows(now, to.questions, rows);
     if (own.tells_neighbours) {
         add_rival(to, rows);
@@ -188,30 +188,30 @@ void report_exchange::send(net::monotonic_time now, peer_link& to) {
         return;
     }
     codec::report head = empty_report();
-    head.asks = to.questions.take_question();
+    head.asks = to.questions.take_probe();
     head.answers = to.questions.take_unanswered();
-    report_writer writer(std::move(head), frames_, out_, to.id);
+    ack_writer writer(std::move(head), frames_, out_, to.id);
     writer.add(std::move(own));
-    for (codec::peer_report& each : rows) {
+    for (codec::peer_ack& each : rows) {
         writer.add(std::move(each));
     }
     writer.finish(!tells_all);
 }
 
-void report_exchange::add_rival(const peer_link& to, std::vector<codec::peer_report>& rows) const {
+void ack_exchange::add_rival(const peer_link& to, std::vector<codec::peer_ack>& rows) const {
     const crdt::replica_id& latest = peers_.find(to.peer.node)->replica;
     if (latest != to.peer &&
         std::ranges::any_of(links_, [&](const auto& each) { return each.second.peer == latest; })) {
-        std::erase_if(rows, [&](const codec::peer_report& each) { return each.about.node == latest.node; });
+        std::erase_if(rows, [&](const codec::peer_ack& each) { return each.about.node == latest.node; });
         rows.push_back({.about = to_wire(latest), .joined_us = objects_.wall_time()});
     }
 }
 
 // --- Incoming reports.
 
-void report_exchange::check_report(const peer_link& from, const codec::report& message) {
+void ack_exchange::check_report(const peer_link& from, const codec::report& message) {
     static const crdt::version_vector nothing;
-    for (const codec::peer_report& each : message.peers) {
+    for (const codec::peer_ack& each : message.peers) {
         const known_peer* const known = peers_.find(from_wire(each.about));
         const crdt::version_vector& before = known != nullptr ? known->has.entries() : nothing;
         if (from_wire(each.about) == from.peer) {
@@ -220,13 +220,13 @@ void report_exchange::check_report(const peer_link& from, const codec::report& m
             guard_.check_incarnation(from.peer, from_wire(each.about));
             guard_.check_relayed(from.peer, each.has, before);
         }
-        report_guard::check_time(from.peer, each.joined_us);
-        report_guard::check_time(from.peer, each.settled_us);
+        ack_guard::check_time(from.peer, each.joined_us);
+        ack_guard::check_time(from.peer, each.stable_us);
     }
     from.questions.check_answer(message.answers);
 }
 
-bool report_exchange::receive(net::monotonic_time now, peer_link& from, const codec::report& message) {
+bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec::report& message) {
     check_report(from, message);
     // Local writes must get later timestamps than the objects of a state transfer. So a peer sends a report before such
     // objects, and the report's field `latest` is at least as late as every timestamp in the objects.
@@ -234,12 +234,12 @@ bool report_exchange::receive(net::monotonic_time now, peer_link& from, const co
     from.phase = message.phase;
     from.reported = {};
     from.has_more = message.tells_more;
-    const auto own = std::ranges::find(message.peers, to_wire(from.peer), &codec::peer_report::about);
+    const auto own = std::ranges::find(message.peers, to_wire(from.peer), &codec::peer_ack::about);
     if (own != message.peers.end()) {
         receive_own_row(now, from, *own);
     }
     std::vector<std::pair<crdt::replica_id, std::uint64_t>> joined_us;
-    for (const codec::peer_report& each : message.peers) {
+    for (const codec::peer_ack& each : message.peers) {
         const crdt::replica_id about = from_wire(each.about);
         if (about.node == objects_.self().node) {
             guard_.record_own_node(about.incarnation, each.joined_us);
@@ -259,7 +259,7 @@ bool report_exchange::receive(net::monotonic_time now, peer_link& from, const co
         settle_claim(now, from);
     }
     if (message.asks != 0) {
-        from.questions.receive_question(message.asks);
+        from.questions.receive_probe(message.asks);
         from.report_due = now;
     }
     const bool is_answer = from.questions.receive_answer(message.answers);
@@ -270,8 +270,8 @@ bool report_exchange::receive(net::monotonic_time now, peer_link& from, const co
     return is_answer;
 }
 
-void report_exchange::receive_own_row(net::monotonic_time now, peer_link& from,
-                                      const codec::peer_report& row) {
+void ack_exchange::receive_own_row(net::monotonic_time now, peer_link& from,
+                                      const codec::peer_ack& row) {
     from.reported = from_wire(row.has);
     from.has_reported = true;
     from.has.merge(from.reported);
@@ -292,13 +292,13 @@ void report_exchange::receive_own_row(net::monotonic_time now, peer_link& from,
         schedule(net::later(now, options_.interval));
     }
     const bool has_news = peers_.raise_vector(from.peer, from.reported);
-    if (peers_.raise_times(from.peer, 0, credible(row.settled_us)) || has_news) {
+    if (peers_.raise_times(from.peer, 0, credible(row.stable_us)) || has_news) {
         schedule(net::later(now, options_.interval));
     }
 }
 
-void report_exchange::receive_relayed_row(net::monotonic_time now, peer_link& from,
-                                          const codec::peer_report& row) {
+void ack_exchange::receive_relayed_row(net::monotonic_time now, peer_link& from,
+                                          const codec::peer_ack& row) {
     const crdt::replica_id about = from_wire(row.about);
     guard_.check_node(from.peer, about);
     const known_peer* const before = peers_.find(about.node);
@@ -319,8 +319,8 @@ void report_exchange::receive_relayed_row(net::monotonic_time now, peer_link& fr
             has_news = peers_.raise_vector(about, origin, each.number) || has_news;
         }
     }
-    const bool is_settled_further = peers_.raise_times(about, 0, credible(row.settled_us));
-    from.others.received(known, credible(row.joined_us), credible(row.settled_us), was_up_to_date);
+    const bool is_settled_further = peers_.raise_times(about, 0, credible(row.stable_us));
+    from.others.received(known, credible(row.joined_us), credible(row.stable_us), was_up_to_date);
     if (has_news || is_settled_further || row.joined_us > known.joined_us) {
         peers_.set_relayed(about, now);
     }
@@ -329,7 +329,7 @@ void report_exchange::receive_relayed_row(net::monotonic_time now, peer_link& fr
     }
 }
 
-void report_exchange::correct_incarnation(const peer_link& to, const crdt::replica_id& latest) {
+void ack_exchange::correct_incarnation(const peer_link& to, const crdt::replica_id& latest) {
     if (PHOENIX_PLANTED(later_life_untold)) {
         return;
     }
@@ -339,7 +339,7 @@ void report_exchange::correct_incarnation(const peer_link& to, const crdt::repli
     out_.send(to.id, codec::encode(message, frames_));
 }
 
-void report_exchange::receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
+void ack_exchange::receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
                                     std::uint64_t number) {
     from.has.advance(origin, number);
     from.awaits_report = true;
@@ -349,22 +349,22 @@ void report_exchange::receive_batch(net::monotonic_time now, peer_link& from, co
     }
 }
 
-void report_exchange::check_type(const peer_link& from, std::uint64_t type, std::string_view key) const {
+void ack_exchange::check_type(const peer_link& from, std::uint64_t type, std::string_view key) const {
     if (objects_.types().find(type) == nullptr && !members_.may_send(from.peer, type)) {
         throw_error(errc::protocol_violation,
-                    "node " + to_text(from.peer) + " sent key " + quote_key(key) + " with the unknown type " +
-                        type_to_text(type) + ": expected a type that a node has announced in its welcome");
+                    "node " + to_string(from.peer) + " sent key " + quote_key(key) + " with the unknown type " +
+                        type_to_string(type) + ": expected a type that a node has announced in its welcome");
     }
 }
 
-void report_exchange::check_types(const peer_link& from, const codec::entries_view& entries) const {
+void ack_exchange::check_types(const peer_link& from, const codec::entries_view& entries) const {
     for (const std::uint32_t end : entries.type_ends()) {
         const codec::entry last = entries[end - 1];
         check_type(from, last.type, key_text(last.key));
     }
 }
 
-void report_exchange::receive_timestamp(const crdt::timestamp& latest) {
+void ack_exchange::receive_timestamp(const crdt::timestamp& latest) {
     if (latest <= objects_.timestamps().last()) {
         return;
     }
@@ -375,11 +375,11 @@ void report_exchange::receive_timestamp(const crdt::timestamp& latest) {
     }
 }
 
-std::size_t report_exchange::holders(const crdt::version_vector& batches) const noexcept {
+std::size_t ack_exchange::holders(const crdt::version_vector& batches) const noexcept {
     return count_holders(peers_, members_, objects_.types(), batches);
 }
 
-bool report_exchange::is_held_by_all(const crdt::replica_id& origin, std::uint64_t number) const noexcept {
+bool ack_exchange::is_held_by_all(const crdt::replica_id& origin, std::uint64_t number) const noexcept {
     const auto holds = [&](const auto& each) {
         return each.second.has.at(origin) >= number;
     };
@@ -389,7 +389,7 @@ bool report_exchange::is_held_by_all(const crdt::replica_id& origin, std::uint64
 
 // --- Settled time.
 
-void report_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
+void ack_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
     if (!from.claim || !from.claim->until.leq(joined_.entries())) {
         return;
     }
@@ -401,18 +401,18 @@ void report_exchange::settle_claim(net::monotonic_time now, peer_link& from) {
     }
 }
 
-std::uint64_t report_exchange::settled_here() const noexcept {
+std::uint64_t ack_exchange::settled_here() const noexcept {
     // A node does not know all other nodes until it has finished loading.
     return has_opened_ && !may_miss_members_ && !objects_.is_time_provisional()
                ? std::min(objects_.wall_time(), earliest_time(peers_, members_, &known_peer::joined_us))
                : 0;
 }
 
-std::uint64_t report_exchange::settled_until() const noexcept {
-    return std::min(settled_here(), earliest_time(peers_, members_, &known_peer::settled_us));
+std::uint64_t ack_exchange::stable_time() const noexcept {
+    return std::min(settled_here(), earliest_time(peers_, members_, &known_peer::stable_us));
 }
 
-void report_exchange::check() const noexcept {
+void ack_exchange::check() const noexcept {
     PHOENIX_ASSERT(links_.empty() == around_.linked().empty() && around_.linked().size() <= links_.size(),
                    "the neighbourhood has the nodes of the links", links_.size(), around_.linked().size());
     PHOENIX_ASSERT(has_opened_ ? phase_ != codec::node_phase::loading : phase_ != codec::node_phase::open,

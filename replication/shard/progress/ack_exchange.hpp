@@ -1,6 +1,6 @@
 // The exchange of reports: which batches each node has joined, which nodes it is linked to, and its phase.
 //
-//   report_exchange reports(objects, joined, options, limits, out, members);
+//   ack_exchange reports(objects, joined, options, limits, out, members);
 //   peer_link& peer = reports.link_up(now, link, replica);
 //   reports.receive(now, peer, message);
 //   reports.schedule(now);                          // there is something new to report
@@ -10,7 +10,7 @@
 // acknowledge batches. Some reports also contain the sender's time: once the receiver has joined all batches in the
 // report's vector, it has everything that the sender had at that time. A node remembers the latest such time of every
 // other member. The earliest of these times is the node's settled time: the node has everything that any member had
-// then. settled_until() returns the earliest settled time of all members, so every member has all changes that were
+// then. stable_time() returns the earliest settled time of all members, so every member has all changes that were
 // made before then.
 //
 // Peers are trusted: ack_guard.hpp only rejects impossible values and limits the number of entries. Not thread-safe.
@@ -46,11 +46,11 @@
 
 namespace phoenix::replication {
 
-class report_exchange final : public membership {
+class ack_exchange final : public membership {
 public:
     /// `joined` is this node's version vector. `members` contains the configured members, as in member_list. All
     /// arguments except `members` must outlive the exchange.
-    report_exchange(object_store& objects, const tracked_vector& joined, const report_options& how,
+    ack_exchange(object_store& objects, const tracked_vector& joined, const ack_options& options,
                     const codec::limits& frames, protocol_output& out, std::vector<std::uint64_t> members);
 
     /// Adds a link, or throws errc::limit_exceeded if there are too many nodes. The result is valid until link_down().
@@ -95,9 +95,9 @@ public:
     /// The number of timestamps that receive_timestamp() has ignored because they were too far ahead.
     [[nodiscard]] std::uint64_t refused_timestamps() const noexcept { return refused_timestamps_; }
 
-    [[nodiscard]] report_guard& guard() noexcept { return guard_; }
+    [[nodiscard]] ack_guard& guard() noexcept { return guard_; }
 
-    [[nodiscard]] const report_guard& guard() const noexcept { return guard_; }
+    [[nodiscard]] const ack_guard& guard() const noexcept { return guard_; }
 
     // --- Outgoing reports.
 
@@ -181,7 +181,7 @@ public:
     /// True if this node has links, and all members and linked processes have reported this batch.
     [[nodiscard]] bool is_held_by_all(const crdt::replica_id& origin, std::uint64_t number) const noexcept;
 
-    [[nodiscard]] std::uint64_t settled_until() const noexcept override;
+    [[nodiscard]] std::uint64_t stable_time() const noexcept override;
 
     [[nodiscard]] std::uint64_t last_change_at(const crdt::replica_id& peer) const noexcept override {
         const known_peer* const known = peers_.find(peer);
@@ -200,12 +200,12 @@ private:
     [[nodiscard]] codec::report empty_report() const;
     void acknowledge(peer_link& to);
     /// If a later process of the peer's node is linked here, adds a row with the current time as its sign of life.
-    void add_rival(const peer_link& to, std::vector<codec::peer_report>& rows) const;
+    void add_rival(const peer_link& to, std::vector<codec::peer_ack>& rows) const;
     void update_neighbourhood();
     void retire_absent(net::monotonic_time now);
     void check_report(const peer_link& from, const codec::report& message);
-    void receive_own_row(net::monotonic_time now, peer_link& from, const codec::peer_report& row);
-    void receive_relayed_row(net::monotonic_time now, peer_link& from, const codec::peer_report& row);
+    void receive_own_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row);
+    void receive_relayed_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row);
     /// Tells a peer that a later incarnation of a node exists.
     void correct_incarnation(const peer_link& to, const crdt::replica_id& latest);
     /// Applies the pending times of the peer's report (peer_link::claim) if this node has joined all batches that the
@@ -224,13 +224,13 @@ private:
 
     object_store& objects_;
     const tracked_vector& joined_;
-    const report_options& options_;
+    const ack_options& options_;
     const codec::limits& frames_;
     protocol_output& out_;
     member_list members_;
     peer_table peers_;
     neighbourhood around_;
-    report_guard guard_;
+    ack_guard guard_;
     change_history history_;
     std::map<link_id, peer_link> links_;
     /// Every link already has a report scheduled at or before this time, so schedule() can ignore later times.

@@ -9,7 +9,7 @@
 
 namespace phoenix::replication {
 
-void report_guard::check_vector(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
+void ack_guard::check_vector(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
                                 const crdt::version_vector& known) {
     check_relayed(from, has, known);
     for (const codec::vector_entry& each : has) {
@@ -19,7 +19,7 @@ void report_guard::check_vector(const crdt::replica_id& from, const std::vector<
     }
 }
 
-void report_guard::check_relayed(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
+void ack_guard::check_relayed(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
                                  const crdt::version_vector& known) const {
     std::size_t added = 0;
     for (const codec::vector_entry& each : has) {
@@ -30,80 +30,80 @@ void report_guard::check_relayed(const crdt::replica_id& from, const std::vector
     check_room(from, known.size(), added);
 }
 
-void report_guard::check_room(const crdt::replica_id& from, std::size_t known, std::size_t added) const {
+void ack_guard::check_room(const crdt::replica_id& from, std::size_t known, std::size_t added) const {
     if (added > 0 && known + added > options_.origins_max) {
-        throw_error(errc::limit_exceeded, "node " + to_text(from) + " reported batches of " +
+        throw_error(errc::limit_exceeded, "node " + to_string(from) + " reported batches of " +
                                               std::to_string(added) + " more processes beside " +
                                               std::to_string(known) + " known ones: expected at most " +
                                               std::to_string(options_.origins_max) + " in all (origins_max)");
     }
 }
 
-void report_guard::check_range(const crdt::replica_id& from, const crdt::replica_id& origin,
+void ack_guard::check_range(const crdt::replica_id& from, const crdt::replica_id& origin,
                                std::uint64_t number) const {
     check_incarnation(from, origin);
     if (number > number_max) {
-        throw_error(errc::protocol_violation, "node " + to_text(from) + " reported batch " +
-                                                  std::to_string(number) + " of node " + to_text(origin) +
+        throw_error(errc::protocol_violation, "node " + to_string(from) + " reported batch " +
+                                                  std::to_string(number) + " of node " + to_string(origin) +
                                                   ": expected at most " + std::to_string(number_max));
     }
 }
 
-void report_guard::check_origin(const crdt::replica_id& from, const crdt::replica_id& origin,
+void ack_guard::check_origin(const crdt::replica_id& from, const crdt::replica_id& origin,
                                 std::uint64_t number) {
     check_range(from, origin, number);
     if (is_unmade(origin, number)) {
         disputer_ = from.node;
-        throw_error(errc::protocol_violation, "node " + to_text(from) + " reported batch " +
-                                                  std::to_string(number) + " of node " + to_text(self_) +
+        throw_error(errc::protocol_violation, "node " + to_string(from) + " reported batch " +
+                                                  std::to_string(number) + " of node " + to_string(self_) +
                                                   ": expected at most " + std::to_string(joined_.at(self_)) +
                                                   ", the last batch that this process has made");
     }
 }
 
-void report_guard::record_own_node(std::uint64_t incarnation, std::uint64_t joined_us) noexcept {
-    if (incarnation <= self_.incarnation || incarnation < overtaken_by_) {
+void ack_guard::record_own_node(std::uint64_t incarnation, std::uint64_t joined_us) noexcept {
+    if (incarnation <= self_.incarnation || incarnation < fenced_by_) {
         return;
     }
-    overtaken_by_ = incarnation;
+    fenced_by_ = incarnation;
     if (joined_us != 0 && std::exchange(rival_time_us_, joined_us) != joined_us) {
         has_sign_of_life_ = true;
     }
 }
 
-void report_guard::check_node(const crdt::replica_id& from, const crdt::replica_id& replica) const {
+void ack_guard::check_node(const crdt::replica_id& from, const crdt::replica_id& replica) const {
     check_incarnation(from, replica);
     if (replica.node == 0) {
         throw_error(errc::protocol_violation,
-                    "node " + to_text(from) + " reported node 0: expected an id of at least 1");
+                    "node " + to_string(from) + " reported node 0: expected an id of at least 1");
     }
     if (peers_.find(replica.node) == nullptr && peers_.all().size() >= options_.nodes_max) {
-        throw_error(errc::limit_exceeded, "node " + to_text(from) + " reported node " +
+        throw_error(errc::limit_exceeded, "node " + to_string(from) + " reported node " +
                                               std::to_string(replica.node) + ": expected at most " +
                                               std::to_string(options_.nodes_max) +
                                               " other nodes (nodes_max)");
     }
 }
 
-void report_guard::check_time(const crdt::replica_id& from, std::uint64_t time_us) {
+void ack_guard::check_time(const crdt::replica_id& from, std::uint64_t time_us) {
     if (time_us > number_max) {
-        throw_error(errc::protocol_violation, "node " + to_text(from) + " reported the time " +
+        throw_error(errc::protocol_violation, "node " + to_string(from) + " reported the time " +
                                                   std::to_string(time_us) + " us: expected at most " +
                                                   std::to_string(number_max));
     }
 }
 
-bool report_guard::is_valid_incarnation(std::uint64_t incarnation) const {
+bool ack_guard::is_valid_incarnation(std::uint64_t incarnation) const {
     // An incarnation can lie far in the future, since it must exceed the previous one even if a clock was set back.
     return incarnation <= usual_incarnation_max ||
            incarnation <= (time_us_ ? incarnation_max_at(time_us_()) : number_max);
 }
 
-void report_guard::check_incarnation(const crdt::replica_id& from, const crdt::replica_id& replica) const {
+void ack_guard::check_incarnation(const crdt::replica_id& from, const crdt::replica_id& replica) const {
     if (!is_valid_incarnation(replica.incarnation)) {
         throw_error(
             errc::protocol_violation,
-            "node " + to_text(from) + " reported node " + to_text(replica) +
+            "node " + to_string(from) + " reported node " + to_string(replica) +
                 ": expected an incarnation that is a time in microseconds since 1970, or a lower number");
     }
 }

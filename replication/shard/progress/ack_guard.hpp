@@ -17,12 +17,12 @@
 namespace phoenix::replication {
 
 /// A failed check throws std::system_error. The message names `from`, the sender of the report.
-class report_guard {
+class ack_guard {
 public:
     /// `self` is the local replica and `joined` its vector. All arguments must outlive the guard.
-    report_guard(const crdt::replica_id& self, const tracked_vector& joined, const peer_table& peers,
-                 const report_options& how) noexcept
-        : self_(self), joined_(joined), peers_(peers), options_(how) {}
+    ack_guard(const crdt::replica_id& self, const tracked_vector& joined, const peer_table& peers,
+                 const ack_options& options) noexcept
+        : self_(self), joined_(joined), peers_(peers), options_(options) {}
 
     /// Limits incarnations to incarnation_max_at(time_us()) instead of number_max.
     void limit_incarnations(std::function<std::uint64_t()> time_us) { time_us_ = std::move(time_us); }
@@ -48,10 +48,10 @@ public:
     /// Checks the identity of `origin` and the number of one of its batches.
     void check_origin(const crdt::replica_id& from, const crdt::replica_id& origin, std::uint64_t number);
 
-    /// Checks that the number of vector entries, `known + added`, does not exceed report_options::origins_max.
+    /// Checks that the number of vector entries, `known + added`, does not exceed ack_options::origins_max.
     void check_room(const crdt::replica_id& from, std::size_t known, std::size_t added) const;
 
-    /// Checks the identity of a node, and that adding the node does not exceed report_options::nodes_max.
+    /// Checks the identity of a node, and that adding the node does not exceed ack_options::nodes_max.
     void check_node(const crdt::replica_id& from, const crdt::replica_id& replica) const;
 
     static void check_time(const crdt::replica_id& from, std::uint64_t time_us);
@@ -59,7 +59,7 @@ public:
     /// Records a row about this node. `joined_us` is the row's time.
     void record_own_node(std::uint64_t incarnation, std::uint64_t joined_us) noexcept;
 
-    /// Returns true if a row about the process overtaken_by() has brought a new time since the last call.
+    /// Returns true if a row about the process fenced_by() has brought a new time since the last call.
     [[nodiscard]] bool take_sign_of_life() noexcept { return std::exchange(has_sign_of_life_, false); }
 
     /// Returns the node that has claimed to have an unmade batch since the last call; 0 if none.
@@ -67,11 +67,11 @@ public:
 
     /// The highest reported incarnation of another process with this node's id, or 0. Incarnations below this node's
     /// own are ignored.
-    [[nodiscard]] std::uint64_t overtaken_by() const noexcept { return overtaken_by_; }
+    [[nodiscard]] std::uint64_t fenced_by() const noexcept { return fenced_by_; }
 
     /// Forgets the other process, after this node has taken a later incarnation.
-    void reset_overtaken() noexcept {
-        overtaken_by_ = 0;
+    void reset_fenced() noexcept {
+        fenced_by_ = 0;
         has_sign_of_life_ = false;
     }
 
@@ -82,10 +82,10 @@ private:
     const crdt::replica_id& self_;
     const tracked_vector& joined_;
     const peer_table& peers_;
-    const report_options& options_;
+    const ack_options& options_;
     std::function<std::uint64_t()> time_us_;
-    std::uint64_t overtaken_by_ = 0;
-    /// The time in the last row about the process `overtaken_by_`.
+    std::uint64_t fenced_by_ = 0;
+    /// The time in the last row about the process `fenced_by_`.
     std::uint64_t rival_time_us_ = 0;
     bool has_sign_of_life_ = false;
     std::uint64_t disputer_ = 0;

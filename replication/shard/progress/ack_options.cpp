@@ -4,8 +4,8 @@
 
 namespace phoenix::replication {
 
-void report_options::validate() const {
-    constexpr options_check expect("report_options");
+void ack_options::validate() const {
+    constexpr options_check expect("ack_options");
     expect(interval >= net::nanoseconds(0), "interval", "no less than zero");
     expect(repeat_interval > net::nanoseconds(0), "repeat_interval", "more than zero");
     expect(nodes_max > 0, "nodes_max", "at least 1");

@@ -8,7 +8,7 @@
 
 namespace phoenix::replication {
 
-struct report_options {
+struct ack_options {
     /// Delay between joining a batch and reporting it to peers. The batch's sender gets the report earlier on request,
     /// or when this node sends it a batch.
     net::nanoseconds interval = std::chrono::milliseconds(20);

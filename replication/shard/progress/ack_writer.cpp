@@ -11,14 +11,14 @@ std::size_t entries_per_frame(const codec::limits& limits) noexcept {
     return std::min<std::size_t>({limits.vector_entries_max, limits.peers_max, limits.frame_bytes_max / 48});
 }
 
-report_writer::report_writer(codec::report head, const codec::limits& limits, protocol_output& out,
+ack_writer::ack_writer(codec::report head, const codec::limits& limits, protocol_output& out,
                              link_id to)
     : limits_(limits), out_(out), to_(to), message_(std::move(head)), asks_(std::exchange(message_.asks, 0)),
       answers_(std::exchange(message_.answers, 0)), room_(entries_per_frame(limits)) {
     message_.tells_more = true;
 }
 
-void report_writer::add(codec::peer_report row) {
+void ack_writer::add(codec::peer_ack row) {
     const std::size_t fixed = fixed_size(row);
     if (used_ + fixed + row.has.size() > room_ && used_ > 0) {
         send();
@@ -26,7 +26,7 @@ void report_writer::add(codec::peer_report row) {
     // The receiver merges the pieces of a long vector. The row's times refer to the whole vector, so only the last
     // piece has them.
     while (!row.has.empty() && fixed + row.has.size() > room_) {
-        codec::peer_report piece;
+        codec::peer_ack piece;
         piece.about = row.about;
         const std::size_t taken = std::min(row.has.size(), room_ - fixed_size(piece));
         const auto end = row.has.begin() + static_cast<std::ptrdiff_t>(taken);
@@ -39,15 +39,15 @@ void report_writer::add(codec::peer_report row) {
     message_.peers.push_back(std::move(row));
 }
 
-void report_writer::finish(bool tells_more) {
+void ack_writer::finish(bool tells_more) {
     message_.asks = asks_;
     message_.answers = answers_;
     message_.tells_more = tells_more;
     send();
 }
 
-void report_writer::send() {
-    std::ranges::sort(message_.peers, {}, &codec::peer_report::about);
+void ack_writer::send() {
+    std::ranges::sort(message_.peers, {}, &codec::peer_ack::about);
     out_.send(to_, codec::encode(message_, limits_));
     message_.peers.clear();
     used_ = 0;

@@ -1,6 +1,6 @@
 // Writes the rows of a report into one or more frames.
 //
-//   report_writer writer(head, limits, out, link);
+//   ack_writer writer(head, limits, out, link);
 //   writer.add(std::move(row));
 //   writer.finish(has_more);
 //
@@ -19,12 +19,12 @@ namespace phoenix::replication {
 /// Returns how many vector entries are guaranteed to fit into one frame.
 [[nodiscard]] std::size_t entries_per_frame(const codec::limits& limits) noexcept;
 
-class report_writer {
+class ack_writer {
 public:
     /// `head` has no rows. Its question and answer (probe_log.hpp) are sent in the last frame.
-    report_writer(codec::report head, const codec::limits& limits, protocol_output& out, link_id to);
+    ack_writer(codec::report head, const codec::limits& limits, protocol_output& out, link_id to);
 
-    void add(codec::peer_report row);
+    void add(codec::peer_ack row);
 
     /// Sends the last frame. `tells_more` is true if the sender knows of nodes that it has not reported yet.
     void finish(bool tells_more);

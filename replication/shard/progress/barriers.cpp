@@ -44,11 +44,11 @@ void barriers::receive(net::monotonic_time /*now*/, link_id link, const codec::r
     const auto from = links_.find(link);
     const std::uint64_t node = row.about.node;
     // Rows about unknown nodes can be ignored, since a peer sends its member list and reports before any row.
-    const bool is_known = reports_.members().rows().contains(node) || reports_.peers().find(node) != nullptr;
+    const bool is_known = acks_.members().rows().contains(node) || acks_.peers().find(node) != nullptr;
     if (from == links_.end() || node == self_.node || !is_known) {
         return;
     }
-    reports_.guard().check_incarnation(reports_.links().at(link).peer, from_wire(row.about));
+    acks_.guard().check_incarnation(acks_.links().at(link).peer, from_wire(row.about));
     // An answer repeats a request that a third node may have relayed, so an impossible one does not end the link.
     std::erase_if(row.answers, [this](const codec::vector_entry& each) {
         return each.origin == to_wire(self_) && each.number > asked_;
@@ -63,10 +63,10 @@ void barriers::receive(net::monotonic_time /*now*/, link_id link, const codec::r
 void barriers::tick(net::monotonic_time now, protocol_output& out) {
     if (std::exchange(is_busy_, false)) {
         for (auto& [id, link] : links_) {
-            accept_rows(now, reports_.links().at(id), link);
+            accept_rows(now, acks_.links().at(id), link);
         }
         for (auto& [id, link] : links_) {
-            send_rows(now, reports_.links().at(id), link, out);
+            send_rows(now, acks_.links().at(id), link, out);
             is_busy_ = is_busy_ || !link.claimed.empty() || !link.unsent.empty();
         }
     }
@@ -81,7 +81,7 @@ void barriers::accept_rows(net::monotonic_time now, const peer_link& from, link_
             link.claimed = std::exchange(link.waiting, {});
             link.until = from.has;
         }
-        if (!link.until.leq(reports_.joined())) {
+        if (!link.until.leq(acks_.joined())) {
             return;
         }
         for (auto& [node, row] : std::exchange(link.claimed, {})) {
@@ -108,8 +108,8 @@ void barriers::accept(net::monotonic_time now, const peer_link& from, codec::bar
     folds_heard_ += row.folds > (is_same_process ? known->second.row.folds : 0) ? 1 : 0;
     others_.insert_or_assign(node, accepted_row{std::move(row), now, is_relayed});
     for (auto& [id, link] : links_) {
-        const crdt::replica_id& to = reports_.links().at(id).peer;
-        const known_peer* const peer = reports_.peers().find(to);
+        const crdt::replica_id& to = acks_.links().at(id).peer;
+        const known_peer* const peer = acks_.peers().find(to);
         if (id != from.id && to.node != node && peer != nullptr && !peer->is_neighbour(node)) {
             link.unsent.insert(node);
         }
@@ -126,9 +126,9 @@ void barriers::send_rows(net::monotonic_time now, const peer_link& to, link_stat
     if (link.unsent.empty()) {
         return;
     }
-    if (!reports_.has_reported_all(to)) {
+    if (!acks_.has_reported_all(to)) {
         // The delta machine sends the report at the beginning of the next tick.
-        reports_.schedule(now, to.peer);
+        acks_.schedule(now, to.peer);
         request_tick();
         return;
     }
@@ -142,9 +142,9 @@ void barriers::send_rows(net::monotonic_time now, const peer_link& to, link_stat
 }
 
 bool barriers::is_current(const codec::identity& replica) const noexcept {
-    const auto member = reports_.members().rows().find(replica.node);
-    const known_peer* const peer = reports_.peers().find(replica.node);
-    return (member == reports_.members().rows().end() || member->second.incarnation <= replica.incarnation) &&
+    const auto member = acks_.members().rows().find(replica.node);
+    const known_peer* const peer = acks_.peers().find(replica.node);
+    return (member == acks_.members().rows().end() || member->second.incarnation <= replica.incarnation) &&
            (peer == nullptr || peer->replica.incarnation <= replica.incarnation);
 }
 
@@ -153,7 +153,7 @@ std::uint64_t barriers::answer_of(std::uint64_t node) const noexcept {
     if (known == others_.end() || !is_current(known->second.row.about)) {
         return 0;
     }
-    if (known->second.row.list != reports_.members().number() && !PHOENIX_PLANTED(other_list_counted)) {
+    if (known->second.row.list != acks_.members().number() && !PHOENIX_PLANTED(other_list_counted)) {
         return 0;
     }
     const std::vector<codec::vector_entry>& answers = known->second.row.answers;
@@ -162,9 +162,9 @@ std::uint64_t barriers::answer_of(std::uint64_t node) const noexcept {
 }
 
 std::vector<std::uint64_t> barriers::participants() const {
-    std::vector<std::uint64_t> all = awaited_members(reports_.peers(), reports_.members());
-    for (const auto& [id, link] : reports_.links()) {
-        if (!reports_.members().is_listed(link.peer.node)) {
+    std::vector<std::uint64_t> all = awaited_members(acks_.peers(), acks_.members());
+    for (const auto& [id, link] : acks_.links()) {
+        if (!acks_.members().is_listed(link.peer.node)) {
             all.push_back(link.peer.node);
         }
     }
@@ -173,7 +173,7 @@ std::vector<std::uint64_t> barriers::participants() const {
 }
 
 void barriers::update_passed(net::monotonic_time now) {
-    if (const std::uint64_t changes = changes_ + reports_.members().changes().count();
+    if (const std::uint64_t changes = changes_ + acks_.members().changes().count();
         changes != changes_seen_) {
         changes_seen_ = changes;
         std::uint64_t answered = own_.about == to_wire(self_) ? own_.asks : 0;
@@ -221,7 +221,7 @@ std::optional<std::vector<std::uint64_t>> barriers::find_unreachable(std::uint64
     for (const std::uint64_t node : participants()) {
         if (answer_of(node) >= request) {
             answered.push_back(node);
-        } else if (reports_.neighbours().is_linked(node)) {
+        } else if (acks_.neighbours().is_linked(node)) {
             return std::nullopt;
         } else {
             silent.push_back(node);
@@ -235,7 +235,7 @@ std::optional<std::vector<std::uint64_t>> barriers::find_unreachable(std::uint64
 
 codec::barrier barriers::seal() {
     needs_seal_ = false;
-    sealed_list_ = reports_.members().number();
+    sealed_list_ = acks_.members().number();
     codec::barrier row{.about = to_wire(self_),
                        .version = ++versions_,
                        .asks = asked_,
@@ -249,7 +249,7 @@ codec::barrier barriers::seal() {
     // Three ids take the room of one answer.
     const std::size_t room = 3 * (entries_per_frame(frames_) - row.answers.size());
     for (const std::uint64_t node : participants()) {
-        if (!reports_.neighbours().is_linked(node) && row.unlinked.size() < room) {
+        if (!acks_.neighbours().is_linked(node) && row.unlinked.size() < room) {
             row.unlinked.push_back(node);
         }
     }

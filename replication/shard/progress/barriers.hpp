@@ -39,9 +39,9 @@ class barriers final : public protocol {
 public:
     /// The first three arguments must outlive the protocol. `frames` holds limits that all members accept. Add the
     /// protocol to a node after the delta machine.
-    barriers(const crdt::replica_id& self, report_exchange& reports, const codec::limits& frames,
-             const report_options& how) noexcept
-        : self_(self), reports_(reports), frames_(frames), options_(how) {}
+    barriers(const crdt::replica_id& self, ack_exchange& acks, const codec::limits& frames,
+             const ack_options& options) noexcept
+        : self_(self), acks_(acks), frames_(frames), options_(options) {}
 
     [[nodiscard]] std::string_view name() const noexcept override { return "forgetting"; }
 
@@ -85,7 +85,7 @@ public:
 
     /// True if there are requests or answers that seal() has not yet returned under the present member list.
     [[nodiscard]] bool needs_seal() const noexcept {
-        return needs_seal_ || sealed_list_ != reports_.members().number();
+        return needs_seal_ || sealed_list_ != acks_.members().number();
     }
 
     /// Returns the next row of this node. Precondition: the joined batches contain all changes of this node's objects.
@@ -122,9 +122,9 @@ private:
     void update_passed(net::monotonic_time now);
 
     const crdt::replica_id& self_;
-    report_exchange& reports_;
+    ack_exchange& acks_;
     const codec::limits& frames_;
-    const report_options& options_;
+    const ack_options& options_;
     std::map<link_id, link_state> links_;
     std::map<std::uint64_t, accepted_row> others_;
     /// The last published row of this node.

@@ -17,23 +17,23 @@ void handover::link_down(const peer_link& link) {
 }
 
 void handover::leftovers_published() {
-    wanted_ = reports_.joined();
+    wanted_ = acks_.joined();
     has_leftovers_ = false;
     check();
 }
 
 bool handover::is_delivered() const {
-    return !has_leftovers_ && std::ranges::any_of(reports_.links(), [&](const auto& each) {
+    return !has_leftovers_ && std::ranges::any_of(acks_.links(), [&](const auto& each) {
         const peer_link& link = each.second;
         // A peer that was replaced by a later process of its node does not count, even if it has everything.
         return link.has_reported && link.phase != codec::node_phase::stopping &&
-               reports_.peers().find(link.peer) != nullptr && reports_.is_complete(link) &&
+               acks_.peers().find(link.peer) != nullptr && acks_.is_complete(link) &&
                wanted_.leq(link.has);
     });
 }
 
 void handover::add_holdings(const peer_link& link, crdt::version_vector& to) const {
-    if (reports_.is_complete(link)) {
+    if (acks_.is_complete(link)) {
         to.merge(link.has);
     }
     to.advance(link.peer, wanted_.at(link.peer));
@@ -42,7 +42,7 @@ void handover::add_holdings(const peer_link& link, crdt::version_vector& to) con
 std::uint64_t handover::undelivered() const {
     // Only nodes that are linked, or have stopped together with this one, count. Others may have lost their data.
     crdt::version_vector elsewhere = at_ended_;
-    for (const auto& [id, link] : reports_.links()) {
+    for (const auto& [id, link] : acks_.links()) {
         add_holdings(link, elsewhere);
     }
     std::uint64_t count = has_leftovers_ ? 1 : 0;
@@ -53,10 +53,10 @@ std::uint64_t handover::undelivered() const {
 }
 
 bool handover::is_everybody_stopping(const named_peers& named) const {
-    const member_list& members = reports_.members();
+    const member_list& members = acks_.members();
     const auto is_going = [&](std::uint64_t node) {
         bool is_linked = false;
-        for (const auto& [id, link] : reports_.links()) {
+        for (const auto& [id, link] : acks_.links()) {
             if (link.peer.node == node && link.phase == codec::node_phase::stopping) {
                 return true;
             }
@@ -66,7 +66,7 @@ bool handover::is_everybody_stopping(const named_peers& named) const {
     };
     // An agreed list shows whether an address that has never answered can belong to a further member.
     const bool are_members_going =
-        members.number() != 0 && std::ranges::all_of(other_members(reports_.peers(), members), is_going);
+        members.number() != 0 && std::ranges::all_of(other_members(acks_.peers(), members), is_going);
     return std::ranges::all_of(met_, is_going) && std::ranges::all_of(named, [&](const named_peer& each) {
                return each.node != 0 ? is_going(each.node) : are_members_going;
            });
@@ -79,10 +79,10 @@ bool handover::is_done(net::monotonic_time now, const named_peers& named) const 
 }
 
 void handover::check() const noexcept {
-    PHOENIX_ASSERT(reports_.phase() == codec::node_phase::stopping, "only a stopping node hands over",
-                   reports_.phase());
-    PHOENIX_ASSERT(wanted_.leq(reports_.joined()), "a node hands over only batches that it has",
-                   wanted_.size(), reports_.joined().size());
+    PHOENIX_ASSERT(acks_.phase() == codec::node_phase::stopping, "only a stopping node hands over",
+                   acks_.phase());
+    PHOENIX_ASSERT(wanted_.leq(acks_.joined()), "a node hands over only batches that it has",
+                   wanted_.size(), acks_.joined().size());
 }
 
 } // namespace phoenix::replication

@@ -24,9 +24,9 @@ class handover {
 public:
     /// `met` contains the nodes linked so far. `reports` must outlive this object. Precondition: no pending changes.
     /// Set `has_leftovers` if some changes have yet to be put into batches (shard/delta/uncovered_objects.hpp).
-    handover(const report_exchange& reports, std::set<std::uint64_t> met, net::monotonic_time now,
+    handover(const ack_exchange& acks, std::set<std::uint64_t> met, net::monotonic_time now,
              net::nanoseconds at_most, bool has_leftovers = false)
-        : reports_(reports), met_(std::move(met)), wanted_(reports.joined()), due_(net::later(now, at_most)),
+        : acks_(acks), met_(std::move(met)), wanted_(acks.joined()), due_(net::later(now, at_most)),
           has_leftovers_(has_leftovers) {}
 
     [[nodiscard]] bool has_leftovers() const noexcept { return has_leftovers_; }
@@ -55,7 +55,7 @@ private:
     void add_holdings(const peer_link& link, crdt::version_vector& to) const;
     void check() const noexcept;
 
-    const report_exchange& reports_;
+    const ack_exchange& acks_;
     /// Nodes that were linked before the handover began, except those in `ended_`.
     std::set<std::uint64_t> met_;
     /// Nodes that were stopping and went down after this handover began, and the batches that they had.

@@ -13,15 +13,15 @@ void life_cycle_options::validate() const {
     expect(handover_max >= net::nanoseconds(0), "handover_max", "no less than zero");
 }
 
-life_cycle::life_cycle(report_exchange& reports, const life_cycle_options& how)
-    : reports_(reports), options_(how) {
+life_cycle::life_cycle(ack_exchange& acks, const life_cycle_options& options)
+    : acks_(acks), options_(options) {
     options_.validate();
-    reports_.set_phase(node_phase::loading);
+    acks_.set_phase(node_phase::loading);
 }
 
 void life_cycle::begin(net::monotonic_time now) {
     if (phase() == node_phase::loading) {
-        loading_.emplace(reports_, options_.loading, now);
+        loading_.emplace(acks_, options_.loading, now);
     }
     check();
 }
@@ -32,7 +32,7 @@ void life_cycle::load_again(net::monotonic_time now) {
 }
 
 void life_cycle::suspend() {
-    reports_.set_phase(node_phase::loading);
+    acks_.set_phase(node_phase::loading);
     loading_.reset();
     check();
 }
@@ -45,8 +45,8 @@ void life_cycle::check() const noexcept {
 }
 
 void life_cycle::link_down(link_id link) {
-    const auto found = reports_.links().find(link);
-    if (found == reports_.links().end()) {
+    const auto found = acks_.links().find(link);
+    if (found == acks_.links().end()) {
         return;
     }
     if (loading_) {
@@ -75,7 +75,7 @@ void life_cycle::open() {
     if (!PHOENIX_PLANTED(violates_phase_order)) {
         loading_.reset();
     }
-    reports_.set_phase(node_phase::open);
+    acks_.set_phase(node_phase::open);
 }
 
 void life_cycle::stop(net::monotonic_time now, bool has_leftovers) {
@@ -83,8 +83,8 @@ void life_cycle::stop(net::monotonic_time now, bool has_leftovers) {
         return;
     }
     loading_.reset();
-    reports_.set_phase(node_phase::stopping);
-    handover_.emplace(reports_, met_, now, options_.handover_max, has_leftovers);
+    acks_.set_phase(node_phase::stopping);
+    handover_.emplace(acks_, met_, now, options_.handover_max, has_leftovers);
     check();
 }
 

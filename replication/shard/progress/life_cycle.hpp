@@ -25,7 +25,7 @@ namespace phoenix::replication {
 class life_cycle {
 public:
     /// `reports` must outlive this object.
-    life_cycle(report_exchange& reports, const life_cycle_options& how);
+    life_cycle(ack_exchange& acks, const life_cycle_options& options);
 
     void begin(net::monotonic_time now);
 
@@ -53,7 +53,7 @@ public:
 
     void leftovers_published();
 
-    [[nodiscard]] codec::node_phase phase() const noexcept { return reports_.phase(); }
+    [[nodiscard]] codec::node_phase phase() const noexcept { return acks_.phase(); }
 
     /// Calls stall_watch::record_progress() if the node is loading.
     void record_progress(std::uint64_t node) noexcept {
@@ -81,7 +81,7 @@ private:
     void open();
     void check() const noexcept;
 
-    report_exchange& reports_;
+    ack_exchange& acks_;
     life_cycle_options options_;
     std::set<std::uint64_t> met_;
     std::optional<loading> loading_;

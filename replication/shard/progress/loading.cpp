@@ -25,7 +25,7 @@ void loading_options::validate() const {
 }
 
 bool loading::is_beside_open() const noexcept {
-    return std::ranges::any_of(reports_.links(), [](const auto& each) {
+    return std::ranges::any_of(acks_.links(), [](const auto& each) {
         return each.second.has_reported && each.second.phase == codec::node_phase::open;
     });
 }
@@ -43,19 +43,19 @@ void loading::link_down(const peer_link& gone) {
 }
 
 bool loading::is_promise_kept() const {
-    if (promised_.leq(reports_.joined())) {
+    if (promised_.leq(acks_.joined())) {
         return true;
     }
-    crdt::version_vector within_reach = reports_.joined();
-    for (const auto& [id, link] : reports_.links()) {
+    crdt::version_vector within_reach = acks_.joined();
+    for (const auto& [id, link] : acks_.links()) {
         within_reach.merge(link.has);
     }
     return promised_.leq(within_reach);
 }
 
 void loading::ask() {
-    reports_.ask_all();
-    asked_among_ = reports_.link_changes();
+    acks_.ask_all();
+    asked_among_ = acks_.link_changes();
     wanted_.reset();
 }
 
@@ -66,7 +66,7 @@ void loading::update_links(net::monotonic_time now, const named_peers& named) {
         began_ = now;
         waited_ = false;
     }
-    if (asked_among_ != reports_.link_changes()) {
+    if (asked_among_ != acks_.link_changes()) {
         ask();
     }
     if (!waited_ && links_due(named) <= now) {
@@ -95,7 +95,7 @@ bool loading::is_done(net::monotonic_time now, const named_peers& named, bool ne
     if (is_blocked_) {
         return false;
     }
-    const bool is_linked = !reports_.links().empty() && std::ranges::all_of(named, &named_peer::is_linked);
+    const bool is_linked = !acks_.links().empty() && std::ranges::all_of(named, &named_peer::is_linked);
     if ((!is_linked || is_interrupted_ || must_wait) && !waited_) {
         next_ = std::min(next_, links_due(named));
         return false;
@@ -106,25 +106,25 @@ bool loading::is_done(net::monotonic_time now, const named_peers& named, bool ne
     const auto owes_answer = [this](const auto& each) {
         return !each.second.has_answered() && !stalls_.is_stalled(each.second.peer.node);
     };
-    if (std::ranges::any_of(reports_.links(), owes_answer)) {
+    if (std::ranges::any_of(acks_.links(), owes_answer)) {
         return false;
     }
     if (!wanted_) {
         wanted_.emplace();
-        for (const auto& [id, link] : reports_.links()) {
+        for (const auto& [id, link] : acks_.links()) {
             if (!stalls_.is_stalled(link.peer.node)) {
                 wanted_->merge(link.has);
             }
         }
     }
-    return wanted_->leq(reports_.joined());
+    return wanted_->leq(acks_.joined());
 }
 
 void loading::check() const noexcept {
     PHOENIX_ASSERT(!waited_ || !is_interrupted_,
                    "the wait for links is over, so no broken link interrupts it", waited_, is_interrupted_);
-    PHOENIX_ASSERT(asked_among_ == reports_.link_changes(), "all linked peers were asked",
-                   asked_among_.value_or(0), reports_.link_changes());
+    PHOENIX_ASSERT(asked_among_ == acks_.link_changes(), "all linked peers were asked",
+                   asked_among_.value_or(0), acks_.link_changes());
 }
 
 } // namespace phoenix::replication

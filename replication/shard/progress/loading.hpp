@@ -29,8 +29,8 @@ namespace phoenix::replication {
 class loading {
 public:
     /// `reports` must outlive this object.
-    loading(report_exchange& reports, const loading_options& how, net::monotonic_time now) noexcept
-        : reports_(reports), options_(how), stalls_(reports, how, now), began_(now) {}
+    loading(ack_exchange& acks, const loading_options& options, net::monotonic_time now) noexcept
+        : acks_(acks), options_(options), stalls_(acks, options, now), began_(now) {}
 
     /// While `needs_open_peer` is true, loading ends only if a linked peer is open.
     [[nodiscard]] bool is_done(net::monotonic_time now, const named_peers& named,
@@ -57,13 +57,13 @@ private:
     void update_links(net::monotonic_time now, const named_peers& named);
     void check() const noexcept;
 
-    report_exchange& reports_;
+    ack_exchange& acks_;
     loading_options options_;
     stall_watch stalls_;
     /// When the wait for links began.
     net::monotonic_time began_;
     net::monotonic_time next_{};
-    /// The value of report_exchange::link_changes() when the linked peers were last asked what they have.
+    /// The value of ack_exchange::link_changes() when the linked peers were last asked what they have.
     std::optional<std::uint64_t> asked_among_;
     /// True if the wait for links has reached its time limit.
     bool waited_ = false;

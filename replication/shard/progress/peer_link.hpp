@@ -54,7 +54,7 @@ struct peer_link {
 
     // --- Reports to the peer.
 
-    vector_report own;
+    vector_ack own;
     relay others;
     /// True once the peer was told of every node that was known when its link came up.
     bool has_told_all = false;
@@ -69,8 +69,8 @@ struct peer_link {
     std::uint64_t neighbours_revision = 0;
     std::optional<codec::node_phase> reported_phase;
 
-    question_log questions;
-    /// The number of the last question that report_exchange::ask_all() asked on this link.
+    probe_log questions;
+    /// The number of the last question that ack_exchange::ask_all() asked on this link.
     std::uint64_t last_of_all = 0;
 
     /// True if the peer has answered that question, and has reported all nodes that it knows.

@@ -19,7 +19,7 @@ known_peer* peer_table::meet(const crdt::replica_id& replica) {
         known.has.assign({});
         known.neighbours.clear();
         known.joined_us = 0;
-        known.settled_us = 0;
+        known.stable_us = 0;
         changes_.note(replica);
     }
     return &known;
@@ -63,13 +63,13 @@ bool peer_table::raise_vector(const crdt::replica_id& replica, const crdt::repli
 }
 
 bool peer_table::raise_times(const crdt::replica_id& replica, std::uint64_t joined_us,
-                             std::uint64_t settled_us) {
+                             std::uint64_t stable_us) {
     known_peer* const known = meet(replica);
-    if (known == nullptr || (joined_us <= known->joined_us && settled_us <= known->settled_us)) {
+    if (known == nullptr || (joined_us <= known->joined_us && stable_us <= known->stable_us)) {
         return false;
     }
     known->joined_us = std::max(known->joined_us, joined_us);
-    known->settled_us = std::max(known->settled_us, settled_us);
+    known->stable_us = std::max(known->stable_us, stable_us);
     changes_.note(replica);
     return true;
 }
@@ -77,7 +77,7 @@ bool peer_table::raise_times(const crdt::replica_id& replica, std::uint64_t join
 void peer_table::forget_times_after(std::uint64_t time_us) noexcept {
     for (auto& [node, known] : peers_) {
         known.joined_us = known.joined_us > time_us ? 0 : known.joined_us;
-        known.settled_us = known.settled_us > time_us ? 0 : known.settled_us;
+        known.stable_us = known.stable_us > time_us ? 0 : known.stable_us;
     }
 }
 

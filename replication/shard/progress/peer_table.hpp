@@ -29,7 +29,7 @@ struct known_peer {
     /// The local node has joined everything that this peer had at this cluster time, in microseconds since 1970.
     std::uint64_t joined_us = 0;
     /// This peer has joined everything that any member had at this cluster time.
-    std::uint64_t settled_us = 0;
+    std::uint64_t stable_us = 0;
     /// The last time that another peer relayed news about this peer; empty if there was no news since retire().
     std::optional<net::monotonic_time> relayed;
     /// True after peer_table::retire(), until there is news of the node or it can be reached again.
@@ -64,10 +64,10 @@ public:
     /// Like the overload above, for the batches of `origin` up to `number`.
     bool raise_vector(const crdt::replica_id& replica, const crdt::replica_id& origin, std::uint64_t number);
 
-    /// Raises known_peer::joined_us and known_peer::settled_us. Returns true if one of them increased.
-    bool raise_times(const crdt::replica_id& replica, std::uint64_t joined_us, std::uint64_t settled_us);
+    /// Raises known_peer::joined_us and known_peer::stable_us. Returns true if one of them increased.
+    bool raise_times(const crdt::replica_id& replica, std::uint64_t joined_us, std::uint64_t stable_us);
 
-    /// Resets each known_peer::joined_us and known_peer::settled_us that is later than `time_us`.
+    /// Resets each known_peer::joined_us and known_peer::stable_us that is later than `time_us`.
     void forget_times_after(std::uint64_t time_us) noexcept;
 
     void set_relayed(const crdt::replica_id& replica, net::monotonic_time now);

@@ -17,7 +17,7 @@
 
 namespace phoenix::replication {
 
-class question_log {
+class probe_log {
 public:
     /// Adds a question to the next report, and returns its number.
     std::uint64_t ask() noexcept { return ++last_; }
@@ -33,7 +33,7 @@ public:
     [[nodiscard]] bool has_unsent() const noexcept { return sent_ != last_; }
 
     /// Returns the question to send with a report; 0 if there is none.
-    [[nodiscard]] std::uint64_t take_question() noexcept {
+    [[nodiscard]] std::uint64_t take_probe() noexcept {
         return std::exchange(sent_, last_) != last_ ? last_ : 0;
     }
 
@@ -55,7 +55,7 @@ public:
     }
 
     /// Records a question of the peer; 0 for none.
-    void receive_question(std::uint64_t question) noexcept {
+    void receive_probe(std::uint64_t question) noexcept {
         unanswered_ = question != 0 ? question : unanswered_;
     }
 

@@ -9,8 +9,8 @@
 
 namespace phoenix::replication {
 
-void relay::add_rows(net::monotonic_time now, question_log& questions,
-                     std::vector<codec::peer_report>& rows) {
+void relay::add_rows(net::monotonic_time now, probe_log& questions,
+                     std::vector<codec::peer_ack>& rows) {
     const auto add_changed = [&](const crdt::replica_id& changed) {
         // Skip a node if no row about it was sent yet, and a later page will contain its row anyway.
         const bool has_page = next_ && changed.node >= *next_ && !sent_.contains(changed.node);
@@ -22,7 +22,7 @@ void relay::add_rows(net::monotonic_time now, question_log& questions,
         restart();
     }
     changes_seen_ = peers_.changes().count();
-    if (!next_ || !questions.is_answered(page_question_)) {
+    if (!next_ || !questions.is_answered(page_probe_)) {
         return;
     }
     std::size_t used = 0;
@@ -42,10 +42,10 @@ void relay::add_rows(net::monotonic_time now, question_log& questions,
         return;
     }
     next_ = is_pass_over ? 0 : next->first;
-    page_question_ = questions.ask();
+    page_probe_ = questions.ask();
 }
 
-void relay::add_row(net::monotonic_time now, const known_peer& known, std::vector<codec::peer_report>& rows) {
+void relay::add_row(net::monotonic_time now, const known_peer& known, std::vector<codec::peer_ack>& rows) {
     const std::uint64_t node = known.replica.node;
     const known_peer* const peer = peers_.find(to_);
     if (known.replica == to_ || (peer != nullptr && peer->is_neighbour(node))) {
@@ -53,7 +53,7 @@ void relay::add_row(net::monotonic_time now, const known_peer& known, std::vecto
     }
     sent_state& sent = sent_[node];
     const bool has_times = sent.incarnation == known.replica.incarnation &&
-                           sent.joined_us >= known.joined_us && sent.settled_us >= known.settled_us;
+                           sent.joined_us >= known.joined_us && sent.stable_us >= known.stable_us;
     if (has_times && (known.is_retired || sent.revision == known.has.revision())) {
         return;
     }
@@ -62,10 +62,10 @@ void relay::add_row(net::monotonic_time now, const known_peer& known, std::vecto
     if (has_times && !has_vector) {
         return;
     }
-    codec::peer_report row;
+    codec::peer_ack row;
     row.about = to_wire(known.replica);
     row.joined_us = known.joined_us;
-    row.settled_us = known.settled_us;
+    row.stable_us = known.stable_us;
     if (has_vector) {
         known.has.visit_changes(sent.revision, [&](const crdt::replica_id& origin, std::uint64_t number) {
             row.has.push_back({to_wire(origin), number});
@@ -74,7 +74,7 @@ void relay::add_row(net::monotonic_time now, const known_peer& known, std::vecto
     }
     sent.incarnation = known.replica.incarnation;
     sent.joined_us = known.joined_us;
-    sent.settled_us = known.settled_us;
+    sent.stable_us = known.stable_us;
     rows.push_back(std::move(row));
 }
 
@@ -87,19 +87,19 @@ bool relay::is_up_to_date(const known_peer& known) {
     return sent.revision == known.has.revision();
 }
 
-void relay::received(const known_peer& known, std::uint64_t joined_us, std::uint64_t settled_us,
+void relay::received(const known_peer& known, std::uint64_t joined_us, std::uint64_t stable_us,
                      bool was_up_to_date) {
     sent_state& sent = sent_[known.replica.node];
     if (was_up_to_date) {
         sent.revision = known.has.revision();
     }
     sent.joined_us = std::max(sent.joined_us, joined_us);
-    sent.settled_us = std::max(sent.settled_us, settled_us);
+    sent.stable_us = std::max(sent.stable_us, stable_us);
 }
 
 void relay::forget_times() noexcept {
     for (auto& [node, sent] : sent_) {
-        sent.joined_us = sent.settled_us = 0;
+        sent.joined_us = sent.stable_us = 0;
     }
 }
 

@@ -20,7 +20,7 @@
 namespace phoenix::replication {
 
 /// Returns the approximate size of a row, not counting its vector. The unit is the size of one vector entry.
-[[nodiscard]] inline std::size_t fixed_size(const codec::peer_report& row) noexcept {
+[[nodiscard]] inline std::size_t fixed_size(const codec::peer_ack& row) noexcept {
     return 2 + row.neighbours.size();
 }
 
@@ -32,7 +32,7 @@ public:
 
     /// Adds the rows of the next report to `rows`. If another page follows, also asks the peer a question
     /// (probe_log.hpp). The answer shows that the current page has arrived.
-    void add_rows(net::monotonic_time now, question_log& questions, std::vector<codec::peer_report>& rows);
+    void add_rows(net::monotonic_time now, probe_log& questions, std::vector<codec::peer_ack>& rows);
 
     /// True if another page follows.
     [[nodiscard]] bool has_more() const noexcept { return next_.has_value(); }
@@ -52,7 +52,7 @@ public:
     [[nodiscard]] bool is_up_to_date(const known_peer& known);
 
     /// Records a row that the peer has sent, so that it is not sent back.
-    void received(const known_peer& known, std::uint64_t joined_us, std::uint64_t settled_us,
+    void received(const known_peer& known, std::uint64_t joined_us, std::uint64_t stable_us,
                   bool was_up_to_date);
 
     /// Forgets which times the peer has, so that earlier times are relayed too.
@@ -64,10 +64,10 @@ private:
         /// The peer has this revision of the node's vector; 0 if none was sent.
         std::uint64_t revision = 0;
         std::uint64_t joined_us = 0;
-        std::uint64_t settled_us = 0;
+        std::uint64_t stable_us = 0;
     };
 
-    void add_row(net::monotonic_time now, const known_peer& known, std::vector<codec::peer_report>& rows);
+    void add_row(net::monotonic_time now, const known_peer& known, std::vector<codec::peer_ack>& rows);
 
     crdt::replica_id to_;
     const peer_table& peers_;
@@ -80,7 +80,7 @@ private:
     bool is_to_repeat_ = false;
     bool has_sent_all_ = false;
     /// The question whose answer shows that the previous page has arrived.
-    std::uint64_t page_question_ = 0;
+    std::uint64_t page_probe_ = 0;
 };
 
 } // namespace phoenix::replication

@@ -23,11 +23,11 @@ constexpr net::nanoseconds stall_check_interval = std::chrono::milliseconds(500)
 
 bool stall_watch::update(net::monotonic_time now) {
     const auto passed = std::min<net::nanoseconds>(now - std::exchange(updated_, now), stall_check_interval);
-    std::erase_if(links_, [this](const auto& each) { return !reports_.links().contains(each.first); });
+    std::erase_if(links_, [this](const auto& each) { return !acks_.links().contains(each.first); });
     // Two processes can have the same node id. The node is idle if either of them is.
     std::map<std::uint64_t, const peer_link*> idle_links;
     bool has_open_source = false;
-    for (const auto& [id, link] : reports_.links()) {
+    for (const auto& [id, link] : acks_.links()) {
         link_progress& progress = links_[id];
         if (!advance(link, progress)) {
             idle_links[link.peer.node] = &link;
@@ -35,7 +35,7 @@ bool stall_watch::update(net::monotonic_time now) {
         has_open_source =
             has_open_source || (progress.has_delivered && link.phase == codec::node_phase::open);
     }
-    for (const auto& [id, link] : reports_.links()) {
+    for (const auto& [id, link] : acks_.links()) {
         if (!idle_links.contains(link.peer.node)) {
             idle_.erase(link.peer.node);
         }
@@ -69,7 +69,7 @@ std::uint64_t stall_watch::count_missing(const crdt::version_vector& batches) co
     constexpr std::uint64_t gap_max = std::uint64_t{1} << 40;
     std::uint64_t missing = 0;
     for (const auto& [origin, number] : batches) {
-        missing += std::min(number - std::min(number, reports_.joined().at(origin)), gap_max);
+        missing += std::min(number - std::min(number, acks_.joined().at(origin)), gap_max);
     }
     return missing;
 }

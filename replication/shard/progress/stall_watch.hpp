@@ -25,9 +25,9 @@ using stalled_peers = std::map<std::uint64_t, std::string_view>;
 class stall_watch {
 public:
     /// `reports` must outlive this object.
-    stall_watch(const report_exchange& reports, const loading_options& options,
+    stall_watch(const ack_exchange& acks, const loading_options& options,
                 net::monotonic_time now) noexcept
-        : reports_(reports), options_(options), updated_(now) {}
+        : acks_(acks), options_(options), updated_(now) {}
 
     /// Returns true if stalled() has changed.
     bool update(net::monotonic_time now);
@@ -57,7 +57,7 @@ private:
     [[nodiscard]] bool advance(const peer_link& link, link_progress& progress) const;
     [[nodiscard]] std::uint64_t count_missing(const crdt::version_vector& batches) const noexcept;
 
-    const report_exchange& reports_;
+    const ack_exchange& acks_;
     loading_options options_;
     net::monotonic_time updated_;
     std::map<link_id, link_progress> links_;

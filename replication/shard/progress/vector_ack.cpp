@@ -6,7 +6,7 @@
 
 namespace phoenix::replication {
 
-std::vector<codec::vector_entry> vector_report::take_unreported(const tracked_vector& joined) {
+std::vector<codec::vector_entry> vector_ack::take_unreported(const tracked_vector& joined) {
     std::vector<codec::vector_entry> unreported;
     joined.visit_changes(sent_revision_, [&](const crdt::replica_id& origin, std::uint64_t number) {
         if (number > sent_.at(origin)) {
@@ -18,7 +18,7 @@ std::vector<codec::vector_entry> vector_report::take_unreported(const tracked_ve
     return unreported;
 }
 
-void vector_report::add_page(const tracked_vector& joined, std::vector<codec::vector_entry>& unreported) {
+void vector_ack::add_page(const tracked_vector& joined, std::vector<codec::vector_entry>& unreported) {
     const auto first_repeated = static_cast<std::ptrdiff_t>(unreported.size());
     std::size_t room = page_entries;
     crdt::replica_id last;

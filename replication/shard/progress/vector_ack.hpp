@@ -14,7 +14,7 @@ namespace phoenix::replication {
 /// Number of vector entries after which a page of a report ends.
 inline constexpr std::size_t page_entries = 1024;
 
-class vector_report {
+class vector_ack {
 public:
     /// Returns the entries that were not sent yet, sorted, and records them as sent.
     [[nodiscard]] std::vector<codec::vector_entry> take_unreported(const tracked_vector& joined);

@@ -62,11 +62,11 @@ void watermarks::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
 void watermarks::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
     const auto message = codec::decode<codec::watermark>(frame.payload(), frames_);
     link_state& from = links_.at(link);
-    reports_.guard().check_vector(reports_.links().at(link).peer, message.has, from.partial);
+    acks_.guard().check_vector(acks_.links().at(link).peer, message.has, from.partial);
     from.partial.merge(from_wire(message.has));
     if (!message.has_more) {
-        if (!from.partial.leq(reports_.links().at(link).has)) {
-            from.question = reports_.ask(link);
+        if (!from.partial.leq(acks_.links().at(link).has)) {
+            from.question = acks_.ask(link);
         }
         add_to(from.theirs, std::exchange(from.partial, {}));
     }
@@ -75,7 +75,7 @@ void watermarks::receive(net::monotonic_time /*now*/, link_id link, const codec:
 }
 
 void watermarks::raise(crdt::version_vector mark) {
-    PHOENIX_ASSERT(mark.leq(reports_.joined()), "a node has the batches of its watermarks", mark.size());
+    PHOENIX_ASSERT(mark.leq(acks_.joined()), "a node has the batches of its watermarks", mark.size());
     add_to(own_, std::move(mark));
     ++revision_;
     is_unsettled_ = true;
@@ -90,7 +90,7 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
         // Adopt the peer's watermarks once their batches are joined. If this node got its state from the peer, it also
         // lacks the removal records that the peer has forgotten.
         std::erase_if(link.theirs, [this](const crdt::version_vector& mark) {
-            const bool is_joined = mark.leq(reports_.joined());
+            const bool is_joined = mark.leq(acks_.joined());
             if (is_joined) {
                 raise(mark);
             }
@@ -99,7 +99,7 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
     }
     bool is_unsettled = false;
     for (auto& [id, link] : links_) {
-        is_unsettled = serve(reports_.link(id), link, out) || is_unsettled;
+        is_unsettled = serve(acks_.link(id), link, out) || is_unsettled;
     }
     is_unsettled_ = is_unsettled;
 }
@@ -107,7 +107,7 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
 bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) {
     if (!link.is_backed_by(peer) && peer.questions.is_answered(link.question)) {
         out.fail(peer.id,
-                 "node " + to_text(peer.peer) +
+                 "node " + to_string(peer.peer) +
                      " sent a watermark: expected batches that it has reported, found further ones",
                  true);
         return false;
@@ -129,7 +129,7 @@ bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) 
     if (!link.has_told_stale && is_stale_for(link)) {
         link.has_told_stale = true;
         out.send(peer.id, codec::encode(codec::watermark{.is_stale = true}, frames_));
-        if (!reports_.is_complete(peer)) {
+        if (!acks_.is_complete(peer)) {
             out.log(net::log_level::warning, "reload_waiting",
                     "this node must load again, but node " + std::to_string(peer.peer.node) +
                         " has skipped some objects: waiting for a peer with all data",
@@ -149,7 +149,7 @@ bool watermarks::covers(const crdt::replica_id& origin, std::uint64_t number) co
 
 bool watermarks::is_stale_for(const link_state& link) const {
     return std::ranges::any_of(link.theirs, [this](const crdt::version_vector& mark) {
-        return sources_.is_stale_for(mark, reports_.joined()) && !PHOENIX_PLANTED(stale_node_feeds_others);
+        return sources_.is_stale_for(mark, acks_.joined()) && !PHOENIX_PLANTED(stale_node_feeds_others);
     });
 }
 
@@ -169,24 +169,24 @@ std::optional<std::vector<crdt::replica_id>>
 watermarks::writers_to_hand_over(std::optional<link_id> link) const {
     for (const auto& [id, each] : links_) {
         if (link.value_or(id) == id && is_stale_for(each)) {
-            return sources_.writers_beyond(reports_.links().at(id).has, reports_.joined());
+            return sources_.writers_beyond(acks_.links().at(id).has, acks_.joined());
         }
     }
     return std::nullopt;
 }
 
 bool watermarks::probe_staleness() {
-    bool is_known = !reports_.links().empty();
-    for (const auto& [id, peer] : reports_.links()) {
+    bool is_known = !acks_.links().empty();
+    for (const auto& [id, peer] : acks_.links()) {
         // A peer sends its watermarks before it answers a report. Each of them consists of batches that the peer has.
-        const bool has_no_news = peer.has_reported && !peer.has_more && peer.has.leq(reports_.joined());
+        const bool has_no_news = peer.has_reported && !peer.has_more && peer.has.leq(acks_.joined());
         if (peer.questions.has_answer() || has_no_news) {
             continue;
         }
         is_known = false;
         if (!peer.questions.has_asked()) {
-            reports_.link(id).questions.ask();
-            reports_.schedule({}, peer.peer);
+            acks_.link(id).questions.ask();
+            acks_.schedule({}, peer.peer);
         }
     }
     return is_known;
@@ -194,7 +194,7 @@ bool watermarks::probe_staleness() {
 
 bool watermarks::can_catch_up_with(const crdt::version_vector& mark) const {
     return std::ranges::any_of(links_, [&](const auto& each) {
-        return mark.leq(reports_.links().at(each.first).has) && !is_stale_for(each.second);
+        return mark.leq(acks_.links().at(each.first).has) && !is_stale_for(each.second);
     });
 }
 
@@ -203,9 +203,9 @@ const peer_link* watermarks::find_source() const {
         return nullptr;
     }
     for (const auto& [id, link] : links_) {
-        const peer_link& peer = reports_.links().at(id);
+        const peer_link& peer = acks_.links().at(id);
         if (!accepts_transfer(id) && link.is_backed_by(peer) && peer.phase == codec::node_phase::open &&
-            reports_.is_complete(peer) &&
+            acks_.is_complete(peer) &&
             !std::ranges::all_of(link.theirs, [this](const auto& mark) { return can_catch_up_with(mark); })) {
             return &peer;
         }

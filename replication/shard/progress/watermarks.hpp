@@ -37,8 +37,8 @@ namespace phoenix::replication {
 class watermarks final : public protocol {
 public:
     /// All arguments must outlive the protocol. `frames` holds limits that all members accept.
-    watermarks(report_exchange& reports, const state_sources& sources, const codec::limits& frames) noexcept
-        : reports_(reports), sources_(sources), frames_(frames) {}
+    watermarks(ack_exchange& acks, const state_sources& sources, const codec::limits& frames) noexcept
+        : acks_(acks), sources_(sources), frames_(frames) {}
 
     [[nodiscard]] std::string_view name() const noexcept override { return "forgetting"; }
 
@@ -101,7 +101,7 @@ private:
     /// Returns true if the link must be served again when a version vector changes.
     bool serve(peer_link& peer, link_state& link, protocol_output& out);
 
-    report_exchange& reports_;
+    ack_exchange& acks_;
     const state_sources& sources_;
     const codec::limits& frames_;
     /// This node's watermarks. None covers another, and this node has joined all their batches.

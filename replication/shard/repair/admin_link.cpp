@@ -13,50 +13,50 @@
 
 namespace phoenix::replication {
 
-visitor_link::visitor_link(const repair_context& with, state_budget& states, link_id id, const link_peer& to,
+admin_link::admin_link(const repair_context& context, state_budget& states, link_id id, const link_peer& to,
                            std::shared_ptr<state_index> partial)
-    : with_(with), states_(states), partial_(std::move(partial)),
-      index_(partial_ != nullptr ? *partial_ : with.index), id_(id),
-      bounds_(lowered(with.frames, to.abilities)), answers_(index_), server_(with.objects, index_) {}
+    : context_(context), states_(states), partial_(std::move(partial)),
+      index_(partial_ != nullptr ? *partial_ : context.index), id_(id),
+      bounds_(lowered(context.frames, to.capabilities)), answers_(index_), server_(context.objects, index_) {}
 
-void visitor_link::receive(const codec::received_frame& frame) {
-    if (question_ || answers_.is_busy()) {
+void admin_link::receive(const codec::received_frame& frame) {
+    if (probe_ || answers_.is_busy()) {
         throw_error(errc::protocol_violation,
                     "expected a visitor to wait for an answer before the next question");
     }
-    question_ = frame.share();
+    probe_ = frame.share();
     if (frame.kind() == codec::frame_kind::state_digest) {
-        changes_ = with_.objects.changes();
+        changes_ = context_.objects.changes();
         scope_.reset();
     }
 }
 
-net::monotonic_time visitor_link::serve(net::monotonic_time now, protocol_output& out) {
+net::monotonic_time admin_link::serve(net::monotonic_time now, protocol_output& out) {
     // The objects of a type that has left the index would look removed, and a client would erase its copies.
-    if ((question_ || answers_.is_busy()) && scope_ && *scope_ != index_.summary().scope) {
+    if ((probe_ || answers_.is_busy()) && scope_ && *scope_ != index_.summary().scope) {
         throw_error(
             errc::unavailable,
             "expected the members to keep their types during a comparison, found a change: connect again");
     }
-    if (auto question = std::exchange(question_, std::nullopt)) {
+    if (auto question = std::exchange(probe_, std::nullopt)) {
         switch (question->kind()) {
         case codec::frame_kind::state_digest:
             out.send(id_, digest());
             scope_ = index_.summary().scope;
             break;
         case codec::frame_kind::merkle_request:
-            answers_.begin(codec::decode<codec::merkle_request>(question->payload(), with_.frames));
+            answers_.begin(codec::decode<codec::merkle_request>(question->payload(), context_.frames));
             break;
         case codec::frame_kind::object_request:
             if (!send_objects(*question, out)) {
-                question_ = std::move(question);
+                probe_ = std::move(question);
                 return net::later(now, std::chrono::milliseconds(50));
             }
             objects_sent_ = now;
             break;
         default:
             throw_error(errc::protocol_violation, "expected only questions from a visitor, found " +
-                                                      std::string(codec::to_text(question->kind())));
+                                                      std::string(codec::to_string(question->kind())));
         }
     }
     if (server_.kept_state() != nullptr) {
@@ -68,12 +68,12 @@ net::monotonic_time visitor_link::serve(net::monotonic_time now, protocol_output
     return answers_.is_busy() ? now : net::no_deadline;
 }
 
-bool visitor_link::send_objects(const codec::frame& question, protocol_output& out) {
+bool admin_link::send_objects(const codec::frame& question, protocol_output& out) {
     if (states_.is_queued(id_) && states_.next() != id_) {
         return false;
     }
     codec::frame answer =
-        server_.answer(codec::decode<codec::object_request>(question.payload(), with_.frames), bounds_,
+        server_.answer(codec::decode<codec::object_request>(question.payload(), context_.frames), bounds_,
                        std::numeric_limits<std::uint64_t>::max());
     if (const auto state = server_.kept_state();
         state != nullptr && !states_.admit(id_, state, state->size())) {
@@ -85,10 +85,10 @@ bool visitor_link::send_objects(const codec::frame& question, protocol_output& o
     return true;
 }
 
-codec::frame visitor_link::digest() const {
+codec::frame admin_link::digest() const {
     const state_index::totals all = index_.summary();
-    codec::state_digest made{with_.objects.wall_time(), all.scope, all.objects, all.root,
-                             to_wire(with_.others.joined())};
+    codec::state_digest made{context_.objects.wall_time(), all.scope, all.objects, all.root,
+                             to_wire(context_.others.joined())};
     const std::size_t room = std::min<std::size_t>(bounds_.vector_entries_max, bounds_.frame_bytes_max / 32);
     made.has.resize(std::min(made.has.size(), room));
     return codec::encode(made, bounds_);

@@ -21,10 +21,10 @@
 
 namespace phoenix::replication {
 
-class visitor_link {
+class admin_link {
 public:
     /// `with` and `states` must outlive the link. The answers come from `partial` if it is set, else from `with.index`.
-    visitor_link(const repair_context& with, state_budget& states, link_id id, const link_peer& to,
+    admin_link(const repair_context& context, state_budget& states, link_id id, const link_peer& to,
                  std::shared_ptr<state_index> partial);
 
     /// Keeps a question until serve(). Throws errc::protocol_violation if the previous one was not answered yet.
@@ -32,7 +32,7 @@ public:
 
     /// Hashes about `bytes` bytes, if a question needs that. Returns true once serve() may be called.
     [[nodiscard]] bool prepare(std::size_t bytes) {
-        return (!question_ && !answers_.is_busy()) || index_.update(bytes, changes_);
+        return (!probe_ && !answers_.is_busy()) || index_.update(bytes, changes_);
     }
 
     [[nodiscard]] bool has_partial_index() const noexcept { return partial_ != nullptr; }
@@ -45,14 +45,14 @@ private:
     /// Returns false if the answer must wait for memory.
     [[nodiscard]] bool send_objects(const codec::frame& question, protocol_output& out);
 
-    const repair_context& with_;
+    const repair_context& context_;
     state_budget& states_;
     std::shared_ptr<state_index> partial_;
     state_index& index_;
     link_id id_;
     /// The limits of the visitor.
     codec::limits bounds_;
-    std::optional<codec::frame> question_;
+    std::optional<codec::frame> probe_;
     difference_server answers_;
     object_server server_;
     net::monotonic_time objects_sent_{};

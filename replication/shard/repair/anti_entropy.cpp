@@ -29,12 +29,12 @@ constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
 
 } // namespace
 
-anti_entropy::anti_entropy(object_store& objects, const membership& others, const repair_options& how,
+anti_entropy::anti_entropy(object_store& objects, const membership& others, const repair_options& options,
                            const codec::limits& frames, std::span<const std::byte> key,
-                           std::size_t visitor_bytes_max)
-    : objects_(objects), others_(others), options_(how), frames_(frames), index_(objects, key, how.method),
+                           std::size_t admin_bytes_max)
+    : objects_(objects), others_(others), options_(options), frames_(frames), index_(objects, key, options.method),
       context_{objects, index_, others, options_, frames_}, key_(key.begin(), key.end()),
-      visitor_states_(visitor_bytes_max) {
+      admin_states_(admin_bytes_max) {
     options_.validate();
 }
 
@@ -46,8 +46,8 @@ std::span<const codec::frame_kind> anti_entropy::kinds() const noexcept {
 }
 
 void anti_entropy::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
-    if (peer.is_visitor()) {
-        visitors_.try_emplace(link, context_, visitor_states_, link, peer,
+    if (peer.is_admin_client()) {
+        admin_links_.try_emplace(link, context_, admin_states_, link, peer,
                               peer.is_client() ? partial_index_for(peer) : nullptr);
         return;
     }
@@ -63,7 +63,7 @@ std::shared_ptr<state_index> anti_entropy::partial_index_for(const link_peer& pe
     constexpr std::size_t partial_indexes_max = 8;
     std::vector<std::uint64_t> types;
     for (const auto& type : objects_.types().all()) {
-        if (std::ranges::binary_search(peer.abilities.types, type->id())) {
+        if (std::ranges::binary_search(peer.capabilities.types, type->id())) {
             types.push_back(type->id());
         }
     }
@@ -80,8 +80,8 @@ std::shared_ptr<state_index> anti_entropy::partial_index_for(const link_peer& pe
 }
 
 void anti_entropy::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
-    visitors_.erase(link);
-    visitor_states_.dequeue(link);
+    admin_links_.erase(link);
+    admin_states_.dequeue(link);
     const auto gone = links_.find(link);
     if (gone != links_.end()) {
         repaired_before_ += gone->second.repaired();
@@ -91,7 +91,7 @@ void anti_entropy::link_down(net::monotonic_time /*now*/, link_id link) noexcept
 
 void anti_entropy::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
     has_news_ = true;
-    if (const auto visitor = visitors_.find(link); visitor != visitors_.end()) {
+    if (const auto visitor = admin_links_.find(link); visitor != admin_links_.end()) {
         return visitor->second.receive(frame);
     }
     const auto found = links_.find(link);
@@ -211,7 +211,7 @@ void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
 }
 
 bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
-    for (auto& [id, visitor] : visitors_) {
+    for (auto& [id, visitor] : admin_links_) {
         if (!visitor.has_partial_index() && !visitor.prepare(bytes_a_turn)) {
             return false;
         }
@@ -245,16 +245,16 @@ bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
     return !is_hashing_;
 }
 
-bool anti_entropy::is_corrupt(std::size_t place) {
-    if (!index_.is_known(place)) {
+bool anti_entropy::is_corrupt(std::size_t index) {
+    if (!index_.is_known(index)) {
         return false;
     }
-    const bool had_content = index_.state(place) != field_element();
-    if (!index_.is_corrupt(place)) {
+    const bool had_content = index_.state(index) != field_element();
+    if (!index_.is_corrupt(index)) {
         return false;
     }
     if (had_content) {
-        corrupt_.push_back(place);
+        corrupt_.push_back(index);
         has_news_ = true;
         request_tick();
     }
@@ -263,7 +263,7 @@ bool anti_entropy::is_corrupt(std::size_t place) {
 
 bool anti_entropy::check_memory() {
     constexpr std::size_t bytes_an_object = 256;
-    for (std::size_t bytes = 0; plan_.checks_memory && checked_ < objects_.places(); ++checked_) {
+    for (std::size_t bytes = 0; plan_.checks_memory && checked_ < objects_.indices(); ++checked_) {
         if (bytes >= bytes_a_turn) {
             return false;
         }
@@ -282,7 +282,7 @@ net::monotonic_time anti_entropy::scrub(net::monotonic_time now) {
         return scrub_due_;
     }
     scrubbed_ = objects_.table().find_present(scrubbed_);
-    if (scrubbed_ == no_place) {
+    if (scrubbed_ == no_index) {
         scrubbed_ = 0;
     } else {
         static_cast<void>(is_corrupt(scrubbed_++));
@@ -339,8 +339,8 @@ void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
     has_news_ = false;
     next_tick_ = net::no_deadline;
     wake_at(scrub(now));
-    for (const std::size_t place : std::exchange(corrupt_, {})) {
-        const stored_object* const object = objects_.table().find_at(place);
+    for (const std::size_t index : std::exchange(corrupt_, {})) {
+        const stored_object* const object = objects_.table().find_at(index);
         out.log(net::log_level::error, "object_corrupt",
                 "the memory of an object has changed by itself: '" +
                     std::string(object ? object->key() : "") +
@@ -352,8 +352,8 @@ void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
     }
     begin_due_rounds(now);
     const bool has_hashed = hash(now, out);
-    for (const std::size_t place : index_.take_damaged_keys()) {
-        corrupt_.push_back(place);
+    for (const std::size_t index : index_.take_damaged_keys()) {
+        corrupt_.push_back(index);
         wake_at(now);
     }
     if (!has_hashed) {
@@ -399,7 +399,7 @@ void anti_entropy::serve_links(net::monotonic_time now, protocol_output& out) {
     }
     // Members do not wait for the partial index of a client, which may take seconds to build.
     bool has_hashed = false;
-    for (auto& each : visitors_) {
+    for (auto& each : admin_links_) {
         if (!each.second.has_partial_index() || (!has_hashed && each.second.prepare(bytes_a_turn))) {
             serve(each);
         } else {
@@ -410,8 +410,8 @@ void anti_entropy::serve_links(net::monotonic_time now, protocol_output& out) {
 }
 
 std::string anti_entropy::describe(field_element name) const {
-    const std::optional<std::size_t> place = index_.find(name);
-    return place ? " (key '" + std::string(objects_.at(*place).key()) + "')" : std::string();
+    const std::optional<std::size_t> index = index_.find(name);
+    return index ? " (key '" + std::string(objects_.at(*index).key()) + "')" : std::string();
 }
 
 std::uint64_t anti_entropy::repaired() const noexcept {

@@ -43,10 +43,10 @@ namespace phoenix::replication {
 class anti_entropy final : public protocol {
 public:
     /// `objects` and `others` must outlive the protocol. All nodes need the same `key`. Throws errc::invalid_options.
-    /// `visitor_bytes_max` is the state_budget of the objects that visitors and clients request.
-    anti_entropy(object_store& objects, const membership& others, const repair_options& how,
+    /// `admin_bytes_max` is the state_budget of the objects that visitors and clients request.
+    anti_entropy(object_store& objects, const membership& others, const repair_options& options,
                  const codec::limits& frames, std::span<const std::byte> key,
-                 std::size_t visitor_bytes_max = 0);
+                 std::size_t admin_bytes_max = 0);
 
     // --- protocol
     [[nodiscard]] std::string_view name() const noexcept override { return "repair"; }
@@ -61,7 +61,7 @@ public:
         return has_news_ ? net::monotonic_time() : next_tick_;
     }
 
-    [[nodiscard]] bool serves_visitors() const noexcept override { return true; }
+    [[nodiscard]] bool serves_admin_clients() const noexcept override { return true; }
 
     /// Starts a comparison with all peers as soon as this node has loaded its state, without waiting for the interval.
     /// Each node first checks the memory of all its objects. Even large, recently changed objects are compared.
@@ -73,7 +73,7 @@ public:
 
     /// Checks the memory of the object at this place (shard/store/object_table.hpp). If the object is damaged, logs an error,
     /// schedules a repair, and returns true. Objects that have changed since the last round cannot be checked.
-    [[nodiscard]] bool is_corrupt(std::size_t place);
+    [[nodiscard]] bool is_corrupt(std::size_t index);
 
     /// True while this node searches for differences, or waits for copies of objects.
     [[nodiscard]] bool is_busy() const noexcept {
@@ -138,11 +138,11 @@ private:
     state_index index_;
     repair_context context_;
     std::vector<std::byte> key_;
-    state_budget visitor_states_;
+    state_budget admin_states_;
     /// The indexes for clients that lack some types, by the ids that they cover. The clients' links own them.
     std::map<std::vector<std::uint64_t>, std::weak_ptr<state_index>> partial_indexes_;
     std::map<link_id, repair_link> links_;
-    std::map<link_id, visitor_link> visitors_;
+    std::map<link_id, admin_link> admin_links_;
     /// The id of the latest round, which is its cluster time in microseconds; 0 before the first round.
     std::uint64_t round_ = 0;
     /// The number of the last change before this round. Later changes may be missing from the digest.

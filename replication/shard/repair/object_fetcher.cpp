@@ -64,13 +64,13 @@ std::optional<codec::object_request> object_fetcher::ask(const codec::limits& bo
 std::vector<std::byte> object_fetcher::digest_of(const wanted_object& wanted) {
     // Small objects are requested whole, since their digests would not be much smaller.
     constexpr std::size_t bytes_min = 1024;
-    const std::optional<std::size_t> place = index_.find(field_element(wanted.name));
+    const std::optional<std::size_t> index = index_.find(field_element(wanted.name));
     crdt::byte_writer digest;
-    if (place && wanted.why != purpose::replace && index_.bytes(*place) >= bytes_min &&
-        !index_.is_corrupt(*place)) {
+    if (index && wanted.why != purpose::replace && index_.bytes(*index) >= bytes_min &&
+        !index_.is_corrupt(*index)) {
         // Each digest uses a new seed, so a hash collision cannot hide a difference for long.
         const std::uint64_t seed = wanted.name ^ (objects_.self().incarnation + requests_);
-        (void)objects_.at(*place).write_digest(seed, digest);
+        (void)objects_.at(*index).write_digest(seed, digest);
     }
     return digest.take();
 }

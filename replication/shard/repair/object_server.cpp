@@ -22,13 +22,13 @@ constexpr std::size_t bytes_a_copy = 24;
 } // namespace
 
 const stored_object* object_server::find(std::uint64_t name, std::uint64_t settled) {
-    const std::optional<std::size_t> place = index_.find(field_element(name));
-    if (!place) {
+    const std::optional<std::size_t> index = index_.find(field_element(name));
+    if (!index) {
         return nullptr;
     }
-    const stored_object& object = objects_.at(*place);
+    const stored_object& object = objects_.at(*index);
     const bool is_usable = object.changed() <= settled && objects_.is_current_everywhere(object.type()) &&
-                           !index_.is_corrupt(*place);
+                           !index_.is_corrupt(*index);
     return is_usable ? &object : nullptr;
 }
 

@@ -26,16 +26,16 @@ constexpr unsigned part_bits_max = 10;
 constexpr std::size_t recorded_max = 4096;
 
 [[nodiscard]] codec::limits limits_of(const codec::limits& own, const link_peer& to) noexcept {
-    codec::limits bounds = lowered(own, to.abilities);
+    codec::limits bounds = lowered(own, to.capabilities);
     bounds.frame_bytes_max = std::min(bounds.frame_bytes_max, answer_bytes);
     return bounds;
 }
 
 } // namespace
 
-repair_link::repair_link(const repair_context& with, link_id id, const link_peer& to)
-    : with_(with), id_(id), bounds_(limits_of(with.frames, to)), answers_(with.index),
-      fetcher_(with.objects, with.index), server_(with.objects, with.index), seen_{to.replica} {}
+repair_link::repair_link(const repair_context& context, link_id id, const link_peer& to)
+    : context_(context), id_(id), bounds_(limits_of(context.frames, to)), answers_(context.index),
+      fetcher_(context.objects, context.index), server_(context.objects, context.index), seen_{to.replica} {}
 
 void repair_link::receive(const codec::received_frame& frame) {
     if (inbox_.size() == inbox_max) {
@@ -47,7 +47,7 @@ void repair_link::receive(const codec::received_frame& frame) {
 
 void repair_link::begin_round(const codec::state_digest& ours, protocol_output& out) {
     round_ = ours.round;
-    covered_ = with_.index.covered();
+    covered_ = context_.index.covered();
     earlier_ = std::exchange(differing_, {});
     std::erase_if(earlier_, [&, sent = server_.take_sent()](const auto& each) {
         const bool was_exchanged = sent.contains(each.first) && joined_.contains(each.first);
@@ -83,14 +83,14 @@ void repair_link::compare(const codec::state_digest& ours) {
         set_state(agreement::unknown);
     } else if (digest_->root == ours.root) {
         end_comparison({});
-    } else if (!is_busy() && with_.objects.self().node < peer().node) {
-        search_.emplace(with_.index, next_part(), with_.options.divergence_threshold);
+    } else if (!is_busy() && context_.objects.self().node < peer().node) {
+        search_.emplace(context_.index, next_part(), context_.options.divergence_threshold);
         searched_round_ = round_;
     }
 }
 
 key_range repair_link::next_part() {
-    const std::uint64_t unsettled = with_.objects.changes() - last_settled();
+    const std::uint64_t unsettled = context_.objects.changes() - last_settled();
     const auto needed = static_cast<unsigned>(std::bit_width(unsettled / unsettled_max));
     return parts_.next(std::min(needed, part_bits_max));
 }
@@ -122,8 +122,8 @@ std::optional<field_element> repair_link::state_of(field_element name) const {
     }
     // The comparison found this object equal on both nodes. If the local copy has not changed since then, the index
     // still has the state that was compared.
-    const std::optional<std::size_t> place = with_.index.find(name);
-    return place && with_.index.changed(*place) <= covered_ ? std::optional(with_.index.state(*place))
+    const std::optional<std::size_t> index = context_.index.find(name);
+    return index && context_.index.changed(*index) <= covered_ ? std::optional(context_.index.state(*index))
                                                             : std::nullopt;
 }
 
@@ -142,23 +142,23 @@ repair_link::differences repair_link::contradictions() const {
 }
 
 std::uint64_t repair_link::last_settled() const noexcept {
-    return PHOENIX_PLANTED(change_on_its_way_repaired) ? with_.objects.changes()
-                                                       : with_.others.last_change_at(peer());
+    return PHOENIX_PLANTED(change_on_its_way_repaired) ? context_.objects.changes()
+                                                       : context_.others.last_change_at(peer());
 }
 
 bool repair_link::is_settled(field_element name) const {
-    const std::optional<std::size_t> place = with_.index.find(name);
-    if (!place) {
+    const std::optional<std::size_t> index = context_.index.find(name);
+    if (!index) {
         // This node lacks the object, so only the peer can tell whether a change to it is still in flight.
         return true;
     }
-    const std::uint64_t changed = with_.index.changed(*place);
-    return changed <= last_settled() && with_.objects.at(*place).changed() == changed;
+    const std::uint64_t changed = context_.index.changed(*index);
+    return changed <= last_settled() && context_.objects.at(*index).changed() == changed;
 }
 
 void repair_link::record(const difference& found) {
     if (differing_.size() < recorded_max) {
-        differing_.insert_or_assign(found.name, two_copies{with_.index.state_of(found.name), found.theirs});
+        differing_.insert_or_assign(found.name, two_copies{context_.index.state_of(found.name), found.theirs});
     }
 }
 
@@ -238,11 +238,11 @@ void repair_link::handle(net::monotonic_time now, const codec::frame& frame, pro
     const auto payload = frame.payload();
     switch (frame.kind()) {
     case codec::frame_kind::merkle_request:
-        take_question(codec::decode<codec::merkle_request>(payload, with_.frames));
+        take_probe(codec::decode<codec::merkle_request>(payload, context_.frames));
         break;
     case codec::frame_kind::merkle_reply:
         if (search_) {
-            const auto answer = codec::decode<codec::merkle_reply>(payload, with_.frames);
+            const auto answer = codec::decode<codec::merkle_reply>(payload, context_.frames);
             has_left_out_ = has_left_out_ || answer.left_out > 0;
             for (const std::uint64_t name : search_->take(answer)) {
                 if (is_settled(field_element(name))) {
@@ -255,7 +255,7 @@ void repair_link::handle(net::monotonic_time now, const codec::frame& frame, pro
         }
         break;
     case codec::frame_kind::object_request:
-        out.send(id_, server_.answer(codec::decode<codec::object_request>(payload, with_.frames), bounds_,
+        out.send(id_, server_.answer(codec::decode<codec::object_request>(payload, context_.frames), bounds_,
                                      last_settled()));
         break;
     case codec::frame_kind::object_copies:
@@ -264,7 +264,7 @@ void repair_link::handle(net::monotonic_time now, const codec::frame& frame, pro
     default:
         PHOENIX_ASSERT(frame.kind() == codec::frame_kind::object_offer, "the kind belongs to repairs",
                        frame.kind());
-        const auto offer = codec::decode<codec::object_offer>(payload, with_.frames);
+        const auto offer = codec::decode<codec::object_offer>(payload, context_.frames);
         for (std::size_t row = 0; row < offer.names.size(); ++row) {
             if (offer.correct.empty()) {
                 fetcher_.add(offer.names[row], object_fetcher::purpose::receive);
@@ -275,7 +275,7 @@ void repair_link::handle(net::monotonic_time now, const codec::frame& frame, pro
     }
 }
 
-void repair_link::take_question(codec::merkle_request question) {
+void repair_link::take_probe(codec::merkle_request question) {
     if (question.query == codec::merkle_query::end) {
         if (question.request == round_) {
             end_comparison({question.bits, question.prefixes.front()});
@@ -287,7 +287,7 @@ void repair_link::take_question(codec::merkle_request question) {
 
 void repair_link::take_copies(net::monotonic_time now, const codec::frame& frame, protocol_output& out) {
     const std::vector<difference> joined =
-        fetcher_.take(codec::decode<codec::object_copies>(frame.payload(), with_.frames), with_.frames);
+        fetcher_.take(codec::decode<codec::object_copies>(frame.payload(), context_.frames), context_.frames);
     for (const difference& each : joined) {
         if (each.theirs != field_element()) {
             record(each);
@@ -298,7 +298,7 @@ void repair_link::take_copies(net::monotonic_time now, const codec::frame& frame
         }
     }
     const std::chrono::duration<double> pause(static_cast<double>(frame.payload().size()) /
-                                              static_cast<double>(with_.options.bytes_per_second_max));
+                                              static_cast<double>(context_.options.bytes_per_second_max));
     next_request_ =
         net::later(std::max(now, next_request_), std::chrono::duration_cast<net::nanoseconds>(pause));
     offer(fetcher_.take_offers(), {}, out);

@@ -54,7 +54,7 @@ public:
     using differences = std::map<field_element, two_copies>;
 
     /// `with` must outlive the link.
-    repair_link(const repair_context& with, link_id id, const link_peer& to);
+    repair_link(const repair_context& context, link_id id, const link_peer& to);
 
     [[nodiscard]] const crdt::replica_id& peer() const noexcept { return seen_.peer; }
 
@@ -103,7 +103,7 @@ private:
     void handle(net::monotonic_time now, const codec::frame& frame, protocol_output& out);
     /// Warns once if the scopes keep differing. They may differ briefly during an upgrade.
     void check_scope(std::uint64_t ours, protocol_output& out);
-    void take_question(codec::merkle_request question);
+    void take_probe(codec::merkle_request question);
     void take_copies(net::monotonic_time now, const codec::frame& frame, protocol_output& out);
     void record(const difference& found);
     void record_unknown(field_element name);
@@ -121,7 +121,7 @@ private:
     void continue_search(protocol_output& out);
     void set_state(agreement state);
 
-    const repair_context& with_;
+    const repair_context& context_;
     link_id id_;
     /// The limits of the peer.
     codec::limits bounds_;

@@ -51,19 +51,19 @@ state_index::~state_index() {
 }
 
 void state_index::erasing(const stored_object& object) noexcept {
-    const std::size_t place = object.place();
-    if (!is_known(place)) {
+    const std::size_t index = object.index();
+    if (!is_known(index)) {
         return;
     }
-    if (partial_ && partial_->place == place) {
+    if (partial_ && partial_->index == index) {
         partial_.reset();
     }
-    set_value(place, {});
-    unlink(place);
-    if (rows_[place].is_deferred) {
-        std::erase(deferred_, place);
+    set_value(index, {});
+    unlink(index);
+    if (rows_[index].is_deferred) {
+        std::erase(deferred_, index);
     }
-    rows_.erase(place);
+    rows_.erase(index);
 }
 
 bool state_index::covers(const object_type& type) const noexcept {
@@ -88,7 +88,7 @@ std::uint64_t state_index::find_scope() const {
 bool state_index::update(std::size_t bytes, std::uint64_t changes) {
     if (const std::uint64_t scope = find_scope(); scope != scope_) {
         scope_ = scope;
-        covered_ = place_ = 0;
+        covered_ = index_ = 0;
         partial_.reset();
         rows_.for_each([](row& each) { each.changed = 0; });
     }
@@ -107,24 +107,24 @@ void state_index::begin_round(bool is_thorough) noexcept {
     quiet_since_ = is_thorough ? std::max(previous, round_began_) : previous;
 }
 
-bool state_index::is_busy(std::size_t place) const noexcept {
-    return rows_[place].bytes >= large_bytes && objects_.at(place).changed() > quiet_since_;
+bool state_index::is_busy(std::size_t index) const noexcept {
+    return rows_[index].bytes >= large_bytes && objects_.at(index).changed() > quiet_since_;
 }
 
 bool state_index::hash_deferred(budget& left) {
     for (std::size_t at = 0; at < deferred_.size();) {
-        const std::size_t place = deferred_[at];
-        if (is_busy(place)) {
+        const std::size_t index = deferred_[at];
+        if (is_busy(index)) {
             ++at;
             continue;
         }
         if (left.is_spent()) {
             return false;
         }
-        if (rows_[place].changed < objects_.at(place).changed()) {
-            hash_object(place, left);
+        if (rows_[index].changed < objects_.at(index).changed()) {
+            hash_object(index, left);
         }
-        rows_.at(place).is_deferred = false;
+        rows_.at(index).is_deferred = false;
         deferred_[at] = deferred_.back();
         deferred_.pop_back();
     }
@@ -133,28 +133,28 @@ bool state_index::hash_deferred(budget& left) {
 
 bool state_index::hash_changed(budget& left, std::uint64_t changes) {
     while (covered_ < std::min(changes, objects_.changes())) {
-        if (place_ == 0) {
+        if (index_ == 0) {
             next_covered_ = objects_.changes();
-            places_ = objects_.places();
+            indices_ = objects_.indices();
         }
-        while ((place_ = objects_.table().find_changed(place_, covered_)) < places_) {
+        while ((index_ = objects_.table().find_changed(index_, covered_)) < indices_) {
             if (left.is_spent()) {
                 return false;
             }
             constexpr std::size_t bytes_a_visit = 32;
             left.spend(bytes_a_visit);
             // The previous pass may already have hashed the latest change.
-            if (rows_[place_].changed < objects_.at(place_).changed()) {
-                if (!is_busy(place_)) {
-                    hash_object(place_, left);
-                } else if (!std::exchange(rows_.at(place_).is_deferred, true)) {
-                    deferred_.push_back(place_);
+            if (rows_[index_].changed < objects_.at(index_).changed()) {
+                if (!is_busy(index_)) {
+                    hash_object(index_, left);
+                } else if (!std::exchange(rows_.at(index_).is_deferred, true)) {
+                    deferred_.push_back(index_);
                 }
             }
-            ++place_;
+            ++index_;
         }
         covered_ = next_covered_;
-        place_ = 0;
+        index_ = 0;
     }
     return true;
 }
@@ -171,7 +171,7 @@ field_element state_index::name_of(std::uint64_t type, std::string_view key) {
 }
 
 field_element state_index::hash(const stored_object& object) {
-    const field_element name = is_known(object.place()) ? rows_[object.place()].name : find_name(object);
+    const field_element name = is_known(object.index()) ? rows_[object.index()].name : find_name(object);
     if (!write_content(object)) {
         return {};
     }
@@ -208,7 +208,7 @@ std::size_t state_index::partial_hash::advance(std::size_t bytes) {
 }
 
 state_index::partial_hash state_index::begin_partial(const stored_object& object) {
-    return {object.place(), object.changed(), content_.split_off(), object_hash::stream(hash_)};
+    return {object.index(), object.changed(), content_.split_off(), object_hash::stream(hash_)};
 }
 
 bool state_index::hash_partial(budget& left) {
@@ -220,86 +220,86 @@ bool state_index::hash_partial(budget& left) {
         return false;
     }
     partial_hash whole = *std::exchange(partial_, std::nullopt);
-    set_hashed(whole.place, whole.changed,
-               {to_value(rows_[whole.place].name, whole.hash.finish()), whole.done});
+    set_hashed(whole.index, whole.changed,
+               {to_value(rows_[whole.index].name, whole.hash.finish()), whole.done});
     return true;
 }
 
-void state_index::hash_object(std::size_t place, budget& left) {
-    const stored_object& object = objects_.at(place);
-    const bool is_new = !is_known(place);
-    row& known = is_new ? rows_.insert(place) : rows_.at(place);
+void state_index::hash_object(std::size_t index, budget& left) {
+    const stored_object& object = objects_.at(index);
+    const bool is_new = !is_known(index);
+    row& known = is_new ? rows_.insert(index) : rows_.at(index);
     if (is_new) {
         known.name = find_name(object);
-        link(place);
+        link(index);
         if (objects_.find_object(object.type(), object.key()) != &object) {
-            abandon(place);
-            damaged_keys_.push_back(place);
+            abandon(index);
+            damaged_keys_.push_back(index);
         }
     }
     constexpr std::size_t bytes_an_object = 256;
     left.spend(bytes_an_object);
     if (!write_content(object)) {
-        set_hashed(place, object.changed(), {});
+        set_hashed(index, object.changed(), {});
     } else if (const std::size_t bytes = content_.size(); content_.is_flat()) {
         left.spend(bytes);
-        set_hashed(place, object.changed(), {to_value(known.name, hash_(content_.bytes())), bytes});
+        set_hashed(index, object.changed(), {to_value(known.name, hash_(content_.bytes())), bytes});
     } else {
         partial_ = begin_partial(object);
         hash_partial(left);
     }
 }
 
-void state_index::set_hashed(std::size_t place, std::uint64_t changed, const hashed_content& found) {
-    row& known = rows_.at(place);
+void state_index::set_hashed(std::size_t index, std::uint64_t changed, const hashed_content& found) {
+    row& known = rows_.at(index);
     // A corrupt copy stays corrupt even if it is written to later.
-    set_value(place, known.is_corrupt ? digest256() : found.value);
+    set_value(index, known.is_corrupt ? digest256() : found.value);
     known.changed = changed;
     known.bytes = static_cast<std::uint32_t>(
         std::min<std::size_t>(found.bytes, std::numeric_limits<std::uint32_t>::max()));
 }
 
-void state_index::set_value(std::size_t place, const digest256& value) {
-    row& known = rows_.at(place);
+void state_index::set_value(std::size_t index, const digest256& value) {
+    row& known = rows_.at(index);
     const field_element state(first_word(value));
     if (state != field_element()) {
         tree_.insert(tree_key(PHOENIX_PLANTED(violates_digest) ? state : known.name), value);
     } else if (known.state != field_element()) {
         tree_.erase(tree_key(known.name));
     }
-    if (place < linked_) {
+    if (index < linked_) {
         add_state(known.name, state - known.state);
     }
     known.state = state;
 }
 
-bool state_index::is_corrupt(std::size_t place) {
-    if (!is_known(place)) {
+bool state_index::is_corrupt(std::size_t index) {
+    if (!is_known(index)) {
         return false;
     }
-    const stored_object& object = objects_.at(place);
-    row& known = rows_.at(place);
+    const stored_object& object = objects_.at(index);
+    row& known = rows_.at(index);
     if (!known.is_corrupt && find_name(object) != known.name) {
-        abandon(place);
+        abandon(index);
     }
     const bool is_changed =
         !known.is_corrupt && object.changed() == known.changed && hash(object) != known.state;
     // If the scope has changed, the index covers other types, so a different hash does not mean damage.
     if (is_changed && find_scope() == scope_) {
         known.is_corrupt = true;
-        set_value(place, {});
+        set_value(index, {});
     }
     return known.is_corrupt;
 }
 
-void state_index::abandon(std::size_t place) {
-    set_value(place, {});
-    unlink(place);
-    row& known = rows_.at(place);
+void state_index::abandon(std::size_t index) {
+    set_value(index, {});
+    unlink(index);
+    row& known = rows_.at(index);
     known.is_corrupt = true;
     // Frees the name for the repaired object. Squaring gives an arbitrary name that is very unlikely to be in use.
     known.name = known.name * known.name;
-    link(place);
+    link(index);
 }
 
 void state_index::add_state(field_element name, field_element state) noexcept {
@@ -308,15 +308,15 @@ void state_index::add_state(field_element name, field_element state) noexcept {
     }
 }
 
-void state_index::link(std::size_t place) {
-    if (const field_element name = rows_[place].name; place < linked_) {
-        group_of(name).members.push_back({end_of(name), static_cast<std::uint32_t>(place)});
+void state_index::link(std::size_t index) {
+    if (const field_element name = rows_[index].name; index < linked_) {
+        group_of(name).members.push_back({end_of(name), static_cast<std::uint32_t>(index)});
     }
 }
 
-void state_index::unlink(std::size_t place) noexcept {
-    std::vector<member>& all = group_of(rows_[place].name).members;
-    if (const auto found = std::ranges::find(all, place, &member::place); found != all.end()) {
+void state_index::unlink(std::size_t index) noexcept {
+    std::vector<member>& all = group_of(rows_[index].name).members;
+    if (const auto found = std::ranges::find(all, index, &member::index); found != all.end()) {
         *found = all.back();
         all.pop_back();
     }
@@ -331,16 +331,16 @@ bool state_index::link_objects(budget& left) {
         groups_ = std::vector<group>(std::size_t{1} << group_bits_);
         linked_ = 0;
     }
-    while (linked_ < places_) {
+    while (linked_ < indices_) {
         if (left.is_spent()) {
             return false;
         }
-        const std::size_t place = linked_++;
+        const std::size_t index = linked_++;
         constexpr std::size_t bytes_an_object = 64;
-        left.spend(is_known(place) ? bytes_an_object : 1);
-        if (is_known(place)) {
-            add_state(rows_[place].name, rows_[place].state);
-            link(place);
+        left.spend(is_known(index) ? bytes_an_object : 1);
+        if (is_known(index)) {
+            add_state(rows_[index].name, rows_[index].state);
+            link(index);
         }
     }
     return true;
@@ -372,8 +372,8 @@ key_sketch state_index::sketch(const key_range& of) const {
 
 std::optional<std::size_t> state_index::find(field_element name) const noexcept {
     for (const member& each : groups_[key_range::of(tree_key(name), group_bits_).prefix].members) {
-        if (each.name_end == end_of(name) && rows_[each.place].name == name) {
-            return each.place;
+        if (each.name_end == end_of(name) && rows_[each.index].name == name) {
+            return each.index;
         }
     }
     return std::nullopt;

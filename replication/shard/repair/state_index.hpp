@@ -101,26 +101,26 @@ public:
     /// Returns the place (shard/store/object_table.hpp) of an object, even an empty one; nothing if the name is unknown.
     [[nodiscard]] std::optional<std::size_t> find(field_element name) const noexcept;
 
-    [[nodiscard]] field_element name(std::size_t place) const noexcept { return rows_[place].name; }
+    [[nodiscard]] field_element name(std::size_t index) const noexcept { return rows_[index].name; }
 
     /// Returns 0 if the object has no content.
-    [[nodiscard]] field_element state(std::size_t place) const noexcept { return rows_[place].state; }
+    [[nodiscard]] field_element state(std::size_t index) const noexcept { return rows_[index].state; }
 
     /// Returns 0 if there is no such object, or if it has no content.
     [[nodiscard]] field_element state_of(field_element name) const noexcept {
-        const std::optional<std::size_t> place = find(name);
-        return place ? state(*place) : field_element();
+        const std::optional<std::size_t> index = find(name);
+        return index ? state(*index) : field_element();
     }
 
     /// Returns the value that stored_object::changed() had when the object was hashed.
-    [[nodiscard]] std::uint64_t changed(std::size_t place) const noexcept { return rows_[place].changed; }
+    [[nodiscard]] std::uint64_t changed(std::size_t index) const noexcept { return rows_[index].changed; }
 
     /// Returns the size of the object's encoded content.
-    [[nodiscard]] std::size_t bytes(std::size_t place) const noexcept { return rows_[place].bytes; }
+    [[nodiscard]] std::size_t bytes(std::size_t index) const noexcept { return rows_[index].bytes; }
 
     /// False for free places, and for objects that were created since the last update().
-    [[nodiscard]] bool is_known(std::size_t place) const noexcept {
-        return rows_[place].name != field_element();
+    [[nodiscard]] bool is_known(std::size_t index) const noexcept {
+        return rows_[index].name != field_element();
     }
 
     /// Returns the name that an object has, or would have.
@@ -133,7 +133,7 @@ public:
     /// object. The index treats a corrupt object as empty until set_replaced() is called. If the object's key is
     /// damaged, the object stays corrupt and find() no longer returns it. A repair then creates a new object with the
     /// original key.
-    [[nodiscard]] bool is_corrupt(std::size_t place);
+    [[nodiscard]] bool is_corrupt(std::size_t index);
 
     /// Returns the places of objects in which update() has found a damaged key since the last call.
     [[nodiscard]] std::vector<std::size_t> take_damaged_keys() noexcept {
@@ -141,7 +141,7 @@ public:
     }
 
     /// Records that a corrupt object was replaced by a correct copy.
-    void set_replaced(std::size_t place) noexcept { rows_.at(place).is_corrupt = false; }
+    void set_replaced(std::size_t index) noexcept { rows_.at(index).is_corrupt = false; }
 
 private:
     struct row {
@@ -158,7 +158,7 @@ private:
     /// An object in a group. `name_end` holds the last bits of the object's name, so find() can skip most rows.
     struct member {
         std::uint32_t name_end;
-        std::uint32_t place;
+        std::uint32_t index;
     };
 
     struct group {
@@ -174,7 +174,7 @@ private:
 
     /// An unfinished hash of an object with large strings. `content` stays valid if the object changes.
     struct partial_hash {
-        std::size_t place;
+        std::size_t index;
         /// The value of stored_object::changed() at the time `content` was encoded.
         std::uint64_t changed;
         crdt::byte_rope content;
@@ -210,10 +210,10 @@ private:
     bool hash_changed(budget& left, std::uint64_t changes);
     /// Hashes the large objects that have stopped changing. Returns false if the budget is spent.
     bool hash_deferred(budget& left);
-    [[nodiscard]] bool is_busy(std::size_t place) const noexcept;
+    [[nodiscard]] bool is_busy(std::size_t index) const noexcept;
     /// Permanently excludes an object from all comparisons. Called when the object's key is damaged.
-    void abandon(std::size_t place);
-    void hash_object(std::size_t place, budget& left);
+    void abandon(std::size_t index);
+    void hash_object(std::size_t index, budget& left);
     /// Continues `partial_`, if it exists. Returns false if the budget ran out before the hash was finished.
     bool hash_partial(budget& left);
     /// Writes the object's content to `content_`. Returns false if the object has none, or if its type is not covered.
@@ -221,14 +221,14 @@ private:
     [[nodiscard]] partial_hash begin_partial(const stored_object& object);
     /// Returns the state of an object, given its name and the hash of its content.
     [[nodiscard]] digest256 to_value(field_element name, const digest256& content);
-    void set_hashed(std::size_t place, std::uint64_t changed, const hashed_content& found);
+    void set_hashed(std::size_t index, std::uint64_t changed, const hashed_content& found);
     [[nodiscard]] field_element find_name(const stored_object& object);
     /// Does not throw if the value is zero.
-    void set_value(std::size_t place, const digest256& value);
+    void set_value(std::size_t index, const digest256& value);
     void add_state(field_element name, field_element state) noexcept;
     /// link() adds an object to its group, and unlink() removes it. Objects from place `linked_` on are in no group.
-    void link(std::size_t place);
-    void unlink(std::size_t place) noexcept;
+    void link(std::size_t index);
+    void unlink(std::size_t index) noexcept;
     /// Adds objects to their groups. Returns false if the budget runs out before all are added.
     bool link_objects(budget& left);
 
@@ -247,7 +247,7 @@ private:
     /// A row for each object that was hashed.
     sparse_array<row> rows_;
     /// The number of places when the present pass began.
-    std::size_t places_ = 0;
+    std::size_t indices_ = 0;
     merkle_tree tree_;
     std::vector<group> groups_;
     unsigned group_bits_ = 0;
@@ -258,7 +258,7 @@ private:
     /// `place_`. For the objects before that place, the index covers all changes up to `next_covered_`.
     std::uint64_t covered_ = 0;
     std::uint64_t next_covered_ = 0;
-    std::size_t place_ = 0;
+    std::size_t index_ = 0;
     /// Large objects that have not been hashed since their last change.
     std::vector<std::size_t> deferred_;
     std::vector<std::size_t> damaged_keys_;

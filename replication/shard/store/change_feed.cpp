@@ -25,19 +25,19 @@ void change_feed::observe() {
     }
 }
 
-subscription change_feed::subscribe(callback told, bool also_here) {
+subscription change_feed::subscribe(callback handler, bool also_here) {
     observe();
-    return (also_here ? to_all_ : to_changes_elsewhere_).add(std::move(told));
+    return (also_here ? to_all_ : to_changes_elsewhere_).add(std::move(handler));
 }
 
-subscription change_feed::subscribe(const object_type& type, std::string key, callback told,
-                                    bool wants_news) {
+subscription change_feed::subscribe(const object_type& type, std::string key, callback handler,
+                                    bool wants_delta) {
     observe();
     watched_object* watched = find_watched(type, key);
     if (watched == nullptr) {
         sweep();
         watched = &watched_.emplace_back(type, std::move(key));
-        watched->place = std::prev(watched_.end());
+        watched->index = std::prev(watched_.end());
         try {
             objects_.add_watch(*watched);
         } catch (...) {
@@ -45,10 +45,10 @@ subscription change_feed::subscribe(const object_type& type, std::string key, ca
             throw;
         }
     }
-    if (wants_news) {
+    if (wants_delta) {
         watched->collect_news();
     }
-    return watched->interested.add(std::move(told));
+    return watched->interested.add(std::move(handler));
 }
 
 change_feed::watched_object* change_feed::find_watched(const object_type& type,
@@ -72,13 +72,13 @@ void change_feed::sweep() {
     next_sweep_ = std::max<std::size_t>(64, 2 * watched_.size());
 }
 
-void change_feed::changed_here(const stored_object& object) noexcept {
+void change_feed::changed_locally(const stored_object& object) noexcept {
     if (reports_local(object)) {
         note(object, true);
     }
 }
 
-void change_feed::changed_elsewhere(const stored_object& object) noexcept {
+void change_feed::changed_remotely(const stored_object& object) noexcept {
     if (!to_all_.empty() || !to_changes_elsewhere_.empty() || object.is_watched()) {
         note(object, false);
     }
@@ -138,21 +138,21 @@ void change_feed::deliver(const error_handler& failed, std::size_t objects) {
         const notification next = std::move(due_.back());
         due_.pop_back();
         const stored_object& object = *next.change.object;
-        const change told{object, next.change.here, next.change.elsewhere, next.news.get()};
-        to_all_.call(told, failed);
-        if (told.elsewhere) {
-            to_changes_elsewhere_.call(told, failed);
+        const change callback{object, next.change.here, next.change.elsewhere, next.news.get()};
+        to_all_.call(callback, failed);
+        if (callback.elsewhere) {
+            to_changes_elsewhere_.call(callback, failed);
         }
         if (!object.is_watched()) {
             continue;
         }
         watched_object* const watched = find_watched(object.type(), object.key());
         notified_ = watched;
-        watched->interested.call(told, failed);
+        watched->interested.call(callback, failed);
         notified_ = nullptr;
         if (watched->interested.empty()) {
             objects_.remove_watch(*watched);
-            watched_.erase(watched->place);
+            watched_.erase(watched->index);
         }
     }
     if (constexpr std::size_t kept_max = 4096; due_.empty() && due_.capacity() > kept_max) {
@@ -161,8 +161,8 @@ void change_feed::deliver(const error_handler& failed, std::size_t objects) {
 }
 
 subscription detail::subscribe(change_feed& changes, const object_type& type, std::string key,
-                               change_callback told, bool wants_news) {
-    return changes.subscribe(type, std::move(key), std::move(told), wants_news);
+                               change_callback callback, bool wants_delta) {
+    return changes.subscribe(type, std::move(key), std::move(callback), wants_delta);
 }
 
 } // namespace phoenix::replication

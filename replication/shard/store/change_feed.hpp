@@ -38,11 +38,11 @@ public:
     ~change_feed() override;
 
     /// Subscribes to all objects. Includes local changes if `also_here` is set.
-    [[nodiscard]] subscription subscribe(callback told, bool also_here = true);
+    [[nodiscard]] subscription subscribe(callback handler, bool also_here = true);
 
-    /// Subscribes to one object, which need not exist yet. Set `wants_news` to receive change::news.
-    [[nodiscard]] subscription subscribe(const object_type& type, std::string key, callback told,
-                                         bool wants_news = false);
+    /// Subscribes to one object, which need not exist yet. Set `wants_delta` to receive change::news.
+    [[nodiscard]] subscription subscribe(const object_type& type, std::string key, callback handler,
+                                         bool wants_delta = false);
 
     [[nodiscard]] bool empty() const noexcept { return seen_.empty() && due_.empty(); }
 
@@ -62,7 +62,7 @@ private:
         using object_watch::object_watch;
 
         callback_list<change> interested;
-        std::list<watched_object>::iterator place;
+        std::list<watched_object>::iterator index;
     };
 
     struct seen {
@@ -73,11 +73,11 @@ private:
 
     struct notification {
         seen change;
-        std::unique_ptr<object_news> news;
+        std::unique_ptr<object_delta> news;
     };
 
-    void changed_here(const stored_object& object) noexcept override;
-    void changed_elsewhere(const stored_object& object) noexcept override;
+    void changed_locally(const stored_object& object) noexcept override;
+    void changed_remotely(const stored_object& object) noexcept override;
     [[nodiscard]] std::uint64_t first_change_in_use() const noexcept override;
     void note(const stored_object& object, bool here) noexcept;
 

@@ -10,9 +10,9 @@ class change_observer {
 public:
     virtual ~change_observer() = default;
 
-    virtual void changed_here(const stored_object& object) noexcept = 0;
+    virtual void changed_locally(const stored_object& object) noexcept = 0;
 
-    virtual void changed_elsewhere(const stored_object& object) noexcept = 0;
+    virtual void changed_remotely(const stored_object& object) noexcept = 0;
 };
 
 } // namespace phoenix::replication

@@ -4,23 +4,23 @@
 
 namespace phoenix::replication {
 
-void deadline_index::set(std::size_t place, std::uint64_t at) {
-    const auto found = times_.find(place);
+void deadline_index::set(std::size_t index, std::uint64_t at) {
+    const auto found = times_.find(index);
     if (found != times_.end() && found->second <= at) {
         return;
     }
-    order_.emplace(at, place);
+    order_.emplace(at, index);
     if (found == times_.end()) {
-        times_.emplace(place, at);
+        times_.emplace(index, at);
     } else {
-        order_.erase({found->second, place});
+        order_.erase({found->second, index});
         found->second = at;
     }
 }
 
-void deadline_index::erase(std::size_t place) noexcept {
-    if (const auto found = times_.find(place); found != times_.end()) {
-        order_.erase({found->second, place});
+void deadline_index::erase(std::size_t index) noexcept {
+    if (const auto found = times_.find(index); found != times_.end()) {
+        order_.erase({found->second, index});
         times_.erase(found);
         shrink();
     }
@@ -30,11 +30,11 @@ std::optional<std::size_t> deadline_index::pop(std::uint64_t now) {
     if (order_.empty() || order_.begin()->first > now) {
         return std::nullopt;
     }
-    const std::size_t place = order_.begin()->second;
+    const std::size_t index = order_.begin()->second;
     order_.erase(order_.begin());
-    times_.erase(place);
+    times_.erase(index);
     shrink();
-    return place;
+    return index;
 }
 
 void deadline_index::shrink() noexcept {

@@ -17,9 +17,9 @@ namespace phoenix::replication {
 class deadline_index {
 public:
     /// Schedules a check of the object at this time, unless an earlier check is already scheduled.
-    void set(std::size_t place, std::uint64_t at);
+    void set(std::size_t index, std::uint64_t at);
 
-    void erase(std::size_t place) noexcept;
+    void erase(std::size_t index) noexcept;
 
     /// Removes the object with the earliest time and returns it, if that time has come.
     [[nodiscard]] std::optional<std::size_t> pop(std::uint64_t now);

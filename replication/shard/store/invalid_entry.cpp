@@ -8,7 +8,7 @@ std::string describe_invalid(const type_registry& types, std::uint64_t type, std
                              const std::exception& why) {
     const object_type* const known = types.find(type);
     return "key " + quote_key(key) + " of type " +
-           (known != nullptr ? quote_key(known->name()) : type_to_text(type)) + ": " + why.what();
+           (known != nullptr ? quote_key(known->name()) : type_to_string(type)) + ": " + why.what();
 }
 
 } // namespace phoenix::replication

@@ -32,8 +32,8 @@ struct latest_version {
 
 } // namespace
 
-object_store::object_store(const type_registry& types, const crdt::replica_id& self, const store_options& how)
-    : types_(types), self_(self), options_(how), clock_(how.clock), key_bytes_max_(how.key_bytes_max),
+object_store::object_store(const type_registry& types, const crdt::replica_id& self, const store_options& options)
+    : types_(types), self_(self), options_(options), clock_(options.clock), key_bytes_max_(options.key_bytes_max),
       versions_(types) {
     set_wall_time(0);
 }
@@ -58,15 +58,15 @@ const object_type* object_store::find_or_skip(std::uint64_t id) {
 }
 
 void object_store::skip_type(std::uint64_t id) {
-    const auto place = std::ranges::lower_bound(skipped_types_, id);
-    if (place != skipped_types_.end() && *place == id) {
+    const auto index = std::ranges::lower_bound(skipped_types_, id);
+    if (index != skipped_types_.end() && *index == id) {
         return;
     }
     if (skipped_types_.size() >= skipped_types_max) {
-        throw_error(errc::limit_exceeded, "skipping type " + type_to_text(id) + ": expected at most " +
+        throw_error(errc::limit_exceeded, "skipping type " + type_to_string(id) + ": expected at most " +
                                               std::to_string(skipped_types_max) + " skipped types");
     }
-    skipped_types_.insert(place, id);
+    skipped_types_.insert(index, id);
 }
 
 template <class Change>
@@ -105,12 +105,12 @@ std::optional<std::size_t> object_store::notify_elsewhere(const stored_object* c
         return std::nullopt;
     }
     if (deadlines_.is_recording()) [[unlikely]] {
-        deadlines_.changed_elsewhere(*changed);
+        deadlines_.changed_remotely(*changed);
     }
     for (change_observer* const each : observers_) {
-        each->changed_elsewhere(*changed);
+        each->changed_remotely(*changed);
     }
-    return changed->place();
+    return changed->index();
 }
 
 std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view key,
@@ -121,7 +121,7 @@ std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view
     }
     const latest_version latest(*type, id, delta);
     const stored_object* const changed = change_from_bytes(*type, key, [&](stored_object& object) {
-        object.join(latest.bytes.base, news_of(object));
+        object.join(latest.bytes.base, delta_of(object));
         return true;
     });
     if (delta_observer_ != nullptr) [[unlikely]] {
@@ -132,10 +132,10 @@ std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view
 
 std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view key,
                                               const crdt::byte_rope& delta) {
-    const std::optional<std::size_t> place = join_state(id, key, delta);
+    const std::optional<std::size_t> index = join_state(id, key, delta);
     const object_type* const type = types_.find(id);
-    if (place || type == nullptr) {
-        return place;
+    if (index || type == nullptr) {
+        return index;
     }
     // Unlike a state, a delta counts as a change even if it contains nothing new.
     return notify_elsewhere(change_from_bytes(*type, key, [](stored_object&) { return true; }));
@@ -149,7 +149,7 @@ std::optional<std::size_t> object_store::join_state(std::uint64_t id, std::strin
     }
     const latest_version latest(*type, id, state);
     return notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
-        return object.join_if_new(latest.bytes, news_of(object));
+        return object.join_if_new(latest.bytes, delta_of(object));
     }));
 }
 
@@ -157,7 +157,7 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
     const object_type* const type = types_.find(id);
     if (type == nullptr) {
         throw_error(errc::unknown_type,
-                    "restoring an object: no type with id " + type_to_text(id) + " is registered here");
+                    "restoring an object: no type with id " + type_to_string(id) + " is registered here");
     }
     const latest_version latest(*type, id, state);
     return *notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
@@ -193,13 +193,13 @@ object_watch* object_store::find_watch(const object_type& type, std::string_view
     return found != nullptr ? *found : nullptr;
 }
 
-object_news* object_store::watched_news(const stored_object& object) const noexcept {
+object_delta* object_store::watched_delta(const stored_object& object) const noexcept {
     const object_watch* const watch = find_watch(object.type(), object.key());
-    return watch != nullptr ? watch->news_.get() : nullptr;
+    return watch != nullptr ? watch->delta_.get() : nullptr;
 }
 
-void object_store::publish(std::size_t place, const stored_object& part) {
-    stored_object& object = objects_.at(place);
+void object_store::publish(std::size_t index, const stored_object& part) {
+    stored_object& object = objects_.at(index);
     note_pending(object);
     note_change(object);
     note_removal(object, object.is_removed());
@@ -262,7 +262,7 @@ void object_store::check_change(const object_type& type, std::string_view key) c
                     "changing an object: " + node + " is stopping, send your changes to another node");
     }
     if (is_frozen()) {
-        throw_error(errc::overtaken, "changing an object: another process with the id of " + node +
+        throw_error(errc::fenced, "changing an object: another process with the id of " + node +
                                          " has started later, so this process accepts no more changes");
     }
     if (is_reloading_) {
@@ -307,18 +307,18 @@ void object_store::select_versions(const wire_versions::member_search& find_with
     }
 }
 
-void object_store::find_unsent(std::size_t count, std::vector<std::size_t>& places) {
+void object_store::find_unsent(std::size_t count, std::vector<std::size_t>& indices) {
     if (upgraded_.empty()) {
         return;
     }
-    for (; count > 0 && unchecked_ < objects_.places(); ++unchecked_, --count) {
+    for (; count > 0 && unchecked_ < objects_.indices(); ++unchecked_, --count) {
         const stored_object* const object = objects_.find_at(unchecked_);
         if (object != nullptr && std::ranges::count(upgraded_, &object->type()) > 0 &&
             !object->type().fits_previous(*object)) {
-            places.push_back(unchecked_);
+            indices.push_back(unchecked_);
         }
     }
-    if (unchecked_ >= objects_.places()) {
+    if (unchecked_ >= objects_.indices()) {
         upgraded_.clear();
     }
 }
@@ -397,9 +397,9 @@ void object_store::set_aside(stored_object& object) noexcept {
     object.is_pending_ = false;
 }
 
-void object_store::resume(std::size_t place) {
-    note_pending(objects_.at(place));
-    note_change(objects_.at(place));
+void object_store::resume(std::size_t index) {
+    note_pending(objects_.at(index));
+    note_change(objects_.at(index));
 }
 
 void object_store::sweep_pending() noexcept {

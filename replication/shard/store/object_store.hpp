@@ -48,7 +48,7 @@ class delta_observer;
 class object_store {
 public:
     /// `types` must outlive the store. `self` is the origin of local changes.
-    object_store(const type_registry& types, const crdt::replica_id& self, const store_options& how = {});
+    object_store(const type_registry& types, const crdt::replica_id& self, const store_options& options = {});
 
     object_store(const object_store&) = delete;
     object_store& operator=(const object_store&) = delete;
@@ -122,10 +122,10 @@ public:
     /// does not count as a change. `stable` is the object's state (stored_object::write_state) at an earlier moment.
     /// Each member must have joined `stable`. This node must have joined all writes that a member made before that
     /// member joined `stable`.
-    void compact(std::size_t place, std::span<const std::byte> stable) { objects_.at(place).compact(stable); }
+    void compact(std::size_t index, std::span<const std::byte> stable) { objects_.at(index).compact(stable); }
 
     /// Like the overload above, with the object's current state as `stable`.
-    void compact(std::size_t place) { objects_.at(place).compact(); }
+    void compact(std::size_t index) { objects_.at(index).compact(); }
 
     /// Returns the ids of the types for which this node has skipped objects or changes, in ascending order. Data is
     /// skipped if its type is not registered here, or if it exceeds this node's limits.
@@ -141,7 +141,7 @@ public:
 
     /// Appends the places of objects whose data was held back because the previously selected version could not express
     /// it. Each call continues the search, and checks up to `count` objects. Pass the places to publish().
-    void find_unsent(std::size_t count, std::vector<std::size_t>& places);
+    void find_unsent(std::size_t count, std::vector<std::size_t>& indices);
 
     /// True until find_unsent() has checked all objects.
     [[nodiscard]] bool may_have_unsent() const noexcept { return !upgraded_.empty(); }
@@ -170,7 +170,7 @@ public:
 
     /// Adds `part` to the object's pending delta, for data that other nodes might otherwise never get. `part` is the
     /// object itself, or a result of calling part_of() on it.
-    void publish(std::size_t place, const stored_object& part);
+    void publish(std::size_t index, const stored_object& part);
 
     [[nodiscard]] std::size_t pending() const noexcept { return pending_.size(); }
 
@@ -186,13 +186,13 @@ public:
     void set_aside(stored_object& object) noexcept;
 
     /// Makes the changes of an object pending again after set_aside().
-    void resume(std::size_t place);
+    void resume(std::size_t index);
 
     /// Removes from sorted_pending() the objects that were settled or set aside.
     void sweep_pending() noexcept;
 
     /// Makes every other node apply all pending changes in one step. The step also includes any further changes that
-    /// are made before the batch is sent. node::change_together describes the exceptions.
+    /// are made before the batch is sent. node::batch describes the exceptions.
     void keep_together() noexcept { is_kept_together_ = !pending_.empty(); }
 
     [[nodiscard]] bool is_kept_together() const noexcept { return is_kept_together_; }
@@ -258,10 +258,10 @@ public:
     [[nodiscard]] const object_table& table() const noexcept { return objects_; }
 
     /// One more than the highest place in use. Places below it may be free.
-    [[nodiscard]] std::size_t places() const noexcept { return objects_.places(); }
+    [[nodiscard]] std::size_t indices() const noexcept { return objects_.indices(); }
 
     /// Precondition: the place is in use.
-    [[nodiscard]] const stored_object& at(std::size_t place) const noexcept { return objects_.at(place); }
+    [[nodiscard]] const stored_object& at(std::size_t index) const noexcept { return objects_.at(index); }
 
     /// The number of objects, including removed ones that are not forgotten yet.
     [[nodiscard]] std::size_t size() const noexcept { return objects_.size(); }
@@ -274,27 +274,27 @@ public:
     // --- Forgetting. `stable` is an encoded stable state (crdt/gc.hpp); empty means the current state.
 
     /// Removes all of an object's content that this node has seen. Throws like edit().
-    void remove(std::size_t place);
+    void remove(std::size_t index);
 
     /// The number of the last change that left an object in the removed state.
     [[nodiscard]] std::uint64_t last_removal() const noexcept { return last_removal_; }
 
     /// Drops the object's tombstones. If `stable` is empty and nothing is left, also erases the object and returns
     /// true. If `stable` is empty, the object's last change must be earlier than first_change_in_use().
-    bool forget(std::size_t place, const crdt::byte_source& stable = {});
+    bool forget(std::size_t index, const crdt::byte_source& stable = {});
 
     [[nodiscard]] std::uint64_t first_change_in_use() const noexcept;
 
     /// retire() and fold() make a change that readers cannot see, without notifying observers. They return false if
     /// there is nothing to change, or if the object cannot be changed now.
-    bool retire(std::size_t place, const crdt::byte_source& stable = {});
-    bool fold(std::size_t place, fold_step step);
+    bool retire(std::size_t index, const crdt::byte_source& stable = {});
+    bool fold(std::size_t index, fold_step step);
 
     /// Frees memory after many objects were erased.
     void shrink();
 
     /// Moves an object to new memory, which invalidates references. Returns the old copy; null if the object is in use.
-    [[nodiscard]] std::unique_ptr<stored_object> relocate(std::size_t place);
+    [[nodiscard]] std::unique_ptr<stored_object> relocate(std::size_t index);
 
     /// Resets all objects to bottom, without telling other nodes. Preconditions: nothing is pending, and the present
     /// incarnation has written nothing.
@@ -329,7 +329,7 @@ private:
         ~notification() {
             store.note_removal(object, object.shows_nothing());
             for (change_observer* const each : store.observers_) {
-                each->changed_here(object);
+                each->changed_locally(object);
             }
         }
 
@@ -351,12 +351,12 @@ private:
         if constexpr (expirable<T>) {
             const bool is_recording = deadlines_.is_recording();
             const std::uint64_t before = is_recording ? deadline_of(object) : 0;
-            object.change(std::forward<Change>(change), news_of(object));
+            object.change(std::forward<Change>(change), delta_of(object));
             if (is_recording && deadline_of(object) != before) [[unlikely]] {
                 deadlines_.record(object, deadline_of(object), {deadline_of, replace_deadline<T>});
             }
         } else {
-            object.change(std::forward<Change>(change), news_of(object));
+            object.change(std::forward<Change>(change), delta_of(object));
         }
     }
 
@@ -376,11 +376,11 @@ private:
                       crdt::byte_writer& out);
 
     /// Returns null if no subscriber needs a delta of the object's changes.
-    [[nodiscard]] object_news* news_of(const stored_object& object) const noexcept {
-        return object.is_watched() ? watched_news(object) : nullptr;
+    [[nodiscard]] object_delta* delta_of(const stored_object& object) const noexcept {
+        return object.is_watched() ? watched_delta(object) : nullptr;
     }
 
-    [[nodiscard]] object_news* watched_news(const stored_object& object) const noexcept;
+    [[nodiscard]] object_delta* watched_delta(const stored_object& object) const noexcept;
     void note_pending(stored_object& object);
     void update_restriction() noexcept;
 
@@ -398,7 +398,7 @@ private:
 
     /// Calls `write(object)`, which returns true if it has made a pending change.
     template <class Write>
-    bool write_invisibly(std::size_t place, Write&& write);
+    bool write_invisibly(std::size_t index, Write&& write);
     /// Returns the type with this id. If there is none, calls skip_type() and returns null.
     [[nodiscard]] const object_type* find_or_skip(std::uint64_t id);
 

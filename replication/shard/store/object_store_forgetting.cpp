@@ -11,8 +11,8 @@
 namespace phoenix::replication {
 
 template <class Write>
-bool object_store::write_invisibly(std::size_t place, Write&& write) {
-    stored_object& object = objects_.at(place);
+bool object_store::write_invisibly(std::size_t index, Write&& write) {
+    stored_object& object = objects_.at(index);
     if (!can_change(object.type(), object.key())) {
         return false;
     }
@@ -29,28 +29,28 @@ bool object_store::write_invisibly(std::size_t place, Write&& write) {
     return true;
 }
 
-bool object_store::fold(std::size_t place, fold_step step) {
+bool object_store::fold(std::size_t index, fold_step step) {
     // The previous version of a type may be unable to represent folded counters.
-    return write_invisibly(place, [&](stored_object& object) {
+    return write_invisibly(index, [&](stored_object& object) {
         return is_current_everywhere(object.type()) && object.fold(self_, step);
     });
 }
 
-bool object_store::retire(std::size_t place, const crdt::byte_source& stable) {
-    return write_invisibly(place, [&](stored_object& object) { return object.retire(self_, stable); });
+bool object_store::retire(std::size_t index, const crdt::byte_source& stable) {
+    return write_invisibly(index, [&](stored_object& object) { return object.retire(self_, stable); });
 }
 
-void object_store::remove(std::size_t place) {
-    stored_object& object = objects_.at(place);
+void object_store::remove(std::size_t index) {
+    stored_object& object = objects_.at(index);
     check_change(object.type(), object.key());
     note_pending(object);
     note_change(object);
     const notification<stored_object> at_end{*this, object};
-    object.remove_all(self_, news_of(object));
+    object.remove_all(self_, delta_of(object));
 }
 
-bool object_store::forget(std::size_t place, const crdt::byte_source& stable) {
-    stored_object& object = objects_.at(place);
+bool object_store::forget(std::size_t index, const crdt::byte_source& stable) {
+    stored_object& object = objects_.at(index);
     const bool is_bottom = object.forget(stable, self_);
     if (!stable.empty()) {
         objects_.note_rebuild();
@@ -109,19 +109,19 @@ void object_store::shrink() {
     }
 }
 
-std::unique_ptr<stored_object> object_store::relocate(std::size_t place) {
-    const stored_object& object = objects_.at(place);
+std::unique_ptr<stored_object> object_store::relocate(std::size_t index) {
+    const stored_object& object = objects_.at(index);
     if (object.is_pending_ || object.changed() >= first_change_in_use()) {
         return nullptr;
     }
     std::unique_ptr<stored_object> copy = object.clone();
-    return copy != nullptr ? objects_.replace(place, std::move(copy)) : nullptr;
+    return copy != nullptr ? objects_.replace(index, std::move(copy)) : nullptr;
 }
 
 void object_store::drop_all() {
     PHOENIX_ASSERT(pending_.empty(), "a state is dropped after all its changes were sent", pending_.size());
-    for (std::size_t place = 0; place < objects_.places(); ++place) {
-        if (stored_object* const object = objects_.find_at(place)) {
+    for (std::size_t index = 0; index < objects_.indices(); ++index) {
+        if (stored_object* const object = objects_.find_at(index)) {
             object->drop();
             note_change(*object);
             note_removal(*object, true);

@@ -14,7 +14,7 @@ std::uint64_t object_table::hash_of(const object_type& type, std::string_view ke
     return crdt::detail::hash_text(key) ^ type.id();
 }
 
-std::size_t object_table::places() const noexcept {
+std::size_t object_table::indices() const noexcept {
     return groups_.empty() ? 0
                            : groups_.size() * group_size -
                                  static_cast<std::size_t>(std::countl_zero(groups_.back().used));
@@ -66,11 +66,11 @@ object_table::found_object object_table::search_or_create(const object_type& typ
     groups_.resize(std::max(groups_.size(), first_free_ + 1));
     group& home = groups_[first_free_];
     const auto index = static_cast<std::size_t>(std::countr_one(home.used));
-    made->place_ = static_cast<std::uint32_t>(first_free_ * group_size + index);
+    made->index_ = static_cast<std::uint32_t>(first_free_ * group_size + index);
     home.used |= bit_of(index);
     recent_ = made.get();
     by_name_.insert(hash, recent_);
-    owner_of(recent_->place_) = std::move(made);
+    owner_of(recent_->index_) = std::move(made);
     return {*recent_, true};
 }
 
@@ -79,28 +79,28 @@ bool object_table::is_unused(std::size_t page_index) const noexcept {
 }
 
 void object_table::erase(stored_object& gone) noexcept {
-    const std::size_t place = gone.place();
+    const std::size_t index = gone.index();
     set_removed(gone, false);
     by_name_.erase(hash_of(gone.type(), gone.key()), &gone);
     recent_ = nullptr;
-    group& home = groups_[place / group_size];
-    owner_of(place).reset();
-    home.used &= ~bit_of(place);
-    if (home.used == 0 && is_unused(place / page_size)) {
-        pages_[place / page_size].reset();
+    group& home = groups_[index / group_size];
+    owner_of(index).reset();
+    home.used &= ~bit_of(index);
+    if (home.used == 0 && is_unused(index / page_size)) {
+        pages_[index / page_size].reset();
     }
-    first_free_ = std::min(first_free_, place / group_size);
+    first_free_ = std::min(first_free_, index / group_size);
     while (!groups_.empty() && groups_.back().used == 0) {
         groups_.pop_back();
     }
     first_free_ = std::min(first_free_, groups_.size());
 }
 
-std::unique_ptr<stored_object> object_table::replace(std::size_t place,
+std::unique_ptr<stored_object> object_table::replace(std::size_t index,
                                                      std::unique_ptr<stored_object> copy) noexcept {
-    std::unique_ptr<stored_object>& original = owner_of(place);
+    std::unique_ptr<stored_object>& original = owner_of(index);
     copy->changed_ = original->changed_;
-    copy->place_ = original->place_;
+    copy->index_ = original->index_;
     copy->is_watched_ = original->is_watched_;
     copy->is_removed_ = original->is_removed_;
     const std::uint64_t hash = hash_of(copy->type(), copy->key());
@@ -120,7 +120,7 @@ void object_table::shrink() {
 void object_table::toggle_removed(stored_object& object) noexcept {
     const std::size_t bytes = object.type().object_bytes() + object.key().size();
     object.is_removed_ = !object.is_removed_;
-    groups_[object.place_ / group_size].removed ^= bit_of(object.place_);
+    groups_[object.index_ / group_size].removed ^= bit_of(object.index_);
     removed_ = object.is_removed_ ? removed_ + 1 : removed_ - 1;
     removed_bytes_ = object.is_removed_ ? removed_bytes_ + bytes : removed_bytes_ - bytes;
 }
@@ -134,18 +134,18 @@ std::size_t object_table::find_bit(std::size_t from, Bits bits_of) const noexcep
         }
         wanted = ~std::uint64_t{0};
     }
-    return no_place;
+    return no_index;
 }
 
 std::size_t object_table::find_changed(std::size_t from, std::uint64_t since) const noexcept {
     const auto candidates = [since](const group& each) {
         return each.changed > since ? each.used : 0;
     };
-    std::size_t place = find_bit(from, candidates);
-    while (place != no_place && at(place).changed() <= since) {
-        place = find_bit(place + 1, candidates);
+    std::size_t index = find_bit(from, candidates);
+    while (index != no_index && at(index).changed() <= since) {
+        index = find_bit(index + 1, candidates);
     }
-    return place;
+    return index;
 }
 
 std::size_t object_table::find_present(std::size_t from) const noexcept {

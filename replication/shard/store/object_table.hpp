@@ -19,22 +19,22 @@
 namespace phoenix::replication {
 
 /// The place that a search returns if it finds nothing.
-inline constexpr std::size_t no_place = std::numeric_limits<std::size_t>::max();
+inline constexpr std::size_t no_index = std::numeric_limits<std::size_t>::max();
 
 class object_table {
 public:
     [[nodiscard]] std::size_t size() const noexcept { return by_name_.size(); }
 
     /// One more than the highest place in use.
-    [[nodiscard]] std::size_t places() const noexcept;
+    [[nodiscard]] std::size_t indices() const noexcept;
 
     /// Precondition: the place is in use.
-    [[nodiscard]] stored_object& at(std::size_t place) const noexcept { return *owner_of(place); }
+    [[nodiscard]] stored_object& at(std::size_t index) const noexcept { return *owner_of(index); }
 
-    /// Returns null if the place is free. `place` may be out of range.
-    [[nodiscard]] stored_object* find_at(std::size_t place) const noexcept {
-        const std::size_t group = place / group_size;
-        return group < groups_.size() && (groups_[group].used & bit_of(place)) != 0 ? &at(place) : nullptr;
+    /// Returns null if the place is free. `index` may be out of range.
+    [[nodiscard]] stored_object* find_at(std::size_t index) const noexcept {
+        const std::size_t group = index / group_size;
+        return group < groups_.size() && (groups_[group].used & bit_of(index)) != 0 ? &at(index) : nullptr;
     }
 
     /// Returns null if there is no such object.
@@ -46,7 +46,7 @@ public:
     void locate(const object_type& type, std::string_view key, std::size_t& hint) const noexcept {
         recent_ = find_at(hint);
         if (const stored_object* const found = find(type, key)) {
-            hint = found->place();
+            hint = found->index();
         }
     }
 
@@ -68,7 +68,7 @@ public:
     void erase(stored_object& gone) noexcept;
 
     /// Puts `copy`, a result of stored_object::clone(), into the place of its original. Returns the original.
-    [[nodiscard]] std::unique_ptr<stored_object> replace(std::size_t place,
+    [[nodiscard]] std::unique_ptr<stored_object> replace(std::size_t index,
                                                          std::unique_ptr<stored_object> copy) noexcept;
 
     /// Frees memory after many objects were erased.
@@ -76,7 +76,7 @@ public:
 
     /// Records the number of an object's change. Numbers must not decrease.
     void set_changed(stored_object& object, std::uint64_t number) noexcept {
-        object.changed_ = groups_[object.place_ / group_size].changed = number;
+        object.changed_ = groups_[object.index_ / group_size].changed = number;
     }
 
     /// Records whether an object is removed, that is, invisible to readers.
@@ -97,7 +97,7 @@ public:
     /// The memory of the removed objects, without the parts of their states that are on the heap.
     [[nodiscard]] std::size_t removed_bytes() const noexcept { return removed_bytes_; }
 
-    // --- Each of these searches returns the first matching place at or after `from`, or no_place.
+    // --- Each of these searches returns the first matching place at or after `from`, or no_index.
 
     /// Searches for an object that has changed after change number `since`.
     [[nodiscard]] std::size_t find_changed(std::size_t from, std::uint64_t since) const noexcept;
@@ -122,15 +122,15 @@ private:
         std::uint64_t removed = 0;
     };
 
-    [[nodiscard]] std::unique_ptr<stored_object>& owner_of(std::size_t place) const noexcept {
-        return (*pages_[place / page_size])[place % page_size];
+    [[nodiscard]] std::unique_ptr<stored_object>& owner_of(std::size_t index) const noexcept {
+        return (*pages_[index / page_size])[index % page_size];
     }
 
     /// True if none of the places in the page with this index is in use.
     [[nodiscard]] bool is_unused(std::size_t page_index) const noexcept;
 
-    [[nodiscard]] static std::uint64_t bit_of(std::size_t place) noexcept {
-        return std::uint64_t{1} << place % group_size;
+    [[nodiscard]] static std::uint64_t bit_of(std::size_t index) noexcept {
+        return std::uint64_t{1} << index % group_size;
     }
 
     [[nodiscard]] static bool is_named(const stored_object* object, const object_type& type,
@@ -143,7 +143,7 @@ private:
     [[nodiscard]] found_object search_or_create(const object_type& type, std::string_view key);
     void toggle_removed(stored_object& object) noexcept;
 
-    /// Returns the first place at or after `from` whose bit is set in `bits_of(group)`, or `no_place`.
+    /// Returns the first place at or after `from` whose bit is set in `bits_of(group)`, or `no_index`.
     template <class Bits>
     [[nodiscard]] std::size_t find_bit(std::size_t from, Bits bits_of) const noexcept;
 

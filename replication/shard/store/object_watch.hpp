@@ -31,14 +31,14 @@ public:
 
     /// Starts to collect the object's changes for take_news(). This makes each change more expensive.
     void collect_news() {
-        if (news_ == nullptr) {
-            news_ = type_.create_news();
+        if (delta_ == nullptr) {
+            delta_ = type_.create_delta();
         }
     }
 
     /// Returns the join of all changes since the last call; null if collect_news() was not called.
-    [[nodiscard]] std::unique_ptr<object_news> take_news() {
-        return news_ != nullptr ? std::exchange(news_, type_.create_news()) : nullptr;
+    [[nodiscard]] std::unique_ptr<object_delta> take_news() {
+        return delta_ != nullptr ? std::exchange(delta_, type_.create_delta()) : nullptr;
     }
 
 private:
@@ -46,7 +46,7 @@ private:
 
     const object_type& type_;
     const std::string key_;
-    std::unique_ptr<object_news> news_;
+    std::unique_ptr<object_delta> delta_;
 };
 
 } // namespace phoenix::replication

@@ -76,7 +76,7 @@ void provisional_deadlines::record(const stored_object& object, std::uint64_t de
     }
 }
 
-void provisional_deadlines::changed_elsewhere(const stored_object& object) noexcept {
+void provisional_deadlines::changed_remotely(const stored_object& object) noexcept {
     if (entry* const found = find(object)) {
         found->is_contested = true;
     }

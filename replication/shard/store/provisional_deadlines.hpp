@@ -50,7 +50,7 @@ public:
         return trust_ == time_trust::provisional || is_correcting_;
     }
 
-    /// False if record() and changed_elsewhere() need not be called.
+    /// False if record() and changed_remotely() need not be called.
     [[nodiscard]] bool is_recording() const noexcept {
         return trust_ != time_trust::confirmed || table_ != nullptr;
     }
@@ -62,7 +62,7 @@ public:
     /// Records that a local write has changed the object's deadline, possibly to `none`.
     void record(const stored_object& object, std::uint64_t deadline, deadline_access access);
 
-    void changed_elsewhere(const stored_object& object) noexcept;
+    void changed_remotely(const stored_object& object) noexcept;
 
     void time_stepped(std::chrono::microseconds amount) noexcept;
 

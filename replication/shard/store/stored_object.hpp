@@ -18,13 +18,13 @@ namespace phoenix::replication {
 
 class object_type;
 
-/// The changes to an object that its subscribers have not received yet: one delta, in the derived class typed_news.
-class object_news {
+/// The changes to an object that its subscribers have not received yet: one delta, in the derived class typed_delta.
+class object_delta {
 public:
-    object_news() = default;
-    object_news(const object_news&) = delete;
-    object_news& operator=(const object_news&) = delete;
-    virtual ~object_news() = default;
+    object_delta() = default;
+    object_delta(const object_delta&) = delete;
+    object_delta& operator=(const object_delta&) = delete;
+    virtual ~object_delta() = default;
 };
 
 /// The two writes of a fold (crdt::foldable).
@@ -43,10 +43,10 @@ public:
     [[nodiscard]] std::string_view key() const noexcept { return key_; }
 
     /// Joins a delta, and adds its effect to `news` if that is not null. Throws crdt::decode_error before any change.
-    virtual void join(std::span<const std::byte> delta, object_news* news) = 0;
+    virtual void join(std::span<const std::byte> delta, object_delta* news) = 0;
 
     /// Joins a state unless all of it is known already. Returns true if it was joined.
-    virtual bool join_if_new(const crdt::byte_source& state, object_news* news) = 0;
+    virtual bool join_if_new(const crdt::byte_source& state, object_delta* news) = 0;
 
     /// Replaces the state with the join of `state` and the pending changes, which stay pending. Later writes by the
     /// replica `here` never reuse a dot or a counter total of the replaced state.
@@ -100,7 +100,7 @@ public:
     virtual bool fold(const crdt::replica_id& here, fold_step step) = 0;
 
     /// Adds the change to `news` if that is not null.
-    virtual void remove_all(const crdt::replica_id& here, object_news* news) = 0;
+    virtual void remove_all(const crdt::replica_id& here, object_delta* news) = 0;
 
     /// Returns a copy with all removals, and with only the live data that `writers` wrote. It has no pending changes.
     /// Returns null if the type is not removable.
@@ -126,7 +126,7 @@ public:
     [[nodiscard]] bool is_removed() const noexcept { return is_removed_; }
 
     /// The object's index in the store, for object_store::at().
-    [[nodiscard]] std::size_t place() const noexcept { return place_; }
+    [[nodiscard]] std::size_t index() const noexcept { return index_; }
 
     [[nodiscard]] bool is_watched() const noexcept { return is_watched_; }
 
@@ -140,7 +140,7 @@ private:
     const object_type& type_;
     const crdt::short_string key_;
     std::uint64_t changed_ = 0;
-    std::uint32_t place_ = 0;
+    std::uint32_t index_ = 0;
     bool is_pending_ = false;
     bool is_watched_ = false;
     bool is_removed_ = false;

@@ -43,9 +43,9 @@ void type_registry::insert(std::unique_ptr<const object_type> added) {
                                                    ": choose another name");
         }
     }
-    const auto place =
+    const auto index =
         std::ranges::upper_bound(types_, added->id_, {}, [](const auto& each) { return each->id_; });
-    types_.insert(place, std::move(added));
+    types_.insert(index, std::move(added));
 }
 
 const object_type* type_registry::find(std::uint64_t id) const noexcept {

@@ -89,8 +89,8 @@ public:
 
     [[nodiscard]] virtual std::unique_ptr<stored_object> create(std::string_view key) const = 0;
 
-    /// Returns an empty `typed_news`, in which the changes to an object of this type can be collected.
-    [[nodiscard]] virtual std::unique_ptr<object_news> create_news() const = 0;
+    /// Returns an empty `typed_delta`, in which the changes to an object of this type can be collected.
+    [[nodiscard]] virtual std::unique_ptr<object_delta> create_delta() const = 0;
 
 private:
     friend class type_registry;
@@ -180,8 +180,8 @@ private:
             return std::unique_ptr<stored_object>(new typed_object<T>(*this, key));
         }
 
-        [[nodiscard]] std::unique_ptr<object_news> create_news() const override {
-            return std::unique_ptr<object_news>(new typed_news<T>());
+        [[nodiscard]] std::unique_ptr<object_delta> create_delta() const override {
+            return std::unique_ptr<object_delta>(new typed_delta<T>());
         }
     };
 

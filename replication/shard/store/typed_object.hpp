@@ -19,7 +19,7 @@
 namespace phoenix::replication {
 
 template <crdt::delta_crdt T>
-struct typed_news final : object_news {
+struct typed_delta final : object_delta {
     T delta;
 };
 
@@ -52,7 +52,7 @@ public:
     /// Calls `change(state, pending)`, which changes the state and joins the effect into `pending`. If `change` throws,
     /// other nodes get whatever `pending` contains by then. If `news` is not null, also adds the effect to `news`.
     template <class Change>
-    void change(Change&& change, object_news* news) {
+    void change(Change&& change, object_delta* news) {
         pending_state* earlier = nullptr;
         if (news != nullptr) [[unlikely]] {
             // Starts with an empty pending delta, to collect the effect of this change alone.
@@ -71,11 +71,11 @@ public:
         }
     }
 
-    void join(std::span<const std::byte> delta, object_news* news) override {
+    void join(std::span<const std::byte> delta, object_delta* news) override {
         join_state(crdt::decode<T>(delta), news);
     }
 
-    bool join_if_new(const crdt::byte_source& state, object_news* news) override {
+    bool join_if_new(const crdt::byte_source& state, object_delta* news) override {
         T theirs = crdt::decode<T>(state);
         if (theirs.leq(state_)) {
             return false;
@@ -178,7 +178,7 @@ public:
     }
 
     [[nodiscard]] bool has_garbage() const override {
-        if constexpr (crdt::forgetful<T>) {
+        if constexpr (crdt::collectable<T>) {
             return state_.has_garbage();
         }
         return false;
@@ -192,7 +192,7 @@ public:
     }
 
     bool forget(const crdt::byte_source& stable, const crdt::replica_id& here) override {
-        if constexpr (crdt::forgetful<T>) {
+        if constexpr (crdt::collectable<T>) {
             with_state(stable, [&](const T& earlier) { state_.forget(earlier, here); });
         }
         return crdt::is_bottom(state_);
@@ -214,7 +214,7 @@ public:
         return false;
     }
 
-    [[gnu::cold]] void remove_all(const crdt::replica_id& here, object_news* news) override {
+    [[gnu::cold]] void remove_all(const crdt::replica_id& here, object_delta* news) override {
         if constexpr (crdt::removable<T>) {
             change([&](T& state, T& delta) { delta.join(state.remove_all(here)); }, news);
         }
@@ -283,22 +283,22 @@ private:
         return true;
     }
 
-    void join_state(T&& theirs, object_news* news) {
+    void join_state(T&& theirs, object_delta* news) {
         if (news == nullptr && changed() == 0) {
             replace(std::move(theirs)); // the object is new
         } else if (news == nullptr) {
             state_.join(theirs);
         } else {
-            static_cast<typed_news<T>*>(news)->delta.join(crdt::delta_and_merge(state_, theirs));
+            static_cast<typed_delta<T>*>(news)->delta.join(crdt::delta_and_merge(state_, theirs));
         }
     }
 
-    [[gnu::cold, gnu::noinline]] void add_news(std::unique_ptr<pending_state> earlier, object_news& news) {
+    [[gnu::cold, gnu::noinline]] void add_news(std::unique_ptr<pending_state> earlier, object_delta& news) {
         const std::unique_ptr<pending_state> latest = std::exchange(pending_, std::move(earlier));
         if (latest != nullptr) {
             // Update the pending delta first, so that other nodes get the change even if updating `news` throws.
             pending().join(latest->state);
-            static_cast<typed_news<T>&>(news).delta.join(latest->state);
+            static_cast<typed_delta<T>&>(news).delta.join(latest->state);
         }
     }
 

@@ -29,7 +29,7 @@ template <class State>
 template <class State>
 class replicas {
 public:
-    replicas(algorithm how, const topology& links) : how_(how), links_(links), nodes_(links.size()) {}
+    replicas(algorithm method, const topology& links) : options_(method), links_(links), nodes_(links.size()) {}
 
     /// Calls mutate(state), which returns its delta.
     template <class Mutate>
@@ -39,13 +39,13 @@ public:
 
     void synchronize(std::size_t node, traffic& sent) {
         const std::span<const std::size_t> neighbours = links_[node];
-        if (how_ == algorithm::state_based) {
+        if (options_ == algorithm::state_based) {
             for (const auto& [key, state] : nodes_[node].objects) {
                 send(node, neighbours, key, std::make_shared<const State>(state), sent);
             }
         }
         for (const auto& [key, deltas] : std::exchange(nodes_[node].buffers, {})) {
-            if (how_ == algorithm::classic_deltas) {
+            if (options_ == algorithm::classic_deltas) {
                 send(node, neighbours, key, join_except(deltas, nodes_.size()), sent);
                 continue;
             }
@@ -84,7 +84,7 @@ private:
     }
 
     void buffer(std::size_t node, const std::string& key, std::size_t from, shared_state delta) {
-        if (how_ != algorithm::state_based) {
+        if (options_ != algorithm::state_based) {
             nodes_[node].buffers[key].push_back({from, std::move(delta)});
         }
     }
@@ -100,22 +100,22 @@ private:
             State news = nodes_[to].objects[key].delta_and_merge(*message);
             if (!news.is_bottom()) {
                 buffer(to, key, from,
-                       how_ == algorithm::bp_rr ? std::make_shared<const State>(std::move(news)) : message);
+                       options_ == algorithm::bp_rr ? std::make_shared<const State>(std::move(news)) : message);
             }
         }
     }
 
-    algorithm how_;
+    algorithm options_;
     const topology& links_;
     std::vector<replica> nodes_;
 };
 
 } // namespace
 
-traffic run_rival(algorithm how, const topology& links, const workload& events) {
-    replicas<set_type> sets(how, links);
-    replicas<counter_type> counters(how, links);
-    replicas<map_type> maps(how, links);
+traffic run_rival(algorithm method, const topology& links, const workload& events) {
+    replicas<set_type> sets(method, links);
+    replicas<counter_type> counters(method, links);
+    replicas<map_type> maps(method, links);
     traffic sent;
     const auto synchronize = [&](std::size_t node) {
         sets.synchronize(node, sent);

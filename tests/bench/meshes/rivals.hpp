@@ -29,6 +29,6 @@ enum class algorithm : std::uint8_t {
 };
 
 /// Runs a workload until all nodes have the same objects. Throws std::runtime_error if they never do.
-[[nodiscard]] traffic run_rival(algorithm how, const topology& links, const workload& events);
+[[nodiscard]] traffic run_rival(algorithm method, const topology& links, const workload& events);
 
 } // namespace phoenix::bench::meshes

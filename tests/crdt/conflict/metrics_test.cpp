@@ -46,7 +46,7 @@ context<claims> claimed(const std::vector<claims>& all) {
 }
 
 std::string granted(const std::vector<claims>& all, const resource_options& options) {
-    return to_text(value_by(resource_allocation(options), claimed(all)));
+    return to_string(value_by(resource_allocation(options), claimed(all)));
 }
 
 bool has_code(const std::system_error& e, errc code) {
@@ -83,7 +83,7 @@ BOOST_AUTO_TEST_CASE(a_superseded_sibling_is_not_counted) {
     BOOST_TEST((value_by(metrics(), counted) == metric(metric_counter{5})));
     const context<claims> asked{.siblings = {clocked<claims>(alice, 9, {{{"web", 3}}}, {alice}),
                                              clocked<claims>(bob, 1, {{{"web", 5}}}, {alice, bob})}};
-    BOOST_TEST(to_text(value_by(resource_allocation(), asked)) == "web 5");
+    BOOST_TEST(to_string(value_by(resource_allocation(), asked)) == "web 5");
 }
 
 BOOST_AUTO_TEST_CASE(the_last_writer_wins_between_metrics_of_different_kinds) {
@@ -186,9 +186,9 @@ BOOST_AUTO_TEST_CASE(metrics_can_be_serialized_and_printed) {
     const std::vector<metric> all{metric_counter{-3}, metric_gauge{1.5}, metric_histogram{{1, 2}, {1, 2, 3}},
                                   metric_set{{"a", "b"}}};
     BOOST_TEST((decode<std::vector<metric>>(encode(all)) == all));
-    BOOST_TEST(to_text(all[0]) == "-3");
-    BOOST_TEST(to_text(all[2]) == "up to 1.000000: 1, up to 2.000000: 2, above: 3");
-    BOOST_TEST(to_text(all[3]) == R"({"a", "b"})");
+    BOOST_TEST(to_string(all[0]) == "-3");
+    BOOST_TEST(to_string(all[2]) == "up to 1.000000: 1, up to 2.000000: 2, above: 3");
+    BOOST_TEST(to_string(all[3]) == R"({"a", "b"})");
     const auto refused = [](const metric& wrong) {
         BOOST_CHECK_THROW((void)decode<metric>(encode(wrong)), decode_error);
     };
@@ -234,7 +234,7 @@ BOOST_AUTO_TEST_CASE(claims_are_scaled_down_in_proportion_if_their_sum_is_not_av
 BOOST_AUTO_TEST_CASE(the_available_amount_may_come_from_the_metadata) {
     context<claims> about = claimed({{{{"web", 6}}}, {{{"batch", 3}}}});
     about.metadata["available"] = "3";
-    BOOST_TEST(to_text(value_by(resource_allocation({.available = 6}), about)) == "batch 1, web 2");
+    BOOST_TEST(to_string(value_by(resource_allocation({.available = 6}), about)) == "batch 1, web 2");
     for (const char* const wrong : {"", "three", "3.5", "-1", "99999999999999999999"}) {
         about.metadata["available"] = wrong;
         BOOST_TEST(!decided(about, resource_allocation()).is_resolved());

@@ -54,7 +54,7 @@ context<value> conflict_of(const std::string& data_type, const std::vector<value
 
 std::string merged(const std::string& data_type, const std::vector<value>& values,
                    std::optional<value> ancestor = std::nullopt) {
-    return to_text(value_by(semantic<value>(), conflict_of(data_type, values, std::move(ancestor))));
+    return to_string(value_by(semantic<value>(), conflict_of(data_type, values, std::move(ancestor))));
 }
 
 std::string merged_list(const std::vector<std::string>& lists, const std::optional<std::string>& ancestor) {
@@ -188,12 +188,12 @@ BOOST_AUTO_TEST_CASE(maps_are_merged_key_by_key) {
         value::map{{"count", 6}, {"name", "old"}, {"tags", set("ab")}, {"unused", 1}, {"hers", 1}});
     const value his(value::map{{"count", 8}, {"name", "new"}, {"tags", set("ac")}});
     const auto about = conflict_of("map", {hers, his}, before);
-    BOOST_TEST(to_text(value_by(map_merge({.by_key = {{"count", counter_merge()}}}), about)) ==
+    BOOST_TEST(to_string(value_by(map_merge({.by_key = {{"count", counter_merge()}}}), about)) ==
                R"({"count": 9, "hers": 1, "name": "new", "tags": {"a", "b", "c"}})");
     // By default, numbers are not merged: the last write wins.
-    BOOST_TEST(to_text(value_by(semantic<value>(), about)) ==
+    BOOST_TEST(to_string(value_by(semantic<value>(), about)) ==
                R"({"count": 8, "hers": 1, "name": "new", "tags": {"a", "b", "c"}})");
-    BOOST_TEST(to_text(value_by(map_merge({.otherwise = first_writer<value>()}), about)) ==
+    BOOST_TEST(to_string(value_by(map_merge({.otherwise = first_writer<value>()}), about)) ==
                R"({"count": 6, "hers": 1, "name": "new", "tags": {"a", "b"}})");
     BOOST_TEST(decide(map_merge({.by_key = {{"count", counter_merge()}}}), about).why() ==
                R"(2 keys in conflict; "count": the ancestor's 5 plus the changes in 2 counts; )"
@@ -230,8 +230,8 @@ BOOST_AUTO_TEST_CASE(a_strategy_for_a_nested_map_key_receives_the_context_of_tha
     about.metadata = {{"who", "ann"}};
     std::string seen;
     const strategy<value> spy{"spy", [&](const context<value>& at) {
-                                  seen = at.object + " " + at.data_type + " " + to_text(*at.ancestor) + " " +
-                                         to_text(*at.current) + " " + at.metadata.at("who");
+                                  seen = at.object + " " + at.data_type + " " + to_string(*at.ancestor) + " " +
+                                         to_string(*at.current) + " " + at.metadata.at("who");
                                   return outcome<value>::resolved(3, "spied");
                               }};
     const auto rules = map_merge({.by_key = {{"in", map_merge({.by_key = {{"k", spy}}})}}});

@@ -169,7 +169,7 @@ BOOST_AUTO_TEST_CASE(a_resolution_explains_what_it_supersedes_and_why) {
     BOOST_TEST((made.stands_for == about.siblings));
     BOOST_TEST((made.ancestor == about.ancestor));
     BOOST_TEST((decode<resolution<std::string>>(encode(made)) == made));
-    BOOST_TEST(to_text(explain(made)) ==
+    BOOST_TEST(to_string(explain(made)) ==
                "stands \"b\" (last_writer: the last of 2 writes, 2.10:1 at 0.000002+0)\n"
                "loses \"a\" by 1.10:1 (at 0.000001+0)\n"
                "stands \"b\" by 2.10:1 (at 0.000002+0)\n"

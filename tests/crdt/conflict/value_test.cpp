@@ -59,7 +59,7 @@ BOOST_AUTO_TEST_CASE(values_are_ordered_by_kind_and_then_by_content) {
     const auto all = one_of_each();
     for (std::size_t i = 0; i < all.size(); ++i) {
         for (std::size_t j = 0; j < all.size(); ++j) {
-            BOOST_TEST(((all[i] <=> all[j]) == (i <=> j)), to_text(all[i]) << " and " << to_text(all[j]));
+            BOOST_TEST(((all[i] <=> all[j]) == (i <=> j)), to_string(all[i]) << " and " << to_string(all[j]));
             BOOST_TEST((all[i] == all[j]) == (i == j));
         }
     }
@@ -67,7 +67,7 @@ BOOST_AUTO_TEST_CASE(values_are_ordered_by_kind_and_then_by_content) {
 
 BOOST_AUTO_TEST_CASE(equal_values_have_equal_bytes_and_survive_a_round_trip) {
     for (const value& each : one_of_each()) {
-        BOOST_TEST((decode<value>(encode(each)) == each), to_text(each));
+        BOOST_TEST((decode<value>(encode(each)) == each), to_string(each));
     }
     BOOST_TEST((value(0.0) == value(-0.0)));
     BOOST_TEST(encode(value(0.0)) == encode(value(-0.0)));
@@ -151,7 +151,7 @@ BOOST_AUTO_TEST_CASE(values_can_be_printed) {
                                 {"raw", value(value::bytes{std::byte(1)})},
                                 {"tags", value(value::set{"b", "a"})},
                                 {"todo", value(value::list{"x", 1.5})}});
-    BOOST_TEST(to_text(cart) ==
+    BOOST_TEST(to_string(cart) ==
                R"({"n": 2, "price": 3.0, "raw": 0x01, "tags": {"a", "b"}, "todo": ["x", 1.5]})");
 }
 

@@ -280,7 +280,7 @@ BOOST_AUTO_TEST_CASE(random_resolutions_count_every_write_once) {
                 BOOST_TEST(!in_conflict(each.state));
                 BOOST_TEST((each.state == all[0].state));
                 if (!each.state.empty()) {
-                    BOOST_TEST(to_text(*value_of(each.state)) == std::to_string(total));
+                    BOOST_TEST(to_string(*value_of(each.state)) == std::to_string(total));
                 }
             }
         }

@@ -4,7 +4,7 @@
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/agents/types.hpp>
 
-using namespace phoenix::replication::state;
+using namespace phoenix::replication::agents;
 using namespace std::chrono_literals;
 using phoenix::net::task;
 
@@ -130,7 +130,7 @@ void wrong_calls(field<counter>& hits, field<std::string>& name, field<int>& lim
     const update_result result = name.set("ann");
 }
 
-void change_without_an_editor(pn_counter& count, phoenix::replication::state::log<int>& entries) {
+void change_without_an_editor(pn_counter& count, phoenix::replication::agents::log<int>& entries) {
     // says: or take an editor: [](auto counter) { counter.increment(); }
     count.increment();
     // says: or take an editor: [](auto log) { log.append(entry); }

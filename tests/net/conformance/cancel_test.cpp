@@ -276,28 +276,28 @@ constexpr std::size_t large_write_bytes = std::size_t{2} << 20;
 enum class writes_end_by : std::uint8_t { first_then_second, second_then_first, when_all, loop_stop };
 
 /// Writes a large block of one letter, and records how the write ended. The block is freed with this task.
-task<> write_letter(stream& to, char letter, int turns_before, std::string& how) {
+task<> write_letter(stream& to, char letter, int turns_before, std::string& manner) {
     const std::vector<std::byte> data(large_write_bytes, std::byte(letter));
     co_await turns(turns_before);
     const std::error_code code = co_await code_of(write_all(to, data));
-    how += letter;
-    how += !code ? " was sent " : code == errc::canceled ? " stopped " : " failed ";
+    manner += letter;
+    manner += !code ? " was sent " : code == errc::canceled ? " stopped " : " failed ";
 }
 
-task<> write_both(stream& to, std::string& how) {
-    co_await when_all(write_letter(to, 'a', 0, how), write_letter(to, 'b', 3, how));
+task<> write_both(stream& to, std::string& manner) {
+    co_await when_all(write_letter(to, 'a', 0, manner), write_letter(to, 'b', 3, manner));
 }
 
 /// Cancels two writes: one that is being sent, and one that is still queued.
-task<> cancel_two_writes(stream& to, writes_end_by end, std::string& how) {
+task<> cancel_two_writes(stream& to, writes_end_by end, std::string& manner) {
     loop& here = co_await this_loop();
     scope first(here);
     scope second(here);
     if (end == writes_end_by::when_all) {
-        first.spawn(write_both(to, how));
+        first.spawn(write_both(to, manner));
     } else {
-        first.spawn(write_letter(to, 'a', 0, how));
-        second.spawn(write_letter(to, 'b', 3, how));
+        first.spawn(write_letter(to, 'a', 0, manner));
+        second.spawn(write_letter(to, 'b', 3, manner));
     }
     co_await turns(8);
     if (end == writes_end_by::loop_stop) {
@@ -478,10 +478,10 @@ CONFORMANCE_CASE(cancelling_two_large_writes_stops_only_the_one_that_has_not_sta
                                     writes_end_by::when_all, writes_end_by::loop_stop}) {
         std::unique_ptr<connection> pair;
         world->run(open_narrow_pair(pair));
-        std::string how;
-        world->run(cancel_two_writes(pair->client, end, how));
+        std::string manner;
+        world->run(cancel_two_writes(pair->client, end, manner));
         // The first write had sent some bytes when it was cancelled, so it succeeds. The second one had sent nothing.
-        BOOST_TEST((how == "a was sent b stopped " || how == "b stopped a was sent "), how);
+        BOOST_TEST((manner == "a was sent b stopped " || manner == "b stopped a was sent "), manner);
         world->run(expect_letters_a(pair->server));
     }
 }

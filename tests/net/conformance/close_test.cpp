@@ -152,7 +152,7 @@ task<> chat(stream& peer, bool& has_ended) {
     has_ended = true;
 }
 
-task<> end_in_mid_chat(scope& tasks, unsigned after_turns, ending how, bool& has_ended) {
+task<> end_in_mid_chat(scope& tasks, unsigned after_turns, ending kind, bool& has_ended) {
     loop& here = co_await this_loop();
     listener door(here, endpoint::loopback_v4(0), narrow_listener());
     connection pair = co_await connect_pair(door, narrow());
@@ -162,9 +162,9 @@ task<> end_in_mid_chat(scope& tasks, unsigned after_turns, ending how, bool& has
         co_await next_turn();
     }
     // Closing must work even when a read or write in chat() has completed and its coroutine has not resumed yet.
-    if (how == ending::close) {
+    if (kind == ending::close) {
         co_await ignore_failure(pair.client.close());
-    } else if (how == ending::reset) {
+    } else if (kind == ending::reset) {
         pair.client.reset();
     } else {
         const stream gone = std::move(pair.client);
@@ -176,11 +176,11 @@ task<> end_in_mid_chat(scope& tasks, unsigned after_turns, ending how, bool& has
 
 CONFORMANCE_CASE(a_stream_can_be_closed_at_any_time, needs_nothing) {
     const auto world = row.open(loop_options());
-    for (const ending how : {ending::reset, ending::destroy, ending::close}) {
+    for (const ending kind : {ending::reset, ending::destroy, ending::close}) {
         bool has_ended = false;
         for (unsigned after_turns = 0; !has_ended; ++after_turns) {
             BOOST_REQUIRE_MESSAGE(after_turns < 5000, "expected the chat to end within 5000 turns");
-            world->run(with_scope(end_in_mid_chat, after_turns, how, std::ref(has_ended)));
+            world->run(with_scope(end_in_mid_chat, after_turns, kind, std::ref(has_ended)));
         }
     }
 }

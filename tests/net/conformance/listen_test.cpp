@@ -19,20 +19,20 @@ const endpoint first_v4 = endpoint::loopback_v4(0);
 const endpoint second_v4 = endpoint::tcp_v4("127.0.0.2", 0);
 
 listener_options sharing() {
-    listener_options how;
-    how.reuse_port = true;
-    return how;
+    listener_options options;
+    options.reuse_port = true;
+    return options;
 }
 
 listener_options for_v6_only() {
-    listener_options how;
-    how.v6_only = true;
-    return how;
+    listener_options options;
+    options.v6_only = true;
+    return options;
 }
 
-std::error_code code_of_listening(loop& here, const endpoint& at, const listener_options& how = {}) {
+std::error_code code_of_listening(loop& here, const endpoint& at, const listener_options& options = {}) {
     try {
-        const listener door(here, at, how);
+        const listener door(here, at, options);
         return {};
     } catch (const std::system_error& e) {
         return e.code();

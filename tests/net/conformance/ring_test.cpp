@@ -217,8 +217,8 @@ task<> look_up() {
 
 /// Lists a folder. Every driver does this on one of its file I/O threads.
 task<> list_a_folder() {
-    const testing::temporary_folder place;
-    const auto names = co_await list_directory(place.path());
+    const testing::temporary_folder index;
+    const auto names = co_await list_directory(index.path());
     expect(names.empty(), "expected an empty folder");
 }
 
@@ -236,10 +236,10 @@ task<> talk_over(connection& pair) {
 /// Reads a file while `count` other files are being closed. If the submission queue fills up, the driver processes
 /// completions early to make room. If the read is among them, the loop must resume this task before going to sleep.
 task<> read_behind_closes(std::string path, std::size_t count) {
-    file_options how;
-    how.access = file_access::read_write;
-    how.creation = file_creation::if_missing;
-    file kept = co_await file::open(path, how);
+    file_options options;
+    options.access = file_access::read_write;
+    options.creation = file_creation::if_missing;
+    file kept = co_await file::open(path, options);
     co_await kept.write_at(0, "text");
     std::vector<file> others;
     for (std::size_t left = count; left > 0; --left) {
@@ -275,11 +275,11 @@ CONFORMANCE_CASE(trap_cq_overflow, needs_kernel) {
 }
 
 CONFORMANCE_CASE(completions_are_not_missed_when_the_submission_queue_is_full, needs_kernel | needs_files) {
-    const testing::temporary_folder place;
+    const testing::temporary_folder index;
     loop_options small;
     small.ring_entries = 8;
     for (std::size_t count = 1; count < 40; ++count) {
-        row.open(small)->run(read_behind_closes(place / "file", count));
+        row.open(small)->run(read_behind_closes(index / "file", count));
     }
 }
 
@@ -355,10 +355,10 @@ CONFORMANCE_CASE(trap_ring_after_fork, needs_kernel) {
                    expect(!row.drives_itself || open_descriptors() == before + 1,
                           "expected no descriptor of the parent, found " + describe_descriptors());
                }) == "");
-    linger how{};
-    socklen_t size = sizeof how;
-    BOOST_TEST(::getsockopt(pair->server.native_descriptor(), SOL_SOCKET, SO_LINGER, &how, &size) == 0);
-    BOOST_TEST(how.l_onoff == 0);
+    linger setting{};
+    socklen_t size = sizeof setting;
+    BOOST_TEST(::getsockopt(pair->server.native_descriptor(), SOL_SOCKET, SO_LINGER, &setting, &size) == 0);
+    BOOST_TEST(setting.l_onoff == 0);
     inherited->run(talk_over(*pair));
     inherited->run(list_a_folder());
     inherited->run(small_talk());

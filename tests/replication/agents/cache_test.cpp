@@ -15,7 +15,7 @@
 #include <optional>
 #include <random>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 using namespace std::chrono_literals;
 
@@ -35,7 +35,7 @@ class cache_lab {
 public:
     struct member {
         /// The options for the next process. Without `cache`, it has no cache.
-        node_options how;
+        node_options options;
         std::optional<cache_options> cache;
         net::sim::node* machine = nullptr;
         node* running = nullptr;
@@ -45,19 +45,19 @@ public:
     template <class Result>
     using pending = std::shared_ptr<std::optional<Result>>;
 
-    explicit cache_lab(std::uint64_t nodes = 3, const cache_options& how = {}, std::uint64_t seed = 1)
-        : world(seed), founders_(nodes) {
+    explicit cache_lab(std::uint64_t nodes = 3, const cache_options& options = {}, std::uint64_t seed = 1)
+        : world(seed), initial_members_(nodes) {
         while (members_.size() < nodes) {
-            add(members_.size() + 1, how);
+            add(members_.size() + 1, options);
         }
     }
 
-    void add(std::uint64_t id, const cache_options& how = {}) {
+    void add(std::uint64_t id, const cache_options& options = {}) {
         std::vector<std::string> addresses;
-        for (std::uint64_t other = 1; other <= founders_; ++other) {
+        for (std::uint64_t other = 1; other <= initial_members_; ++other) {
             addresses.push_back("10.0.0." + std::to_string(other) + ":7000");
         }
-        member& added = members_.emplace_back(member{testing::sim_lab::options(id, addresses), how});
+        member& added = members_.emplace_back(member{testing::sim_lab::options(id, addresses), options});
         added.machine = &world.add_node([&added](net::sim::node& self) { return run(self, added); });
     }
 
@@ -100,17 +100,17 @@ public:
 
     [[nodiscard]] std::string put(std::uint64_t id, const std::string& key, std::string_view value,
                                   net::nanoseconds ttl = 0s, net::nanoseconds timeout = 5s) {
-        return to_text(finish(begin(id, (*this)[id].put(key, cached_bytes(value), ttl, timeout))));
+        return to_string(finish(begin(id, (*this)[id].put(key, cached_bytes(value), ttl, timeout))));
     }
 
     [[nodiscard]] std::string put_if(std::uint64_t id, const std::string& key, std::uint64_t version,
                                      std::string_view value) {
         const auto result = finish(begin(id, (*this)[id].put_if(key, version, cached_bytes(value), 0s, 5s)));
-        return result ? to_text(*result) : "conflict";
+        return result ? to_string(*result) : "conflict";
     }
 
     [[nodiscard]] std::string invalidate(std::uint64_t id, const std::string& key) {
-        return to_text(finish(begin(id, (*this)[id].invalidate(key, 5s))));
+        return to_string(finish(begin(id, (*this)[id].invalidate(key, 5s))));
     }
 
     [[nodiscard]] std::string get(std::uint64_t id, const std::string& key) {
@@ -141,7 +141,7 @@ private:
 
     [[nodiscard]] static net::task<> run(net::sim::node& machine, member& own) {
         const type_registry types;
-        node self(machine.here(), types, own.how);
+        node self(machine.here(), types, own.options);
         if (own.cache) {
             self.add(*own.services.emplace_back(std::make_unique<cache_service>(machine.here(), *own.cache)));
         }
@@ -157,7 +157,7 @@ public:
     net::sim::world world;
 
 private:
-    std::uint64_t founders_;
+    std::uint64_t initial_members_;
 };
 
 /// Returns true if the call was cancelled.
@@ -504,7 +504,7 @@ BOOST_AUTO_TEST_CASE(a_stopping_owner_finishes_its_waiting_updates) {
     const auto update = lab.begin(2, lab[2].invalidate(key, 5s));
     lab.run_until([&] { return lab[1].status().waiting_updates == 1; });
     lab.world.stop(lab.machine(1));
-    BOOST_TEST(to_text(lab.finish(update)) == "done");
+    BOOST_TEST(to_string(lab.finish(update)) == "done");
     BOOST_TEST(lab.find(3, key) == "miss");
 }
 
@@ -516,16 +516,16 @@ BOOST_AUTO_TEST_CASE(no_read_is_stale_under_random_faults) {
         std::mt19937_64 random(seed);
         cache_lab lab(4, {.entries_max = 8}, seed);
         for (const std::uint64_t id : {1, 2, 3, 4}) {
-            lab.at(id).how.members = {1, 2, 3};
+            lab.at(id).options.members = {1, 2, 3};
             lab.at(id).cache->lease = 100ms * (1 + random() % 4);
         }
-        lab.at(4).how.members.push_back(4);
+        lab.at(4).options.members.push_back(4);
         lab.settle();
         cache_history history{lab.world};
         for (int step = 0; step < 3000; ++step) {
             // A rolling restart adds node 4 to the lists, so the nodes disagree about owners for a long time.
             if (const std::uint64_t next = step / 500; step % 500 == 0 && next >= 1 && next <= 3) {
-                lab.at(next).how.members.push_back(4);
+                lab.at(next).options.members.push_back(4);
                 lab.world.kill(lab.machine(next));
                 lab.world.after(1ms, [&lab, next] { lab.world.start(lab.machine(next)); });
             }
@@ -550,4 +550,4 @@ BOOST_AUTO_TEST_CASE(no_read_is_stale_under_random_faults) {
 
 BOOST_AUTO_TEST_SUITE_END()
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

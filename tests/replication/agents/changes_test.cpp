@@ -5,7 +5,7 @@
 
 #include <array>
 
-namespace phoenix::replication::state::change_tests {
+namespace phoenix::replication::agents::change_tests {
 
 using namespace std::chrono_literals;
 using testing::says;
@@ -61,7 +61,7 @@ BOOST_AUTO_TEST_CASE(a_consensus_field_keeps_its_value_if_a_release_declares_ano
     BOOST_TEST(lab.finish(3, lab.open<first_release>(3).limit.read()) == 42);
 }
 
-struct agreed_lease {
+struct raft_lease {
     field<std::string> holder{policy::consensus.with_ttl(10s)};
 };
 
@@ -70,7 +70,7 @@ struct shared_lease {
 };
 
 BOOST_AUTO_TEST_CASE(all_nodes_use_the_same_tier_after_a_release_has_moved_a_field_with_a_ttl) {
-    state_lab<agreed_lease> lab;
+    state_lab<raft_lease> lab;
     lab.found();
     lab.apply(1, lab[1].holder.set("ann"));
     replace_release<shared_lease>(lab);
@@ -78,7 +78,7 @@ BOOST_AUTO_TEST_CASE(all_nodes_use_the_same_tier_after_a_release_has_moved_a_fie
     auto& opened_early = lab.open<shared_lease>(1);
     (void)lab.finish(1, opened_early.holder.read());
     lab.world.run_for(10s);
-    lab.apply(2, lab.open<shared_lease>(2).holder.set("bob", level::all));
+    lab.apply(2, lab.open<shared_lease>(2).holder.set("bob", consistency_level::all));
     BOOST_TEST(lab.finish(1, opened_early.holder.read()) == "bob");
 }
 
@@ -91,16 +91,16 @@ BOOST_AUTO_TEST_CASE(a_loading_node_waits_for_the_value_that_a_consensus_field_h
     state_lab<first_release> lab;
     for (const std::uint64_t id : {1, 2, 3}) {
         // Node 3 will need a state transfer, which takes longer than catching up with the group.
-        lab.at(id).how.delta.buffer_batches_max = 2;
-        lab.at(id).how.delta.transfer_window_bytes = 1;
+        lab.at(id).options.delta.buffer_batches_max = 2;
+        lab.at(id).options.delta.transfer_window_bytes = 1;
     }
     lab.found();
     lab.world.kill(lab.machine(3));
     for (int id = 0; id < 50; ++id) {
         auto& other = lab.open<first_release>(1, std::to_string(id));
-        lab.apply(1, other.name.set(std::string(100'000, 'x'), level::majority));
+        lab.apply(1, other.name.set(std::string(100'000, 'x'), consistency_level::majority));
     }
-    lab.apply(1, lab.open<first_release>(1, "last").limit.set(41, level::majority.durable()));
+    lab.apply(1, lab.open<first_release>(1, "last").limit.set(41, consistency_level::majority.durable()));
     for (const std::uint64_t id : {1, 2, 3}) {
         install<second_release>(lab, id);
     }
@@ -127,7 +127,7 @@ struct with_unused_counter {
 BOOST_AUTO_TEST_CASE(a_release_that_drops_a_type_is_told_how_to_keep_the_other_fields) {
     state_lab<first_release> lab;
     lab.apply(1, lab[1].hits.update([](auto hits) { hits.increment(); }));
-    lab.apply(1, lab[1].limit.set(5, level::all.durable()));
+    lab.apply(1, lab[1].limit.set(5, consistency_level::all.durable()));
     replace_release<without_counter>(lab);
     lab.settle();
     BOOST_TEST(says(lab.machine(1).failure(), {"last field", "policy::local"}));
@@ -163,7 +163,7 @@ BOOST_AUTO_TEST_CASE(a_struct_with_another_member_is_another_type) {
     auto& newer = lab.open<history<wider_tuning>>(3);
     BOOST_TEST(says(lab.outcome(3, newer.changes.update([](auto all) { all.append({}); })),
                     {"rejected", "tuning{string,int32,int32}", "tuning{string,int32}"}));
-    lab.apply(3, newer.limit.set(1, level::all));
+    lab.apply(3, newer.limit.set(1, consistency_level::all));
 }
 
 /// A class whose encoding differs between releases, although its name does not.
@@ -234,7 +234,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_was_founded_twice_does_not_flood_the_log) {
 struct listed_lab : state_lab<second_release> {
     explicit listed_lab(std::uint64_t nodes) : state_lab(nodes) {
         for (std::uint64_t id = 1; id <= nodes; ++id) {
-            at(id).how.members = {};
+            at(id).options.members = {};
             at(id).more.members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
         }
         settle();
@@ -274,8 +274,8 @@ BOOST_AUTO_TEST_CASE(a_node_stays_while_the_fields_need_its_vote) {
 BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) {
     state_lab<second_release> lab(6);
     for (std::uint64_t id = 1; id <= 6; ++id) {
-        lab.at(id).how.members = {};
-        lab.at(id).how.directory = id == 1 || id == 4 || id == 5 ? "" : "/";
+        lab.at(id).options.members = {};
+        lab.at(id).options.directory = id == 1 || id == 4 || id == 5 ? "" : "/";
         lab.at(id).more.members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
     }
     lab.settle();
@@ -295,7 +295,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) 
 BOOST_AUTO_TEST_CASE(founders_that_start_one_after_the_other_create_the_list_and_the_group) {
     state_lab<second_release> lab(4);
     for (std::uint64_t id = 1; id <= 4; ++id) {
-        lab.at(id).how.members = {};
+        lab.at(id).options.members = {};
         lab.at(id).more.members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
         lab.at(id).more.raft.bootstrap_expect = 3;
         lab.world.kill(lab.machine(id));
@@ -313,4 +313,4 @@ BOOST_AUTO_TEST_CASE(founders_that_start_one_after_the_other_create_the_list_and
 
 BOOST_AUTO_TEST_SUITE_END()
 
-} // namespace phoenix::replication::state::change_tests
+} // namespace phoenix::replication::agents::change_tests

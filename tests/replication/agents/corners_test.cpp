@@ -6,7 +6,7 @@
 
 #include <boost/test/unit_test.hpp>
 
-namespace phoenix::replication::state::corner_tests {
+namespace phoenix::replication::agents::corner_tests {
 
 using namespace std::chrono_literals;
 using testing::error_of;
@@ -44,7 +44,7 @@ constexpr auto append_entry = [](auto all) {
 [[nodiscard]] std::string metrics_of(state_node& self) {
     auto all = self.base().metrics().collect();
     std::erase_if(all, [](const auto& each) { return !each.name.starts_with("phoenix_field"); });
-    return telemetry::to_text(all);
+    return telemetry::to_string(all);
 }
 
 net::task<bool> found_again(state_node* self) {
@@ -91,7 +91,7 @@ BOOST_AUTO_TEST_CASE(the_last_writer_of_a_key_in_a_map_wins) {
     world.run_for(500ms);
     apply(1, on(1).scores.update([](auto scores, crdt::timestamp now) { scores.put("ann", 3, now); }));
     world.rejoin(machine(1));
-    BOOST_TEST(*finish(2, on(2).scores.read(level::all, 20s)).find("ann") == 3);
+    BOOST_TEST(*finish(2, on(2).scores.read(consistency_level::all, 20s)).find("ann") == 3);
 }
 
 BOOST_AUTO_TEST_CASE(copies_of_fields_and_agents_are_handles) {
@@ -128,7 +128,7 @@ BOOST_AUTO_TEST_CASE(a_snapshot_includes_the_changes_that_a_promotion_has_not_co
 }
 
 BOOST_AUTO_TEST_CASE(a_local_copy_does_not_bring_back_an_element_that_was_removed_during_its_demotion) {
-    apply(1, on(1).tags.update([](auto tags) { tags.add("old"); }, level::all));
+    apply(1, on(1).tags.update([](auto tags) { tags.add("old"); }, consistency_level::all));
     world.isolate(machine(3));
     apply(1, on(1).tags.demote(tier::local));
     apply(3, on(3).tags.update([](auto tags) { tags.remove("old"); }));
@@ -150,17 +150,17 @@ BOOST_AUTO_TEST_CASE(a_member_of_the_group_does_not_found_it_again) {
 }
 
 BOOST_AUTO_TEST_CASE(commands_that_would_leave_a_field_unusable_are_invalid) {
-    using state::detail::agreed_fields;
-    using state::detail::move_command;
-    const agreed_fields fields([](std::string_view /*key*/) {});
+    using agents::detail::raft_fields;
+    using agents::detail::move_command;
+    const raft_fields fields([](std::string_view /*key*/) {});
     const auto validate = [&](const auto& command) {
-        fields.validate(agreed_fields::encode(command));
+        fields.validate(raft_fields::encode(command));
     };
     BOOST_CHECK_NO_THROW(validate(move_command{"tea", {1}, tier::local, {1, 2}}));
     BOOST_CHECK_THROW(validate(move_command{"tea", {1}, tier::local, {2, 1}}), crdt::decode_error);
     BOOST_CHECK_THROW(validate(move_command{"tea", {~std::uint64_t{0}}, tier::local, {1}}),
                       crdt::decode_error);
-    state::detail::write_command write;
+    agents::detail::write_command write;
     BOOST_CHECK_NO_THROW(validate(write));
     write.ttl = ~std::uint64_t{0};
     BOOST_CHECK_THROW(validate(write), crdt::decode_error);
@@ -192,7 +192,7 @@ BOOST_AUTO_TEST_CASE(a_snapshot_of_the_group_keeps_deadlines_and_unconfirmed_mov
 BOOST_AUTO_TEST_CASE(a_former_member_leaves_the_group_and_holds_up_no_move) {
     state_lab<in_memory> lab;
     for (const std::uint64_t id : {1, 2, 3}) {
-        lab.at(id).how.members = {};
+        lab.at(id).options.members = {};
     }
     lab.found();
     lab.world.kill(lab.machine(3));
@@ -207,7 +207,7 @@ BOOST_AUTO_TEST_CASE(a_former_member_leaves_the_group_and_holds_up_no_move) {
 
 BOOST_AUTO_TEST_CASE(a_field_cannot_become_persistent_while_a_member_has_no_disk) {
     state_lab<in_memory> lab;
-    lab.at(3).how.directory = {};
+    lab.at(3).options.directory = {};
     lab.found();
     BOOST_TEST(
         says(lab.outcome(1, lab[1].name.promote(tier::persistent)), {"rejected", "directory on node 3"}));
@@ -215,17 +215,17 @@ BOOST_AUTO_TEST_CASE(a_field_cannot_become_persistent_while_a_member_has_no_disk
 
 BOOST_AUTO_TEST_CASE(a_node_that_is_not_running_or_lacks_its_directory_says_so) {
     net::loop here;
-    node_options how = testing::sim_lab::options(1, {"127.0.0.1:1"});
-    how.listen = {};
-    how.directory = "/no/such/directory";
-    state_node self(here, schema().add<worker>("worker"), how);
+    node_options options = testing::sim_lab::options(1, {"127.0.0.1:1"});
+    options.listen = {};
+    options.directory = "/no/such/directory";
+    state_node self(here, schema().add<worker>("worker"), options);
     agent<worker> state = self.open<worker>("7");
     for (const auto member : {&worker::name, &worker::on_disk, &worker::lease, &worker::page}) {
-        BOOST_TEST(says(to_text(here.run((state.*member).set("ann", 1ms))), {"rejected", "run()"}));
+        BOOST_TEST(says(to_string(here.run((state.*member).set("ann", 1ms))), {"rejected", "run()"}));
     }
     BOOST_TEST(says(error_of([&] { here.run(self.run()); }), {"/no/such/directory", "create it"}));
 }
 
 BOOST_AUTO_TEST_SUITE_END()
 
-} // namespace phoenix::replication::state::corner_tests
+} // namespace phoenix::replication::agents::corner_tests

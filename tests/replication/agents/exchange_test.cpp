@@ -23,7 +23,7 @@
 #include <string>
 #include <vector>
 
-namespace phoenix::replication::state {
+namespace phoenix::replication::agents {
 
 BOOST_AUTO_TEST_SUITE(state_exchange)
 
@@ -81,7 +81,7 @@ struct agent_process;
 
 /// A machine. Changes of the first four members take effect at the next start of its process.
 struct agent_host {
-    node_options how;
+    node_options options;
     std::vector<field_description> fields;
     bool has_group = true;
     bool has_disk = true;
@@ -96,18 +96,18 @@ struct agent_host {
 };
 
 raft::service_options raft_options_of(const agent_host& host) {
-    raft::service_options how;
-    how.directory = host.has_disk ? "/" : "";
-    how.log.journal.segment_bytes = 65'536;
-    return how;
+    raft::service_options options;
+    options.directory = host.has_disk ? "/" : "";
+    options.log.journal.segment_bytes = 65'536;
+    return options;
 }
 
 struct agent_process {
     agent_process(net::loop& here, agent_host& host)
-        : service(here, host.how.id, raft_options_of(host)), group(service.open("state", machine)),
+        : service(here, host.options.id, raft_options_of(host)), group(service.open("state", machine)),
           schema(host.fields, host.has_group, host.has_disk),
           commits(here, host.has_group ? std::optional(group) : std::nullopt), server(host.source),
-          self(here, type_registry(), host.how) {
+          self(here, type_registry(), host.options) {
         // In this order, the group applies an entry only after the exchange's tick.
         self.add(commits);
         self.add(service);
@@ -146,9 +146,9 @@ public:
     /// Adds a node that dials all earlier ones. Its process starts when time passes.
     agent_host& add(std::vector<field_description> fields = {}) {
         agent_host& host = hosts_.emplace_back();
-        host.how = replication::testing::sim_lab::options(hosts_.size());
+        host.options = replication::testing::sim_lab::options(hosts_.size());
         for (std::size_t id = 1; id < hosts_.size(); ++id) {
-            host.how.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
+            host.options.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
         }
         host.fields = std::move(fields);
         net::loop_options logged;
@@ -202,7 +202,7 @@ std::size_t count_lines(const std::vector<std::string>& lines, std::string_view 
         std::ranges::count_if(lines, [&](const std::string& each) { return has_text(each, part); }));
 }
 
-const field_description agreed_settings{"worker.settings", "configuration", "consensus"};
+const field_description raft_settings{"worker.settings", "configuration", "consensus"};
 const field_description merged_settings{"worker.settings", "configuration", "crdt"};
 const field_description request_count{"worker.requests", "pn_counter", "crdt"};
 
@@ -212,9 +212,9 @@ const field_description request_count{"worker.requests", "pn_counter", "crdt"};
 
 BOOST_AUTO_TEST_CASE(nodes_with_the_same_fields_know_each_other_and_have_no_dispute) {
     exchange_lab here;
-    agent_host& one = here.add({agreed_settings, request_count});
-    agent_host& two = here.add({request_count, agreed_settings});
-    agent_host& three = here.add({request_count, agreed_settings});
+    agent_host& one = here.add({raft_settings, request_count});
+    agent_host& two = here.add({request_count, raft_settings});
+    agent_host& three = here.add({request_count, raft_settings});
     two.has_disk = false;
     three.has_group = false;
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return two.running != nullptr; }, 1s));
@@ -270,7 +270,7 @@ BOOST_AUTO_TEST_CASE(a_field_is_disputed_if_it_differs_or_is_missing_unless_it_i
         std::vector<std::string> found;
         for (const dispute& each : (*host)->schema.disputes()) {
             found.push_back(each.field);
-            BOOST_TEST(each.node == 3 - host->how.id);
+            BOOST_TEST(each.node == 3 - host->options.id);
             BOOST_TEST(count_lines(host->errors, each.reason) == 1U);
         }
         BOOST_TEST(found == expected, boost::test_tools::per_element());
@@ -291,7 +291,7 @@ BOOST_AUTO_TEST_CASE(a_field_is_disputed_if_it_differs_or_is_missing_unless_it_i
 
 BOOST_AUTO_TEST_CASE(a_dispute_outlasts_the_link_and_ends_when_the_peer_announces_the_same_field) {
     exchange_lab here;
-    agent_host& one = here.add({agreed_settings});
+    agent_host& one = here.add({raft_settings});
     agent_host& two = here.add({merged_settings});
     here.all.run_for(5s);
     here.all.kill(*two.machine);
@@ -302,7 +302,7 @@ BOOST_AUTO_TEST_CASE(a_dispute_outlasts_the_link_and_ends_when_the_peer_announce
     BOOST_TEST(count_lines(one.errors, "worker.settings is disputed") == 1U);
     BOOST_TEST(count_lines(one.infos, "about field worker.settings has ended") == 0U);
 
-    two.fields = {agreed_settings};
+    two.fields = {raft_settings};
     here.restart(two);
     BOOST_TEST((!one->schema.is_disputed(0) && !two->schema.is_disputed(0)));
     BOOST_TEST(count_lines(one.infos, "the dispute with node 2 about field worker.settings has ended") == 1U);
@@ -310,7 +310,7 @@ BOOST_AUTO_TEST_CASE(a_dispute_outlasts_the_link_and_ends_when_the_peer_announce
 
 BOOST_AUTO_TEST_CASE(a_dispute_ends_when_the_last_node_that_disagrees_is_no_longer_a_member) {
     exchange_lab here;
-    agent_host& one = here.add({agreed_settings});
+    agent_host& one = here.add({raft_settings});
     agent_host& two = here.add({merged_settings});
     agent_host& three = here.add();
     here.all.run_for(5s);
@@ -349,7 +349,7 @@ BOOST_AUTO_TEST_CASE(fields_that_cannot_be_announced_are_refused_at_the_start) {
         }
         return std::error_code();
     };
-    BOOST_TEST((error_of({agreed_settings, request_count, merged_settings}) == errc::invalid_options));
+    BOOST_TEST((error_of({raft_settings, request_count, merged_settings}) == errc::invalid_options));
     BOOST_TEST((error_of({{"w.large", std::string(200'000, 't'), "crdt"}}) == errc::limit_exceeded));
 }
 
@@ -393,15 +393,15 @@ BOOST_AUTO_TEST_CASE(a_writer_is_woken_as_soon_as_the_members_have_applied_its_e
     commit_lab here;
     here.start();
     const raft::log_index next = here.write().next();
-    const auto everywhere = here.begin(here.two, here.two->commits.until_applied(next, level::all, 10s));
-    const auto locally = here.begin(here.three, here.three->commits.until_applied(next, level::local, 10s));
+    const auto everywhere = here.begin(here.two, here.two->commits.until_applied(next, consistency_level::all, 10s));
+    const auto locally = here.begin(here.three, here.three->commits.until_applied(next, consistency_level::local, 10s));
     here.all.run_for(1500ms);
     BOOST_TEST((!everywhere->has_value() && !locally->has_value()));
 
     BOOST_TEST_REQUIRE(here.write().value == next.value);
     here.all.run_for(20ms);
     BOOST_TEST_REQUIRE((everywhere->has_value() && locally->has_value()));
-    BOOST_TEST(to_text(**everywhere) == "level met: acknowledged by 1, 2, 3; missing none");
+    BOOST_TEST(to_string(**everywhere) == "level met: acknowledged by 1, 2, 3; missing none");
     BOOST_TEST(((*everywhere)->others == 2U && (*locally)->is_met));
 }
 
@@ -410,13 +410,13 @@ BOOST_AUTO_TEST_CASE(an_unreachable_member_is_missing_and_is_asked_again_when_it
     here.start();
     here.all.isolate(*here.three.machine);
     const raft::log_index index = here.write();
-    const auto patient = here.begin(here.one, here.one->commits.until_applied(index, level::all, 50s));
-    BOOST_TEST(here.await(here.one, here.one->commits.until_applied(index, level::majority, 1s)).is_met);
+    const auto patient = here.begin(here.one, here.one->commits.until_applied(index, consistency_level::all, 50s));
+    BOOST_TEST(here.await(here.one, here.one->commits.until_applied(index, consistency_level::majority, 1s)).is_met);
 
     const net::nanoseconds began = here.all.elapsed();
     const acknowledgements late =
-        here.await(here.one, here.one->commits.until_applied(index, level::all, 10s));
-    BOOST_TEST(to_text(late) == "level not met: acknowledged by 1, 2; missing 3");
+        here.await(here.one, here.one->commits.until_applied(index, consistency_level::all, 10s));
+    BOOST_TEST(to_string(late) == "level not met: acknowledged by 1, 2; missing 3");
     BOOST_TEST((here.all.elapsed() - began >= 10s && here.all.elapsed() - began < 10100ms));
 
     here.all.rejoin(*here.three.machine);
@@ -430,8 +430,8 @@ BOOST_AUTO_TEST_CASE(a_durable_level_counts_only_nodes_with_a_directory) {
     const raft::log_index index = here.write();
     for (agent_host* const host : {&here.one, &here.three}) {
         commit_exchange& commits = (*host)->commits;
-        BOOST_TEST(here.await(*host, commits.until_applied(index, level::all, 1s)).is_met);
-        BOOST_TEST(to_text(here.await(*host, commits.until_applied(index, level::all.durable(), 1s))) ==
+        BOOST_TEST(here.await(*host, commits.until_applied(index, consistency_level::all, 1s)).is_met);
+        BOOST_TEST(to_string(here.await(*host, commits.until_applied(index, consistency_level::all.durable(), 1s))) ==
                    "level not met: acknowledged by 1, 2; missing 3");
     }
 }
@@ -442,7 +442,7 @@ BOOST_AUTO_TEST_CASE(a_node_without_the_group_never_counts) {
     here.start();
     const raft::log_index index = here.write();
     for (agent_host* const host : {&here.one, &here.three}) {
-        BOOST_TEST(to_text(here.await(*host, (*host)->commits.until_applied(index, level::all, 1s))) ==
+        BOOST_TEST(to_string(here.await(*host, (*host)->commits.until_applied(index, consistency_level::all, 1s))) ==
                    "level not met: acknowledged by 1, 2; missing 3");
     }
 }
@@ -456,11 +456,11 @@ BOOST_AUTO_TEST_CASE(writers_share_their_questions_and_none_waits_for_a_later_en
 
     const raft::log_index distant(index.value + 1000);
     for (int writer = 0; writer < 100; ++writer) {
-        here.begin(here.one, here.one->commits.until_applied(distant, level::all, 5s));
+        here.begin(here.one, here.one->commits.until_applied(distant, consistency_level::all, 5s));
     }
     here.all.run_for(1s);
     BOOST_TEST(here.frames_sent(here.one) == 2);
-    BOOST_TEST(here.await(here.one, here.one->commits.until_applied(index, level::all, 20ms)).is_met);
+    BOOST_TEST(here.await(here.one, here.one->commits.until_applied(index, consistency_level::all, 20ms)).is_met);
 
     here.all.run_for(10s);
     const double sent = here.frames_sent(here.one) + here.frames_sent(here.two);
@@ -477,7 +477,7 @@ struct conflict_lab : exchange_lab {
     conflict_lab() { all.run_for(1s); }
 
     net::task<conflict_client> visit() {
-        conflict_client client(one.machine->here(), how);
+        conflict_client client(one.machine->here(), options);
         co_await client.connect(net::endpoint::loopback_v4(7000));
         co_return client;
     }
@@ -490,12 +490,12 @@ struct conflict_lab : exchange_lab {
     net::task<std::string> resolve() {
         conflict_client client = co_await visit();
         const update_result result = co_await client.resolve("worker.owner", "w1", 77, 1);
-        co_return to_text(result);
+        co_return to_string(result);
     }
 
     /// Sends two requests without waiting for a reply.
     net::task<> ask_twice() {
-        visitor hasty(one.machine->here(), {.cluster = how.cluster, .secret = how.secret, .deadline = 100ms});
+        admin_client hasty(one.machine->here(), {.cluster = options.cluster, .secret = options.secret, .deadline = 100ms});
         co_await hasty.connect(net::endpoint::loopback_v4(7000));
         const codec::frame request = codec::encode(codec::conflict_request{});
         const std::string first = co_await failure_of(hasty.ask(request, codec::frame_kind::conflict_reply));
@@ -514,7 +514,7 @@ struct conflict_lab : exchange_lab {
     }
 
     agent_host& one = add();
-    visitor_options how{.cluster = one.how.cluster, .secret = one.how.secret};
+    admin_options options{.cluster = one.options.cluster, .secret = one.options.secret};
 };
 
 field_conflict conflict_of(std::string agent, std::string value) {
@@ -542,7 +542,7 @@ BOOST_AUTO_TEST_CASE(a_visitor_lists_and_resolves_conflicts_without_becoming_a_m
          {update_result{}, update_result::unconfirmed("few copies"), update_result::rejected("stale"),
           update_result::unknown("no leader")}) {
         here.one.source.result = result;
-        BOOST_TEST(here.await(here.one, here.resolve()) == to_text(result));
+        BOOST_TEST(here.await(here.one, here.resolve()) == to_string(result));
     }
     BOOST_TEST(here.one.source.decisions.at(0) == "worker.owner w1 77 1");
     BOOST_TEST(here.one->schema.members() == ids{1});
@@ -561,7 +561,7 @@ BOOST_AUTO_TEST_CASE(a_long_list_is_cut_to_the_limit_of_the_visitor_and_counts_t
     BOOST_TEST(found.conflicts.size() + found.omitted == 1000U);
     BOOST_TEST(found.conflicts[0].writes[1].value == long_value.substr(0, 508) + "...");
 
-    here.how.frames.frame_bytes_max = 1024;
+    here.options.frames.frame_bytes_max = 1024;
     BOOST_TEST(here.await(here.one, here.list()).omitted == 999U);
 }
 
@@ -587,15 +587,15 @@ BOOST_AUTO_TEST_CASE(the_server_outlasts_a_failing_source_and_visitors_that_leav
     BOOST_TEST(
         has_text(here.await(here.one, conflict_lab::failure_of(here.ask_twice())), "wait for a reply"));
     // The server still works for the previous visitor, so this one leaves while its request is in the queue.
-    here.how.deadline = 1s;
+    here.options.deadline = 1s;
     BOOST_TEST(here.await(here.one, here.resolve()).starts_with("unknown: the node did not answer"));
 
     here.one.source.delay = 1ms;
-    here.how.deadline = 20s;
+    here.options.deadline = 20s;
     BOOST_TEST(here.await(here.one, here.resolve()) == "done");
     BOOST_TEST(here.one.source.decisions.size() == 1U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()
 
-} // namespace phoenix::replication::state
+} // namespace phoenix::replication::agents

@@ -15,7 +15,7 @@
 #include <map>
 #include <stdexcept>
 
-namespace phoenix::replication::state::field_tests {
+namespace phoenix::replication::agents::field_tests {
 
 using namespace std::chrono_literals;
 using testing::error_of;
@@ -47,7 +47,7 @@ struct worker {
     field<int> scratch{policy::local};
     field<counter> local_count{policy::local};
     field<int> sequence{policy::consensus};
-    field<counter> agreed_count{policy::consensus};
+    field<counter> raft_count{policy::consensus};
     field<std::string> lease{policy::consensus.with_ttl(10s)};
     field<std::string> session{policy::crdt.with_ttl(10s)};
     field<std::string> on_disk{policy::crdt.with_durability(durability_level::disk)};
@@ -178,11 +178,11 @@ BOOST_AUTO_TEST_SUITE(state_fields_test)
 BOOST_FIXTURE_TEST_SUITE(policies, worker_lab)
 
 BOOST_AUTO_TEST_CASE(defaults) {
-    BOOST_TEST(to_text(on(1).name.declared()) == "crdt, factor 3, last_writer, memory, no TTL");
+    BOOST_TEST(to_string(on(1).name.declared()) == "crdt, factor 3, last_writer, memory, no TTL");
 }
 
 BOOST_AUTO_TEST_CASE(request_count) {
-    BOOST_TEST(to_text(policy::request_count) == "crdt, factor 3, semantic, memory, no TTL");
+    BOOST_TEST(to_string(policy::request_count) == "crdt, factor 3, semantic, memory, no TTL");
     world.isolate(machine(3));
     for (const std::uint64_t id : {1, 2, 3}) {
         BOOST_TEST(is_immediate([&] { apply(id, on(id).request_count.update(increment)); }));
@@ -193,7 +193,7 @@ BOOST_AUTO_TEST_CASE(request_count) {
 }
 
 BOOST_AUTO_TEST_CASE(configuration) {
-    BOOST_TEST(to_text(policy::configuration) == "consensus, factor 3, last_writer, replicated, no TTL");
+    BOOST_TEST(to_string(policy::configuration) == "consensus, factor 3, last_writer, replicated, no TTL");
     BOOST_TEST(finish(1, on(1).settings.read()).workers == 4);
     apply(2, on(2).settings.update([](tuning& next) { next.region = "north"; }));
     restart_all();
@@ -201,7 +201,7 @@ BOOST_AUTO_TEST_CASE(configuration) {
 }
 
 BOOST_AUTO_TEST_CASE(cache_data) {
-    BOOST_TEST(to_text(policy::cache_data) == "local, factor 3, last_writer, memory, TTL 300000 ms");
+    BOOST_TEST(to_string(policy::cache_data) == "local, factor 3, last_writer, memory, TTL 300000 ms");
     apply(1, on(1).last_result.set("41"));
     world.run_for(10s);
     apply(1, on(1).last_result.set("42"));
@@ -213,12 +213,12 @@ BOOST_AUTO_TEST_CASE(cache_data) {
 }
 
 BOOST_AUTO_TEST_CASE(audit_log) {
-    BOOST_TEST(to_text(policy::audit_log) == "persistent, factor 3, last_writer, disk, no TTL");
+    BOOST_TEST(to_string(policy::audit_log) == "persistent, factor 3, last_writer, disk, no TTL");
     world.isolate(machine(1));
     apply(1, on(1).audit.update(append("started")));
     apply(1, on(1).audit.update(append("paid")));
     restart(1);
-    BOOST_TEST(finish(1, on(1).audit.read(entries, level::local, 20s)) == (texts{"started", "paid"}));
+    BOOST_TEST(finish(1, on(1).audit.read(entries, consistency_level::local, 20s)) == (texts{"started", "paid"}));
 }
 
 BOOST_AUTO_TEST_CASE(memory) {
@@ -257,7 +257,7 @@ BOOST_AUTO_TEST_CASE(ttl) {
         world.run_for(3s);
         BOOST_TEST(!finish(3, (on(3).*member).find()));
         apply(3, (on(3).*member).update([](std::string& names) { names += "carol"; }));
-        BOOST_TEST(finish(1, (on(1).*member).read(level::all)) == "carol");
+        BOOST_TEST(finish(1, (on(1).*member).read(consistency_level::all)) == "carol");
     }
     world.run_for(60s);
     BOOST_TEST(node(1).base().objects().size() == 0U);
@@ -325,13 +325,13 @@ BOOST_AUTO_TEST_CASE(consensus_state) {
     world.isolate(machine(3));
     apply(1, on(1).sequence.update(add_one));
     apply(2, on(2).sequence.update(add_one));
-    apply(2, on(2).agreed_count.update(increment));
+    apply(2, on(2).raft_count.update(increment));
     BOOST_TEST(!finish(3, on(3).sequence.set(9)));
     BOOST_TEST(says(error_of([&] { finish(3, on(3).sequence.read()); }), {"reading worker.sequence/7"}));
     world.rejoin(machine(3));
     settle();
     BOOST_TEST(finish(3, on(3).sequence.read()) == 2);
-    BOOST_TEST(finish(3, on(3).agreed_count.read(total)) == 1);
+    BOOST_TEST(finish(3, on(3).raft_count.read(total)) == 1);
 }
 
 BOOST_AUTO_TEST_CASE(persistent_state) {
@@ -400,7 +400,7 @@ BOOST_AUTO_TEST_CASE(semantic_finds_the_ancestor_after_many_writes_on_both_sides
     for (int count = 101; count <= 106; ++count) {
         const std::uint64_t id = 2 + count % 2;
         apply(1, on(1).merged.set(count));
-        apply(id, on(id).merged.set(count, level::majority));
+        apply(id, on(id).merged.set(count, consistency_level::majority));
     }
     world.rejoin(machine(1));
     world.run_for(10s);
@@ -468,24 +468,24 @@ BOOST_FIXTURE_TEST_SUITE(calls, worker_lab)
 
 BOOST_AUTO_TEST_CASE(a_call_can_ask_for_more_but_not_for_less) {
     world.isolate(machine(3));
-    apply(1, on(1).name.set("ann", level::majority));
-    BOOST_TEST(says(outcome(1, on(1).name.set("bob", level::all, 1s)), {"unconfirmed", "missing 3"}));
+    apply(1, on(1).name.set("ann", consistency_level::majority));
+    BOOST_TEST(says(outcome(1, on(1).name.set("bob", consistency_level::all, 1s)), {"unconfirmed", "missing 3"}));
     BOOST_TEST(
-        says(outcome(1, on(1).sequence.set(1, level::all.durable(), 2s)), {"unconfirmed", "missing 3"}));
-    BOOST_TEST(says(outcome(3, on(3).payment.set("x", level::nodes(1), 1s)), {"unconfirmed", "2 disks"}));
-    BOOST_TEST(says(error_of([&] { finish(3, on(3).name.read(level::majority)); }), {"level not met"}));
+        says(outcome(1, on(1).sequence.set(1, consistency_level::all.durable(), 2s)), {"unconfirmed", "missing 3"}));
+    BOOST_TEST(says(outcome(3, on(3).payment.set("x", consistency_level::nodes(1), 1s)), {"unconfirmed", "2 disks"}));
+    BOOST_TEST(says(error_of([&] { finish(3, on(3).name.read(consistency_level::majority)); }), {"level not met"}));
     BOOST_TEST(
-        says(outcome(1, on(1).scratch.set(1, level::majority)), {"rejected", "no consistency levels"}));
+        says(outcome(1, on(1).scratch.set(1, consistency_level::majority)), {"rejected", "no consistency levels"}));
     BOOST_TEST(finish(1, on(1).scratch.read()) == 0);
     world.rejoin(machine(3));
-    apply(1, on(1).sequence.set(2, level::all.durable(), 20s));
+    apply(1, on(1).sequence.set(2, consistency_level::all.durable(), 20s));
 }
 
 net::task<> count_for_a_second(field<int>* number, int* done) {
     net::loop& here = co_await net::this_loop();
     for (const net::monotonic_time end = here.now() + 1s; here.now() < end;) {
         const update_result result = co_await number->update(add_one);
-        BOOST_TEST_REQUIRE(to_text(result) == "done");
+        BOOST_TEST_REQUIRE(to_string(result) == "done");
         ++*done;
         co_await net::sleep_for(100us);
     }
@@ -684,18 +684,18 @@ BOOST_AUTO_TEST_SUITE_END()
 BOOST_FIXTURE_TEST_SUITE(moves, worker_lab)
 
 BOOST_AUTO_TEST_CASE(a_promotion_takes_over_the_changes_of_a_node_that_was_cut_off) {
-    apply(2, on(2).request_count.update(increment, level::all));
+    apply(2, on(2).request_count.update(increment, consistency_level::all));
     world.isolate(machine(3));
     apply(1, on(1).request_count.promote(tier::consensus));
     apply(3, on(3).request_count.update(increment));
     apply(2, on(2).request_count.update(increment));
     settle();
-    BOOST_TEST(to_text(on(1).request_count.status()) == "promoting to consensus, waiting for 3");
+    BOOST_TEST(to_string(on(1).request_count.status()) == "promoting to consensus, waiting for 3");
     BOOST_TEST(finish(1, on(1).request_count.read(total)) == 2);
     world.rejoin(machine(3));
-    BOOST_TEST(to_text(finish(1, on(1).request_count.until_settled(20s))) == "consensus");
+    BOOST_TEST(to_string(finish(1, on(1).request_count.until_settled(20s))) == "consensus");
     BOOST_TEST(finish(1, on(1).request_count.read(total)) == 3);
-    BOOST_TEST(to_text(open<worker>(1, "8").request_count.status()) == "crdt");
+    BOOST_TEST(to_string(open<worker>(1, "8").request_count.status()) == "crdt");
 }
 
 BOOST_AUTO_TEST_CASE(only_a_promotion_to_consensus_can_be_undone_before_it_has_settled) {
@@ -707,7 +707,7 @@ BOOST_AUTO_TEST_CASE(only_a_promotion_to_consensus_can_be_undone_before_it_has_s
     settle();
     BOOST_TEST(says(outcome(1, on(1).request_count.promote(tier::consensus)), {"rejected", "waiting for 3"}));
     world.rejoin(machine(3));
-    BOOST_TEST(finish(2, on(2).request_count.read(total, level::all, 20s)) == 2);
+    BOOST_TEST(finish(2, on(2).request_count.read(total, consistency_level::all, 20s)) == 2);
 }
 
 BOOST_AUTO_TEST_CASE(a_local_write_before_a_node_learns_of_a_promotion_is_handed_over_with_its_own_time) {
@@ -768,14 +768,14 @@ BOOST_AUTO_TEST_CASE(a_value_survives_every_move) {
         apply(1, (on(1).local_count.*move)(next, 5s));
         apply(1, (on(1).scratch.*move)(next, 5s));
         settle();
-        BOOST_TEST(to_text(on(3).local_count.status()) == to_text(next));
+        BOOST_TEST(to_string(on(3).local_count.status()) == to_string(next));
         BOOST_TEST(finish(3, on(3).local_count.read(total)) == expected);
         BOOST_TEST(finish(3, on(3).scratch.read()) == expected / 3);
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_removal_made_during_a_promotion_is_not_forgotten) {
-    apply(1, on(1).tags.update([](auto tags) { tags.add("old"); }, level::all));
+    apply(1, on(1).tags.update([](auto tags) { tags.add("old"); }, consistency_level::all));
     world.isolate(machine(3));
     apply(1, on(1).tags.promote(tier::consensus));
     apply(3, on(3).tags.update([](auto tags) { tags.remove("old"); }));
@@ -844,8 +844,8 @@ void upgrade(testing::any_state_lab& lab, std::uint64_t id) {
 BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no_other_field) {
     state_lab<first_release> lab;
     lab.found();
-    lab.apply(1, lab[1].limit.set(5, level::all));
-    lab.apply(1, lab[1].size.set(6, level::all));
+    lab.apply(1, lab[1].limit.set(5, consistency_level::all));
+    lab.apply(1, lab[1].size.set(6, consistency_level::all));
     lab.apply(1, lab[1].errors.update(increment));
     upgrade(lab, 3);
     auto& newer = lab.open<second_release>(3);
@@ -865,8 +865,8 @@ BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no
     lab.apply(3, newer.private_note.set(1));
     BOOST_TEST(
         says(lab.outcome(3, newer.private_note.promote(tier::crdt)), {"rejected", "does not declare"}));
-    lab.apply(3, newer.name.set("ann", level::all));
-    lab.apply(1, lab[1].hits.update(increment, level::all));
+    lab.apply(3, newer.name.set("ann", consistency_level::all));
+    lab.apply(1, lab[1].hits.update(increment, consistency_level::all));
     BOOST_TEST(lab.finish(1, lab[1].name.read()) == "ann");
 
     upgrade(lab, 1);
@@ -882,17 +882,17 @@ BOOST_AUTO_TEST_CASE(errors_at_the_start_name_the_field) {
     BOOST_TEST(says(error_of([] { schema().add<configured_at_run_time>("worker"); }),
                     {"worker.limit", "use policy::persistent"}));
     net::loop here;
-    node_options how = testing::sim_lab::options(1);
-    how.listen = {};
+    node_options options = testing::sim_lab::options(1);
+    options.listen = {};
     const auto start = [&] {
-        const state_node self(here, schema().add<worker>("worker"), how);
+        const state_node self(here, schema().add<worker>("worker"), options);
     };
     BOOST_TEST(says(error_of(start), {"worker.settings", "node_options::directory"}));
-    how.directory = "unused";
-    how.members = {1, 2};
+    options.directory = "unused";
+    options.members = {1, 2};
     BOOST_TEST(says(error_of(start), {"worker.settings", "with_factor()"}));
 
-    state_node self(here, schema().add<first_release>("worker"), how);
+    state_node self(here, schema().add<first_release>("worker"), options);
     BOOST_TEST(says(error_of([&] { (void)self.open<worker>("7"); }), {"schema::add"}));
     BOOST_TEST(says(error_of([&] { (void)self.open<first_release>(""); }), {"1 to 256 bytes"}));
     BOOST_TEST(says(error_of([] { (void)first_release().limit.read(); }), {"state_node::open()"}));
@@ -914,7 +914,7 @@ BOOST_AUTO_TEST_CASE(a_missing_group_answers_nothing_and_all_nodes_may_found_it_
 
 BOOST_AUTO_TEST_CASE(a_node_without_links_is_not_advised_to_found_a_second_group) {
     state_lab<worker> lab;
-    lab.at(3).how.secret = "another secret of some length";
+    lab.at(3).options.secret = "another secret of some length";
     BOOST_TEST(says(lab.outcome(3, lab[3].sequence.set(1)), {"rejected", "no link to a peer"}));
 }
 
@@ -956,4 +956,4 @@ BOOST_AUTO_TEST_CASE(names_do_not_depend_on_the_compiler) {
 
 BOOST_AUTO_TEST_SUITE_END()
 
-} // namespace phoenix::replication::state::field_tests
+} // namespace phoenix::replication::agents::field_tests

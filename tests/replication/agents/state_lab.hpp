@@ -46,9 +46,9 @@ namespace phoenix::replication::testing {
 class agent_machine {
 public:
     /// The settings for the next start.
-    node_options how;
+    node_options options;
     state_options more;
-    std::function<void(state::schema&)> declare;
+    std::function<void(agents::schema&)> declare;
     std::vector<std::string> said;
     net::sim::node* machine = nullptr;
     /// Null unless the process runs.
@@ -71,9 +71,9 @@ public:
             agent_machine& of;
         };
 
-        state::schema kinds;
+        agents::schema kinds;
         of.declare(kinds);
-        state_node self(on.here(), std::move(kinds), of.how, of.more);
+        state_node self(on.here(), std::move(kinds), of.options, of.more);
         const presence until_the_end{of};
         of.running = &self;
         co_await self.run();
@@ -83,7 +83,7 @@ public:
 /// Nodes with the ids 1, 2, ... and disks. Each has the agent "7" of the kind "worker".
 class any_state_lab {
 public:
-    any_state_lab(std::uint64_t nodes, const std::function<void(state::schema&)>& declare) {
+    any_state_lab(std::uint64_t nodes, const std::function<void(agents::schema&)>& declare) {
         std::vector<std::string> addresses;
         std::vector<std::uint64_t> members;
         for (std::uint64_t id = 1; id <= nodes; ++id) {
@@ -92,11 +92,11 @@ public:
         }
         for (const std::uint64_t id : members) {
             agent_machine& added = machines_.emplace_back();
-            added.how = sim_lab::options(id, addresses);
-            added.how.members = members;
-            added.how.directory = "/";
+            added.options = sim_lab::options(id, addresses);
+            added.options.members = members;
+            added.options.directory = "/";
             // Filling a simulated segment of the default size takes longer than most tests.
-            added.how.durability.journal.segment_bytes = 64UL * 1024;
+            added.options.durability.journal.segment_bytes = 64UL * 1024;
             added.more.raft.log.journal.segment_bytes = 64UL * 1024;
             added.declare = declare;
             net::loop_options logged;
@@ -119,8 +119,8 @@ public:
 
     /// The agent lasts until the process ends.
     template <class State>
-    [[nodiscard]] state::agent<State>& open(std::uint64_t id, const std::string& name = "7") {
-        const auto made = std::make_shared<state::agent<State>>(node(id).open<State>(name));
+    [[nodiscard]] agents::agent<State>& open(std::uint64_t id, const std::string& name = "7") {
+        const auto made = std::make_shared<agents::agent<State>>(node(id).open<State>(name));
         at(id).agents.push_back(made);
         return *made;
     }
@@ -162,12 +162,12 @@ public:
     }
 
     /// Runs an update, and returns its result as text.
-    [[nodiscard]] std::string outcome(std::uint64_t id, net::task<state::update_result> work) {
-        return to_text(finish(id, std::move(work)));
+    [[nodiscard]] std::string outcome(std::uint64_t id, net::task<agents::update_result> work) {
+        return to_string(finish(id, std::move(work)));
     }
 
     /// Runs an update that must be done.
-    void apply(std::uint64_t id, net::task<state::update_result> work) {
+    void apply(std::uint64_t id, net::task<agents::update_result> work) {
         BOOST_TEST_REQUIRE(outcome(id, std::move(work)) == "done");
     }
 
@@ -194,9 +194,9 @@ template <class State>
 class state_lab : public any_state_lab {
 public:
     explicit state_lab(std::uint64_t nodes = 3)
-        : any_state_lab(nodes, [](state::schema& kinds) { kinds.add<State>("worker"); }) {}
+        : any_state_lab(nodes, [](agents::schema& kinds) { kinds.add<State>("worker"); }) {}
 
-    [[nodiscard]] state::agent<State>& operator[](std::uint64_t id) { return open<State>(id); }
+    [[nodiscard]] agents::agent<State>& operator[](std::uint64_t id) { return open<State>(id); }
 };
 
 } // namespace phoenix::replication::testing

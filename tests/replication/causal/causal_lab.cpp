@@ -20,8 +20,8 @@ namespace {
 } // namespace
 
 lab_process::lab_process(const crdt::replica_id& self, const std::vector<std::uint64_t>& configured,
-                         const causal::causal_options& how, causal::causal_service* other_service)
-    : self(self), listed(self.node, configured), no_peers_(self.node), own_service_(*this, how),
+                         const causal::causal_options& options, causal::causal_service* other_service)
+    : self(self), listed(self.node, configured), no_peers_(self.node), own_service_(*this, options),
       service(other_service != nullptr ? *other_service : own_service_) {
     service.set_host([this] { wants_tick_ = true; });
     static_cast<membership_client&>(service).attach(this->self, *this);
@@ -74,7 +74,7 @@ void causal_lab::connect(lab_process& one, lab_process& other) {
         wires_.push_back({from, to, link});
         const codec::member& row = from->listed.rows().at(from->self.node);
         to->listed.merge(row);
-        protocol_of(*to).link_up(now_, link, {.replica = from->self, .abilities = row});
+        protocol_of(*to).link_up(now_, link, {.replica = from->self, .capabilities = row});
         to->wants_tick_ = true;
     }
 }

@@ -27,7 +27,7 @@ namespace phoenix::replication::testing {
 class lab_process final : private causal::handler, private membership {
 public:
     lab_process(const crdt::replica_id& self, const std::vector<std::uint64_t>& configured,
-                const causal::causal_options& how, causal::causal_service* other_service);
+                const causal::causal_options& options, causal::causal_service* other_service);
 
     causal::publish_result say(std::string_view word, const crdt::version_vector& after = {});
 
@@ -73,7 +73,7 @@ private:
 
     [[nodiscard]] std::size_t holders(const crdt::version_vector&) const noexcept override { return 0; }
 
-    [[nodiscard]] std::uint64_t settled_until() const noexcept override { return 0; }
+    [[nodiscard]] std::uint64_t stable_time() const noexcept override { return 0; }
 
     [[nodiscard]] std::uint64_t last_change_at(const crdt::replica_id&) const noexcept override { return 0; }
 
@@ -107,8 +107,8 @@ public:
     };
 
     /// `configured` is the list of members; if it is empty, every known node is one.
-    explicit causal_lab(std::vector<std::uint64_t> configured = {}, const causal::causal_options& how = {})
-        : options(how), configured_(std::move(configured)) {}
+    explicit causal_lab(std::vector<std::uint64_t> configured = {}, const causal::causal_options& settings = {})
+        : options(settings), configured_(std::move(configured)) {}
 
     /// Starts a new incarnation of a node, with `options`. If `service` is given, it replaces the process's own.
     lab_process& start(std::uint64_t node, causal::causal_service* service = nullptr);

@@ -22,8 +22,8 @@ namespace {
 
 /// Three members in a full mesh, all of which have loaded.
 struct trio : causal_lab {
-    explicit trio(const causal::causal_options& how = {}, std::vector<std::uint64_t> members = {1, 2, 3})
-        : causal_lab(std::move(members), how), ann(start(1)), bob(start(2)), cat(start(3)) {
+    explicit trio(const causal::causal_options& options = {}, std::vector<std::uint64_t> members = {1, 2, 3})
+        : causal_lab(std::move(members), options), ann(start(1)), bob(start(2)), cat(start(3)) {
         link(ann, bob);
         link(bob, cat);
         link(ann, cat);
@@ -305,7 +305,7 @@ BOOST_FIXTURE_TEST_CASE(nothing_is_stable_while_a_former_incarnation_is_linked, 
     run_for(5s);
     BOOST_TEST(new_cat.heard == "tea? ");
     BOOST_TEST(ann.service.stable().empty());
-    BOOST_TEST((refusal_of(cat, "more") == errc::overtaken));
+    BOOST_TEST((refusal_of(cat, "more") == errc::fenced));
 
     between(cat, bob).is_held = false;
     run_for(1s);
@@ -443,7 +443,7 @@ BOOST_FIXTURE_TEST_CASE(frames_that_break_the_protocol_are_refused, trio) {
     bob.say("tea?");
     run_for(1s);
     for (const frame_kind kind : static_cast<const protocol&>(ann.service).kinds()) {
-        refuses(bob, frame::of(kind, lane::control, key_bytes_of("no FlatBuffer")), to_text(kind));
+        refuses(bob, frame::of(kind, lane::control, key_bytes_of("no FlatBuffer")), to_string(kind));
     }
     refuses(bob, encode(causal_report{.about = bobs}), "all operations of the previous one");
     refuses(bob, encode(causal_operations{{{cats}}}), "only its own operations");

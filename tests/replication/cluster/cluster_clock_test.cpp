@@ -27,10 +27,10 @@ constexpr std::uint64_t hour_us = 3'600'000'000;
 
 struct machine {
     machine(const type_registry& types, std::uint64_t id, const std::vector<std::uint64_t>& members)
-        : objects(types, {id, 1}), reports(objects, joined, options, frames, out, members) {
+        : objects(types, {id, 1}), acks(objects, joined, options, frames, out, members) {
         objects.set_wall_clock([this] { return clocks.at(now); });
         for (const std::uint64_t each : members) {
-            reports.members().merge({.node = each, .incarnation = 1});
+            acks.members().merge({.node = each, .incarnation = 1});
         }
     }
 
@@ -41,13 +41,13 @@ struct machine {
     /// Changes each frame that the machine sends.
     std::function<void(codec::clock_readings&)> alter;
     tracked_vector joined;
-    report_options options;
+    ack_options options;
     codec::limits frames;
     protocol_output out;
     object_store objects;
-    report_exchange reports;
+    ack_exchange acks;
     clock_exchange clocks{objects,
-                          reports,
+                          acks,
                           frames,
                           now,
                           {[this] { return wall_us; },

@@ -1,11 +1,11 @@
-// The class `own_batches` decides when a batch is closed, and how changes are divided among batches.
+// The class `batch_builder` decides when a batch is closed, and how changes are divided among batches.
 #include "part_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
 
 namespace phoenix::replication::testing {
 
-BOOST_AUTO_TEST_SUITE(own_batches_test)
+BOOST_AUTO_TEST_SUITE(batch_builder_test)
 
 namespace {
 
@@ -13,17 +13,17 @@ using namespace std::chrono_literals;
 
 /// Returns options with which two changes of 350 bytes fill a frame.
 delta_options small_frames() {
-    delta_options how;
-    how.frames.frame_bytes_max = 1024;
-    how.frames.key_bytes_max = 256;
-    return how;
+    delta_options options;
+    options.frames.frame_bytes_max = 1024;
+    options.frames.key_bytes_max = 256;
+    return options;
 }
 
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_change_is_sent_at_once_if_no_batch_is_in_flight) {
     part_lab node;
-    own_batches own(node.context);
+    batch_builder own(node.context);
     BOOST_TEST((own.close_if_due(node.now, in_flight::nothing) == net::no_deadline));
     BOOST_TEST(node.counters.batches_made == 0U);
     node.add("basket", "tea");
@@ -35,7 +35,7 @@ BOOST_AUTO_TEST_CASE(a_change_is_sent_at_once_if_no_batch_is_in_flight) {
 
 BOOST_AUTO_TEST_CASE(changes_are_collected_for_a_limited_time_while_a_peer_has_a_backlog) {
     part_lab node;
-    own_batches own(node.context);
+    batch_builder own(node.context);
     node.add("basket", "tea");
     const net::monotonic_time due = own.close_if_due(node.now, in_flight::backlog);
     BOOST_TEST((due == node.now + node.options.batch_interval_max));
@@ -49,7 +49,7 @@ BOOST_AUTO_TEST_CASE(changes_are_collected_for_a_limited_time_while_a_peer_has_a
 
 BOOST_AUTO_TEST_CASE(closing_a_batch_without_changes_returns_the_last_batch_number) {
     part_lab node;
-    own_batches own(node.context);
+    batch_builder own(node.context);
     BOOST_TEST(own.close(node.now) == 0U);
     node.add("basket", "tea");
     BOOST_TEST(own.close(node.now) == 1U);
@@ -59,7 +59,7 @@ BOOST_AUTO_TEST_CASE(closing_a_batch_without_changes_returns_the_last_batch_numb
 
 BOOST_AUTO_TEST_CASE(changes_kept_together_become_one_entry_of_the_batch_log) {
     part_lab node(small_frames());
-    own_batches own(node.context);
+    batch_builder own(node.context);
     const auto write = [&] {
         for (const char* const key : {"a", "b", "c"}) {
             node.add(key, std::string(350, 'x'));
@@ -81,7 +81,7 @@ BOOST_AUTO_TEST_CASE(changes_kept_together_become_one_entry_of_the_batch_log) {
 BOOST_AUTO_TEST_CASE(a_change_too_large_for_a_member_is_held_back_while_others_are_sent) {
     part_lab node;
     node.lowest.object_bytes_max = 4096;
-    own_batches own(node.context);
+    batch_builder own(node.context);
     node.add("large", std::string(5000, 'x'));
     node.add("basket", "tea");
     BOOST_TEST(own.close(node.now) == 1U);
@@ -97,7 +97,7 @@ BOOST_AUTO_TEST_CASE(a_change_too_large_for_a_member_is_held_back_while_others_a
 
 BOOST_AUTO_TEST_CASE(a_change_whose_key_is_too_long_for_a_member_is_held_back_while_others_are_sent) {
     part_lab node;
-    own_batches own(node.context);
+    batch_builder own(node.context);
     const std::string long_key(900, 'k');
     const auto write = [&] {
         node.add("a", std::string(2000, 'x'));

@@ -19,7 +19,7 @@ using codec::frame_kind;
 
 /// Node 1, which receives batches from node 2.
 struct receiver_lab : part_lab {
-    explicit receiver_lab(const delta_options& how = {}) : part_lab(how) {}
+    explicit receiver_lab(const delta_options& options = {}) : part_lab(options) {}
 
     [[nodiscard]] std::uint64_t joined_of(std::uint64_t origin) const {
         return joined.vector.at({origin, 1});
@@ -33,10 +33,10 @@ struct receiver_lab : part_lab {
 
 /// Returns two frames: a group (batches that are joined in one step) if `is_group`, otherwise the parts of one batch.
 std::vector<codec::frame> frames_of(bool is_group) {
-    delta_options how;
-    how.frames.frame_bytes_max = 1024;
-    how.frames.key_bytes_max = 256;
-    part_lab origin(how, 3);
+    delta_options options;
+    options.frames.frame_bytes_max = 1024;
+    options.frames.key_bytes_max = 256;
+    part_lab origin(options, 3);
     if (is_group) {
         for (const char* const key : {"a", "b", "c"}) {
             origin.add(key, std::string(350, 'x'));
@@ -109,9 +109,9 @@ BOOST_AUTO_TEST_CASE(a_large_batch_keeps_its_frames_if_its_first_part_is_tiny) {
 }
 
 BOOST_AUTO_TEST_CASE(a_large_delta_counts_towards_the_limit_of_its_group) {
-    delta_options how;
-    how.frames.object_bytes_max = 1024UL * 1024;
-    receiver_lab node(how);
+    delta_options options;
+    options.frames.object_bytes_max = 1024UL * 1024;
+    receiver_lab node(options);
     const std::vector<std::byte> bytes(100'000);
     const auto receive = [&](std::uint64_t number) {
         for (std::size_t at = 0; at < 6 * bytes.size(); at += bytes.size()) {
@@ -163,7 +163,7 @@ BOOST_AUTO_TEST_CASE(changes_of_a_batch_that_failed_midway_are_published_after_a
     BOOST_TEST(node.has("basket", "tea"));
     BOOST_TEST(node.joined_of(3) == 0U);
     // The error ends the link.
-    node.reports.link_down(node.now, node.peer.id);
+    node.acks.link_down(node.now, node.peer.id);
     const net::monotonic_time due = node.uncovered.serve(node.now, false, false);
     BOOST_TEST((due != net::no_deadline));
     node.uncovered.serve(due, false, false);

@@ -19,8 +19,8 @@ using codec::frame_kind;
 
 /// Node 1, which sends batches to node 2.
 struct sender_lab : part_lab {
-    explicit sender_lab(const delta_options& how = {}, std::uint64_t window_bytes = 1'000'000)
-        : part_lab(how), sender(context, peer, window_bytes) {}
+    explicit sender_lab(const delta_options& options = {}, std::uint64_t window_bytes = 1'000'000)
+        : part_lab(options), sender(context, peer, window_bytes) {}
 
     /// Joins a batch that node `from` has sent.
     void receive(std::uint64_t origin, std::uint64_t number, std::uint64_t from) {
@@ -78,8 +78,8 @@ BOOST_AUTO_TEST_CASE(batches_wait_while_the_window_is_full) {
 
 BOOST_AUTO_TEST_CASE(batches_that_exceed_a_limit_of_the_peer_are_not_sent) {
     sender_lab node;
-    const auto is_sent = [&](const codec::member& abilities) {
-        batch_sender limited(node.context, node.peer, 1'000'000, abilities);
+    const auto is_sent = [&](const codec::member& capabilities) {
+        batch_sender limited(node.context, node.peer, 1'000'000, capabilities);
         limited.serve(node.now);
         return node.take(frame_kind::batch).size() == 1 && !limited.is_peer_behind();
     };
@@ -103,8 +103,8 @@ BOOST_AUTO_TEST_CASE(a_batch_never_returns_to_its_origin) {
 
 BOOST_AUTO_TEST_CASE(a_batch_is_forwarded_with_a_delay_to_a_peer_that_is_linked_to_its_origin) {
     sender_lab node;
-    const codec::peer_report row{.about = {2, 1}, .tells_neighbours = true, .neighbours = {1, 3}};
-    node.reports.receive(node.now, node.peer, {{row}});
+    const codec::peer_ack row{.about = {2, 1}, .tells_neighbours = true, .neighbours = {1, 3}};
+    node.acks.receive(node.now, node.peer, {{row}});
     node.receive(3, 1, 3);
     node.receive(3, 2, 3);
     BOOST_TEST(node.serve() == 0U);
@@ -118,9 +118,9 @@ BOOST_AUTO_TEST_CASE(a_batch_is_forwarded_with_a_delay_to_a_peer_that_is_linked_
 }
 
 BOOST_AUTO_TEST_CASE(batches_are_not_sent_while_the_peer_lacks_an_evicted_batch) {
-    delta_options how;
-    how.buffer_batches_max = 2;
-    sender_lab node(how);
+    delta_options options;
+    options.buffer_batches_max = 2;
+    sender_lab node(options);
     node.make_batches(3);
     BOOST_TEST(node.serve() == 0U);
     BOOST_TEST(node.sender.is_peer_behind());

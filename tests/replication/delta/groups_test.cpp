@@ -26,7 +26,7 @@ std::string name(int index) {
     return "member " + std::to_string(index);
 }
 
-void change_together(lab& bench, std::size_t node, const std::string& element) {
+void batch(lab& bench, std::size_t node, const std::string& element) {
     for (int i = 0; i < many; ++i) {
         add(bench, node, name(i), element);
     }
@@ -44,17 +44,17 @@ int shown(lab& bench, std::size_t node, const std::string& element) {
 
 /// Returns options with which a frame holds only a few changes, but the buffer holds many frames.
 delta_options small_frames() {
-    delta_options how = small_buffers();
-    how.buffer_bytes_max = 1024UL * 1024;
-    how.buffer_batches_max = 1000;
-    return how;
+    delta_options options = small_buffers();
+    options.buffer_bytes_max = 1024UL * 1024;
+    options.buffer_batches_max = 1000;
+    return options;
 }
 
 /// Makes node 0 send a group to node 1, and holds back its frames on the link. Returns the number of frames.
 std::size_t hold_group(lab& bench) {
     bench.settle();
     bench.hold(0, 1);
-    change_together(bench, 0, "tea");
+    batch(bench, 0, "tea");
     bench.pass(1ms);
     const std::size_t frames = bench.held(0, 1);
     BOOST_TEST_REQUIRE(frames > 3U);
@@ -105,7 +105,7 @@ BOOST_AUTO_TEST_CASE(changes_that_fit_into_one_batch_are_not_sent_as_a_group) {
     lab bench(2);
     bench.connect(0, 1);
     bench.settle();
-    change_together(bench, 0, "tea");
+    batch(bench, 0, "tea");
     bench.settle();
     const auto batches = bench.sent(0, 1, frame_kind::batch);
     BOOST_TEST_REQUIRE(batches.size() == 1U);
@@ -121,10 +121,10 @@ BOOST_AUTO_TEST_CASE(a_group_may_contain_objects_larger_than_a_frame) {
     for (const char* const key : {"a", "b", "c"}) {
         add(bench, 0, key, std::string(3000, *key));
     }
-    change_together(bench, 0, "tea");
+    batch(bench, 0, "tea");
     bench.pass(1ms);
     BOOST_TEST(bench.sent(0, 1, frame_kind::batch_part).size() > 6U);
-    const std::size_t frames = bench.held(0, 1) - bench.sent(0, 1, frame_kind::report_request).size();
+    const std::size_t frames = bench.held(0, 1) - bench.sent(0, 1, frame_kind::ack_request).size();
     BOOST_TEST(bench.let_through(0, 1, frames - 1) == frames - 1);
     BOOST_TEST(shown(bench, 1, "tea") == 0);
     BOOST_TEST(bench.set(1, "a").empty());
@@ -154,7 +154,7 @@ BOOST_AUTO_TEST_CASE(a_group_is_forwarded_as_a_whole_although_its_origin_died) {
     bench.connect(1, 2);
     bench.settle();
     bench.hold(1, 2);
-    change_together(bench, 0, "tea");
+    batch(bench, 0, "tea");
     bench.pass(100ms);
     BOOST_TEST(shown(bench, 1, "tea") == many);
     bench.restart(0);
@@ -166,16 +166,16 @@ BOOST_AUTO_TEST_CASE(a_group_is_forwarded_as_a_whole_although_its_origin_died) {
 }
 
 BOOST_AUTO_TEST_CASE(a_group_that_comes_from_two_peers_is_joined_once) {
-    delta_options how = small_frames();
-    how.forward_delay = how.reports.interval;
-    lab bench(3, how);
+    delta_options options = small_frames();
+    options.forward_delay = options.acks.interval;
+    lab bench(3, options);
     bench.connect_all();
     bench.settle();
     bench.hold(0, 2);
     bench.hold(2, 1);
     bench.hold(1, 2);
-    change_together(bench, 0, "tea");
-    bench.pass(how.forward_delay * 2);
+    batch(bench, 0, "tea");
+    bench.pass(options.forward_delay * 2);
     const std::size_t from_origin = bench.held(0, 2);
     const std::size_t forwarded = bench.held(1, 2);
     BOOST_TEST_REQUIRE(std::min(from_origin, forwarded) > 3U);
@@ -191,30 +191,30 @@ BOOST_AUTO_TEST_CASE(a_group_that_comes_from_two_peers_is_joined_once) {
 }
 
 BOOST_AUTO_TEST_CASE(a_group_larger_than_the_window_is_sent_when_nothing_else_is_in_flight) {
-    delta_options how = small_frames();
-    how.window_bytes = 1024;
-    lab bench(2, how);
+    delta_options options = small_frames();
+    options.window_bytes = 1024;
+    lab bench(2, options);
     bench.connect(0, 1);
     bench.settle();
     add(bench, 0, "before", "tea");
     (void)bench.machine(0).close_batch(bench.now());
-    change_together(bench, 0, "tea");
+    batch(bench, 0, "tea");
     bench.settle();
     BOOST_TEST(shown(bench, 1, "tea") == many);
     BOOST_TEST(bench.failures().empty());
 }
 
 BOOST_AUTO_TEST_CASE(a_group_may_take_longer_than_the_stall_limit) {
-    delta_options how = small_frames();
-    how.reports.repeat_interval = 1h;
-    lab bench(2, how);
+    delta_options options = small_frames();
+    options.acks.repeat_interval = 1h;
+    lab bench(2, options);
     bench.connect(0, 1);
     const std::size_t frames = hold_group(bench);
     // Node 0 also sends a report, which is delivered before the batches.
-    bench.pass(how.reports.interval);
+    bench.pass(options.acks.interval);
     BOOST_TEST_REQUIRE(bench.let_through(0, 1, 1) == 1U);
     for (std::size_t i = 0; i < frames; ++i) {
-        bench.pass(how.stall_max / 2);
+        bench.pass(options.stall_max / 2);
         BOOST_TEST_REQUIRE(bench.failures() == std::vector<std::string>(), boost::test_tools::per_element());
         bench.let_through(0, 1, 1);
     }
@@ -225,10 +225,10 @@ BOOST_AUTO_TEST_CASE(a_group_may_take_longer_than_the_stall_limit) {
 }
 
 BOOST_AUTO_TEST_CASE(a_group_is_evicted_as_a_whole) {
-    delta_options how = small_frames();
-    how.buffer_batches_max = 2;
-    lab bench(2, how);
-    change_together(bench, 0, "tea");
+    delta_options options = small_frames();
+    options.buffer_batches_max = 2;
+    lab bench(2, options);
+    batch(bench, 0, "tea");
     (void)bench.machine(0).close_batch(bench.now());
     BOOST_TEST(bench.machine(0).log().batches() == 1U);
     flush_buffer(bench, 0);
@@ -240,9 +240,9 @@ BOOST_AUTO_TEST_CASE(a_group_is_evicted_as_a_whole) {
 }
 
 BOOST_AUTO_TEST_CASE(a_group_larger_than_the_limit_is_sent_as_separate_batches) {
-    delta_options how = small_frames();
-    how.group_bytes_max = 1024;
-    lab bench(2, how);
+    delta_options options = small_frames();
+    options.group_bytes_max = 1024;
+    lab bench(2, options);
     bench.connect(0, 1);
     const std::size_t frames = hold_group(bench);
     bench.let_through(0, 1, frames / 2);
@@ -255,9 +255,9 @@ BOOST_AUTO_TEST_CASE(a_group_larger_than_the_limit_is_sent_as_separate_batches) 
 
 BOOST_AUTO_TEST_CASE(a_group_never_exceeds_the_limit_of_its_receiver) {
     for (const int changes : {20, 40, 80, 160, 1000}) {
-        delta_options how = small_frames();
-        how.frames.object_bytes_max = 4096;
-        lab bench(2, how);
+        delta_options options = small_frames();
+        options.frames.object_bytes_max = 4096;
+        lab bench(2, options);
         bench.connect(0, 1);
         for (int i = 0; i < changes; ++i) {
             add(bench, 0, "basket " + std::to_string(i), "tea");

@@ -82,11 +82,11 @@ void begin_transfer(lab& bench, int frames) {
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_full_batch_is_closed_although_another_is_in_flight) {
-    delta_options how;
-    how.batch_changes_max = 10;
-    how.batch_interval_min = 1s;
-    how.batch_interval_max = 1s;
-    lab bench(2, how);
+    delta_options options;
+    options.batch_changes_max = 10;
+    options.batch_interval_min = 1s;
+    options.batch_interval_max = 1s;
+    lab bench(2, options);
     bench.connect(0, 1);
     bench.settle();
     bench.hold(0, 1);
@@ -122,22 +122,22 @@ BOOST_AUTO_TEST_CASE(a_batch_is_not_forwarded_at_once_if_the_peer_also_gets_it_f
 }
 
 BOOST_AUTO_TEST_CASE(a_batch_is_forwarded_after_a_delay_if_no_other_node_delivers_it) {
-    delta_options how;
-    lab bench(3, how);
+    delta_options options;
+    lab bench(3, options);
     bench.connect_all();
     bench.settle();
     bench.hold(0, 2);
     add(bench, 0, "basket", "tea");
-    bench.pass(how.forward_delay / 2);
+    bench.pass(options.forward_delay / 2);
     BOOST_TEST(bench.set(1, "basket").contains("tea"));
     BOOST_TEST(!bench.set(2, "basket").contains("tea"));
-    bench.pass(how.forward_delay);
+    bench.pass(options.forward_delay);
     BOOST_TEST(bench.set(2, "basket").contains("tea"));
 }
 
 BOOST_AUTO_TEST_CASE(a_lost_report_is_repeated) {
-    delta_options how;
-    lab bench(2, how);
+    delta_options options;
+    lab bench(2, options);
     bench.connect(0, 1);
     bench.settle();
     bench.hold(1, 0);
@@ -148,27 +148,27 @@ BOOST_AUTO_TEST_CASE(a_lost_report_is_repeated) {
     bench.lose(1, 0);
     bench.hold(1, 0, false);
     BOOST_TEST(bench.holders(0, number) == 0U);
-    bench.pass(how.reports.repeat_interval);
+    bench.pass(options.acks.repeat_interval);
     BOOST_TEST(bench.holders(0, number) == 1U);
     BOOST_TEST(bench.failures().empty());
 }
 
 BOOST_AUTO_TEST_CASE(only_changed_entries_of_a_report_are_relayed) {
-    delta_options how;
-    how.reports.repeat_interval = 1h;
-    lab bench(3, how);
+    delta_options options;
+    options.acks.repeat_interval = 1h;
+    lab bench(3, options);
     bench.connect(0, 1);
     bench.connect(0, 2);
     bench.settle();
     // Node 1 reports that it has one batch from each of 500 processes, and later a second batch from one of them.
-    codec::peer_report row{.about = {2, 2}};
+    codec::peer_ack row{.about = {2, 2}};
     for (std::uint64_t i = 0; i < 500; ++i) {
         row.has.push_back({{10 + i, 1}, 1});
     }
     const auto relayed = [&] {
         std::size_t entries = 0;
         for (const codec::frame& each : bench.sent(0, 2, frame_kind::report)) {
-            for (const codec::peer_report& about : codec::decode<codec::report>(each.payload(), {}).peers) {
+            for (const codec::peer_ack& about : codec::decode<codec::report>(each.payload(), {}).peers) {
                 entries += about.about.node == 2 ? about.has.size() : 0;
             }
         }
@@ -180,14 +180,14 @@ BOOST_AUTO_TEST_CASE(only_changed_entries_of_a_report_are_relayed) {
     bench.receive(1, 0, codec::encode(codec::report{{{.about = {2, 2}, .has = {{{77, 1}, 2}}}}}));
     bench.settle();
     BOOST_TEST(relayed() == 501U);
-    BOOST_TEST(bench.machine(2).reports().peers().find(2)->has.at({77, 1}) == 2U);
-    BOOST_TEST(bench.machine(2).reports().peers().find(2)->has.entries().size() == 500U);
+    BOOST_TEST(bench.machine(2).acks().peers().find(2)->has.at({77, 1}) == 2U);
+    BOOST_TEST(bench.machine(2).acks().peers().find(2)->has.entries().size() == 500U);
 }
 
 BOOST_AUTO_TEST_CASE(a_transfer_without_acknowledgements_ends_the_link) {
-    delta_options how = small_buffers();
-    how.transfer_window_bytes = 1024;
-    lab bench(2, how);
+    delta_options options = small_buffers();
+    options.transfer_window_bytes = 1024;
+    lab bench(2, options);
     fill(bench, 0, 100);
     bench.connect(0, 1);
     bench.pass(0ns);
@@ -202,18 +202,18 @@ BOOST_AUTO_TEST_CASE(a_transfer_without_acknowledgements_ends_the_link) {
         BOOST_TEST_REQUIRE(bench.let_through(1, 0, 1) == 1U);
         bench.pass(0ns);
     }
-    bench.pass(how.stall_max / 2);
+    bench.pass(options.stall_max / 2);
     BOOST_TEST(bench.failures().empty());
-    bench.pass(how.stall_max);
+    bench.pass(options.stall_max);
     BOOST_TEST_REQUIRE(!bench.failures().empty());
     BOOST_TEST(bench.failures()[0].find("acknowledged nothing in time") != std::string::npos);
 }
 
 BOOST_AUTO_TEST_CASE(a_link_fails_only_if_no_part_of_a_batch_arrives_in_time) {
-    delta_options how = small_buffers();
-    how.buffer_bytes_max = 64 * 1024;
-    how.reports.repeat_interval = 1h;
-    lab bench(2, how);
+    delta_options options = small_buffers();
+    options.buffer_bytes_max = 64 * 1024;
+    options.acks.repeat_interval = 1h;
+    lab bench(2, options);
     bench.connect(0, 1);
     bench.settle();
     bench.hold(0, 1);
@@ -222,17 +222,17 @@ BOOST_AUTO_TEST_CASE(a_link_fails_only_if_no_part_of_a_batch_arrives_in_time) {
     const std::size_t parts = bench.sent(0, 1, frame_kind::batch_part).size();
     BOOST_TEST_REQUIRE(parts > 4U);
     // Node 0 also sends a report. It is let through first, because control frames overtake the parts.
-    bench.pass(how.reports.interval);
+    bench.pass(options.acks.interval);
     BOOST_TEST_REQUIRE(bench.held(0, 1) == parts + 1);
     bench.let_through(0, 1, 1);
     for (std::size_t i = 0; i < 4; ++i) {
-        bench.pass(how.stall_max / 2);
+        bench.pass(options.stall_max / 2);
         bench.let_through(0, 1, 1);
     }
-    bench.pass(how.stall_max / 2);
+    bench.pass(options.stall_max / 2);
     BOOST_TEST(bench.failures().empty());
     BOOST_TEST(bench.set(1, "large").empty());
-    bench.pass(how.stall_max);
+    bench.pass(options.stall_max);
     BOOST_TEST(bench.failures().size() == 1U);
     bench.connect(0, 1);
     bench.settle();
@@ -247,8 +247,8 @@ BOOST_AUTO_TEST_CASE(an_acknowledgement_of_unsent_parts_is_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(frames_of_a_transfer_are_filled_although_keys_are_long) {
-    delta_options how = small_buffers();
-    lab bench(2, how);
+    delta_options options = small_buffers();
+    lab bench(2, options);
     for (int i = 0; i < 40; ++i) {
         bench.count(0, std::string(100, 'k') + std::to_string(100 + i), 1);
         (void)bench.machine(0).close_batch(bench.now());
@@ -261,9 +261,9 @@ BOOST_AUTO_TEST_CASE(frames_of_a_transfer_are_filled_although_keys_are_long) {
 }
 
 BOOST_AUTO_TEST_CASE(objects_of_an_interrupted_transfer_are_put_into_a_new_batch_before_the_next_transfer) {
-    delta_options how = small_buffers();
-    how.transfer_window_bytes = 1;
-    lab bench(3, how);
+    delta_options options = small_buffers();
+    options.transfer_window_bytes = 1;
+    lab bench(3, options);
     fill(bench, 0, 100);
     flush_buffer(bench, 1);
     begin_transfer(bench, 8);
@@ -280,9 +280,9 @@ BOOST_AUTO_TEST_CASE(objects_of_an_interrupted_transfer_are_put_into_a_new_batch
 
 BOOST_AUTO_TEST_CASE(
     a_node_that_stops_during_a_transfer_first_publishes_objects_of_an_earlier_incomplete_transfer) {
-    delta_options how = small_buffers();
-    how.transfer_window_bytes = 1;
-    lab bench(3, how);
+    delta_options options = small_buffers();
+    options.transfer_window_bytes = 1;
+    lab bench(3, options);
     fill(bench, 0, 100);
     flush_buffer(bench, 2);
     begin_transfer(bench, 8);
@@ -465,11 +465,11 @@ BOOST_AUTO_TEST_CASE(numbers_and_times_out_of_range_are_refused_in_every_message
         (bench.refusal(0, 1, codec::encode(codec::report{{{.about = {1, 1}, .joined_us = endless}}})) ==
          errc::protocol_violation));
     BOOST_TEST(
-        (bench.refusal(0, 1, codec::encode(codec::report{{{.about = {1, 1}, .settled_us = endless}}})) ==
+        (bench.refusal(0, 1, codec::encode(codec::report{{{.about = {1, 1}, .stable_us = endless}}})) ==
          errc::protocol_violation));
     // A refused report has no effect.
-    for (const auto& [node, known] : bench.machine(1).reports().peers().all()) {
-        BOOST_TEST(known.settled_us < endless);
+    for (const auto& [node, known] : bench.machine(1).acks().peers().all()) {
+        BOOST_TEST(known.stable_us < endless);
     }
     BOOST_TEST(bench.machine(1).joined().empty());
 }
@@ -488,7 +488,7 @@ BOOST_AUTO_TEST_CASE(the_time_that_a_loading_node_reports_is_ignored) {
         message.phase = phase;
         message.peers.push_back({.about = to_wire(bench.replica(0)), .joined_us = ahead});
         bench.receive(0, 1, codec::encode(message));
-        const bool counts = bench.machine(1).reports().peers().find(bench.replica(0))->joined_us == present;
+        const bool counts = bench.machine(1).acks().peers().find(bench.replica(0))->joined_us == present;
         BOOST_TEST(counts == (phase == codec::node_phase::open));
     }
 }
@@ -498,7 +498,7 @@ BOOST_AUTO_TEST_CASE(incarnations_above_the_maximum_are_refused_in_every_message
     const auto refused = [&](auto&& send) {
         open_transfer to;
         return send(to, latest) == std::error_code() && send(to, latest + 1) == errc::protocol_violation &&
-               to.bench.machine(1).reports().peers().all().size() <= 2;
+               to.bench.machine(1).acks().peers().all().size() <= 2;
     };
     BOOST_TEST(refused([](open_transfer& to, std::uint64_t incarnation) {
         return to.bench.refusal(0, 1, codec::encode(codec::report{{{.about = {9, incarnation}}}}));
@@ -523,13 +523,13 @@ BOOST_AUTO_TEST_CASE(incarnations_above_the_maximum_are_refused_in_every_message
 }
 
 BOOST_AUTO_TEST_CASE(the_error_for_a_report_with_too_many_origins_names_the_peer) {
-    delta_options how;
-    how.reports.origins_max = 10;
-    lab bench(3, how);
+    delta_options options;
+    options.acks.origins_max = 10;
+    lab bench(3, options);
     bench.connect(0, 1);
     bench.connect(0, 2);
     const auto told = [&](std::uint64_t first, std::uint64_t count) {
-        codec::peer_report row{.about = {2, 2}};
+        codec::peer_ack row{.about = {2, 2}};
         for (std::uint64_t i = 0; i < count; ++i) {
             row.has.push_back({{first + i, 1}, 1});
         }
@@ -542,13 +542,13 @@ BOOST_AUTO_TEST_CASE(the_error_for_a_report_with_too_many_origins_names_the_peer
     });
     BOOST_TEST((bench.refusal(1, 0, told(20, 2)) == std::error_code()));
     BOOST_TEST((bench.refusal(1, 0, told(30, 1)) == errc::limit_exceeded));
-    BOOST_TEST(bench.machine(0).reports().peers().find(2)->has.entries().size() == 10U);
+    BOOST_TEST(bench.machine(0).acks().peers().find(2)->has.entries().size() == 10U);
 }
 
 BOOST_AUTO_TEST_CASE(batches_of_too_many_origins_are_refused) {
-    delta_options how;
-    how.reports.origins_max = 10;
-    lab bench(2, how);
+    delta_options options;
+    options.acks.origins_max = 10;
+    lab bench(2, options);
     bench.connect(0, 1);
     codec::entries_writer writer{codec::limits()};
     const auto batch = [&](std::uint64_t node) {
@@ -565,9 +565,9 @@ BOOST_AUTO_TEST_CASE(batches_of_too_many_origins_are_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(a_peer_that_reports_too_many_nodes_is_refused) {
-    delta_options how;
-    how.reports.nodes_max = 4;
-    lab bench(2, how);
+    delta_options options;
+    options.acks.nodes_max = 4;
+    lab bench(2, options);
     bench.connect(0, 1);
     const auto told = [](std::uint64_t node, std::uint64_t incarnation) {
         return codec::encode(codec::report{{{.about = {node, incarnation}, .has = {{{node, 1}, 1}}}}});
@@ -578,7 +578,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_reports_too_many_nodes_is_refused) {
     BOOST_TEST((bench.refusal(1, 0, told(13, 1)) == errc::limit_exceeded));
     BOOST_TEST((bench.refusal(1, 0, told(12, 2)) == std::error_code()));
     BOOST_CHECK_THROW(bench.machine(0).link_up(bench.now(), link_id{99}, {{13, 1}}), std::system_error);
-    BOOST_TEST(bench.machine(0).reports().peers().all().size() == 4U);
+    BOOST_TEST(bench.machine(0).acks().peers().all().size() == 4U);
     BOOST_TEST(bench.machine(0).links().size() == 1U);
 }
 
@@ -601,9 +601,9 @@ BOOST_AUTO_TEST_CASE(reports_of_other_nodes_about_a_linked_peer_are_ignored) {
 }
 
 BOOST_AUTO_TEST_CASE(an_interrupted_transfer_continues_where_it_stopped) {
-    delta_options how = small_buffers();
-    how.transfer_window_bytes = 1;
-    lab bench(2, how);
+    delta_options options = small_buffers();
+    options.transfer_window_bytes = 1;
+    lab bench(2, options);
     fill(bench, 0, 300);
     bench.connect(0, 1);
     bench.hold(0, 1);
@@ -641,9 +641,9 @@ BOOST_AUTO_TEST_CASE(an_interrupted_transfer_continues_where_it_stopped) {
 }
 
 BOOST_AUTO_TEST_CASE(a_restarted_peer_gets_the_whole_transfer) {
-    delta_options how = small_buffers();
-    how.transfer_window_bytes = 1;
-    lab bench(2, how);
+    delta_options options = small_buffers();
+    options.transfer_window_bytes = 1;
+    lab bench(2, options);
     fill(bench, 0, 300);
     bench.connect(0, 1);
     bench.hold(0, 1);
@@ -666,7 +666,7 @@ BOOST_AUTO_TEST_CASE(messages_about_batches_that_the_receiver_never_made_are_ref
         open_transfer to;
         const crdt::replica_id self = to.bench.replica(1);
         return send(to, codec::identity{self.node, self.incarnation}) == errc::protocol_violation &&
-               to.bench.machine(1).reports().guard().take_disputer() == 1;
+               to.bench.machine(1).acks().guard().take_disputer() == 1;
     };
     BOOST_TEST(
         is_refused([](open_transfer& to, const codec::identity& self) { return to.begin({{self, 5}}); }));
@@ -681,10 +681,10 @@ BOOST_AUTO_TEST_CASE(messages_about_batches_that_the_receiver_never_made_are_ref
 }
 
 BOOST_AUTO_TEST_CASE(a_write_during_a_transfer_replaces_the_transferred_value) {
-    delta_options how = small_buffers();
+    delta_options options = small_buffers();
     // Send one frame at a time, so that the transfer still runs when the test makes further changes.
-    how.transfer_window_bytes = 1;
-    lab bench(2, how);
+    options.transfer_window_bytes = 1;
+    lab bench(2, options);
     constexpr std::uint64_t second = 1'000'000;
     bench.objects(0).set_wall_time(1010 * second);
     bench.objects(1).set_wall_time(1000 * second);
@@ -724,9 +724,9 @@ BOOST_AUTO_TEST_CASE(a_write_during_a_transfer_replaces_the_transferred_value) {
 }
 
 BOOST_AUTO_TEST_CASE(a_change_that_is_too_large_to_send_does_not_delay_other_changes) {
-    delta_options how = small_buffers();
-    how.frames.object_bytes_max = 4096;
-    lab bench(2, how);
+    delta_options options = small_buffers();
+    options.frames.object_bytes_max = 4096;
+    lab bench(2, options);
     bench.connect(0, 1);
     add(bench, 0, "a", "before");
     bench.settle();
@@ -755,12 +755,12 @@ BOOST_AUTO_TEST_CASE(a_change_that_is_too_large_to_send_does_not_delay_other_cha
 }
 
 BOOST_AUTO_TEST_CASE(repeated_failures_of_a_batch_do_not_delay_publishing_its_objects) {
-    delta_options how;
-    how.stall_max = 100ms;
-    lab bench(3, how);
+    delta_options options;
+    options.stall_max = 100ms;
+    lab bench(3, options);
     // Node 1 joins the first entry of this batch. The second is malformed, so the batch does not count as received.
     const auto broken = [&] {
-        codec::entries_writer batch(how.frames);
+        codec::entries_writer batch(options.frames);
         const auto& type = bench.objects(0).types().at<text_set>();
         text_set tea;
         crdt::byte_writer bytes;
@@ -784,9 +784,9 @@ BOOST_AUTO_TEST_CASE(repeated_failures_of_a_batch_do_not_delay_publishing_its_ob
 }
 
 BOOST_AUTO_TEST_CASE(a_node_sends_at_most_the_window_of_its_peer_at_once) {
-    delta_options how;
+    delta_options options;
     object_store objects(lab_types(), {1, 1});
-    delta_machine machine(objects, how);
+    replicator machine(objects, options);
     const net::monotonic_time now{1s};
     machine.link_up(now, link_id{1}, {{2, 1}, 2000});
     machine.receive(now, link_id{1}, codec::encode(codec::report{{{.about = {2, 1}}}}));

@@ -17,7 +17,7 @@ const type_registry& lab_types() {
     return made;
 }
 
-lab::lab(std::size_t nodes, const delta_options& how, const type_registry& types) : how_(how), types_(types) {
+lab::lab(std::size_t nodes, const delta_options& options, const type_registry& types) : options_(options), types_(types) {
     for (std::size_t i = 0; i < nodes; ++i) {
         nodes_.push_back(make(i));
     }
@@ -26,8 +26,8 @@ lab::lab(std::size_t nodes, const delta_options& how, const type_registry& types
 lab::node lab::make(std::size_t index) {
     node made;
     made.objects = std::make_unique<object_store>(types_, crdt::replica_id{index + 1, ++incarnations_},
-                                                  store_options{how_.frames.key_bytes_max, {}});
-    made.machine = std::make_unique<delta_machine>(*made.objects, how_);
+                                                  store_options{options_.frames.key_bytes_max, {}});
+    made.machine = std::make_unique<replicator>(*made.objects, options_);
     return made;
 }
 
@@ -175,12 +175,12 @@ std::vector<codec::frame> lab::sent(std::size_t from, std::size_t to, codec::fra
 }
 
 delta_options small_buffers() {
-    delta_options how;
-    how.frames.frame_bytes_max = 1024;
-    how.frames.key_bytes_max = 256;
-    how.buffer_bytes_max = 2048;
-    how.buffer_batches_max = 2;
-    return how;
+    delta_options options;
+    options.frames.frame_bytes_max = 1024;
+    options.frames.key_bytes_max = 256;
+    options.buffer_bytes_max = 2048;
+    options.buffer_batches_max = 2;
+    return options;
 }
 
 void add(lab& bench, std::size_t node, const std::string& key, const std::string& element) {

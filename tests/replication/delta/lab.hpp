@@ -40,17 +40,17 @@ public:
     using way = std::pair<std::size_t, std::size_t>;
 
     /// `types` must outlive the lab.
-    explicit lab(std::size_t nodes, const delta_options& how = {}, const type_registry& types = lab_types());
+    explicit lab(std::size_t nodes, const delta_options& options = {}, const type_registry& types = lab_types());
 
     [[nodiscard]] object_store& objects(std::size_t node) { return *nodes_.at(node).objects; }
 
-    [[nodiscard]] delta_machine& machine(std::size_t node) { return *nodes_.at(node).machine; }
+    [[nodiscard]] replicator& machine(std::size_t node) { return *nodes_.at(node).machine; }
 
     /// Returns how many other nodes have confirmed the node's own batches up to `number`.
     [[nodiscard]] std::size_t holders(std::size_t node, std::uint64_t number) {
         crdt::version_vector batches;
         batches.advance(replica(node), number);
-        return machine(node).reports().holders(batches);
+        return machine(node).acks().holders(batches);
     }
 
     [[nodiscard]] crdt::replica_id replica(std::size_t node) { return objects(node).self(); }
@@ -126,7 +126,7 @@ public:
 private:
     struct node {
         std::unique_ptr<object_store> objects;
-        std::unique_ptr<delta_machine> machine;
+        std::unique_ptr<replicator> machine;
     };
 
     struct line {
@@ -140,7 +140,7 @@ private:
     [[nodiscard]] node make(std::size_t index);
     bool deliver(const way& between, line& on);
 
-    delta_options how_;
+    delta_options options_;
     const type_registry& types_;
     std::vector<node> nodes_;
     std::map<way, line> lines_;

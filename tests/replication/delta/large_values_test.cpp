@@ -41,9 +41,9 @@ const type_registry& picture_types() {
 }
 
 delta_options narrow_window() {
-    delta_options how;
-    how.window_bytes = how.frames.frame_bytes_max;
-    return how;
+    delta_options options;
+    options.window_bytes = options.frames.frame_bytes_max;
+    return options;
 }
 
 crdt::shared_string pixels(std::size_t seed) {
@@ -99,7 +99,7 @@ const crdt::byte_rope& first_delta(lab& bench, std::size_t node) {
 /// Makes a group at node 0: small pictures, a picture of a few frames, and two large ones, of which "wall" is the last.
 void paint_together(lab& bench, const crdt::shared_string& value) {
     const auto put = [&](const char* key, const crdt::shared_string& content) {
-        bench.objects(0).edit<picture>(key, [&](auto&& place) { place.set(content, {1, 0}); });
+        bench.objects(0).edit<picture>(key, [&](auto&& index) { index.set(content, {1, 0}); });
     };
     put("ceiling", crdt::shared_string("white"));
     put("door", pixels(7));
@@ -238,11 +238,11 @@ BOOST_AUTO_TEST_CASE(later_batches_and_the_request_for_a_report_wait_for_the_las
     paint(bench.objects(0), pixels(0));
     bench.pass(10ms);
     add(bench, 0, "basket", "tea");
-    bench.machine(0).request_reports();
+    bench.machine(0).request_acks();
     bench.pass(100ms);
     BOOST_TEST(bench.sent(0, 1, frame_kind::batch_part).size() == 8U); // one window
     BOOST_TEST(bench.sent(0, 1, frame_kind::batch).empty());
-    BOOST_TEST(bench.sent(0, 1, frame_kind::report_request).empty());
+    BOOST_TEST(bench.sent(0, 1, frame_kind::ack_request).empty());
     BOOST_TEST(bench.holders(0, 1) == 0U);
     bench.hold(1, 0, false);
     bench.pass(1ms);
@@ -284,9 +284,9 @@ BOOST_AUTO_TEST_CASE(a_value_that_was_damaged_in_memory_is_not_delivered_in_a_ba
 }
 
 BOOST_AUTO_TEST_CASE(a_state_transfer_is_sent_in_steps_and_an_overwritten_value_is_freed) {
-    delta_options how;
-    how.buffer_batches_max = 1;
-    lab bench(2, how, picture_types());
+    delta_options options;
+    options.buffer_batches_max = 1;
+    lab bench(2, options, picture_types());
     const crdt::shared_string value = pixels(0);
     paint(bench.objects(0), value);
     bench.settle();

@@ -26,7 +26,7 @@ void announce(lab& bench, std::size_t nodes, std::size_t about, codec::member ro
     row.node = bench.replica(about).node;
     row.incarnation = bench.replica(about).incarnation;
     for (std::size_t each = 0; each < nodes; ++each) {
-        bench.machine(each).reports().members().merge(row);
+        bench.machine(each).acks().members().merge(row);
     }
 }
 
@@ -156,7 +156,7 @@ BOOST_AUTO_TEST_CASE(a_change_that_was_too_large_is_sent_as_soon_as_all_members_
     BOOST_TEST(bench.set(1, "large").size() == 0U);
     // Node 0 learns that node 1 accepts larger objects now, as after an upgrade of node 1.
     codec::member upgraded{.node = 2, .incarnation = 1000, .object_bytes_max = 1 << 20};
-    bench.machine(0).reports().members().merge(upgraded);
+    bench.machine(0).acks().members().merge(upgraded);
     bench.settle();
     BOOST_TEST(bench.set(1, "large").size() == 1U);
 }

@@ -14,8 +14,8 @@ using codec::frame_kind;
 namespace {
 
 /// Returns a full mesh of the given size. Its nodes have nothing more to send.
-[[nodiscard]] lab quiet_mesh(std::size_t nodes, const delta_options& how = {}) {
-    lab bench(nodes, how);
+[[nodiscard]] lab quiet_mesh(std::size_t nodes, const delta_options& options = {}) {
+    lab bench(nodes, options);
     bench.connect_all();
     bench.settle();
     return bench;
@@ -31,9 +31,9 @@ namespace {
 }
 
 [[nodiscard]] delta_options keeping_nothing() {
-    delta_options how;
-    how.buffer_bytes_kept = 0;
-    return how;
+    delta_options options;
+    options.buffer_bytes_kept = 0;
+    return options;
 }
 
 } // namespace
@@ -50,7 +50,7 @@ BOOST_AUTO_TEST_CASE(infrequent_changes_are_sent_at_once_but_acknowledged_togeth
         bench.pass(1ms);
     }
     BOOST_TEST(bench.sent(1, 0, frame_kind::report).size() - reports_before <= 5U);
-    bench.pass(report_options().interval);
+    bench.pass(ack_options().interval);
     BOOST_TEST(bench.holders(0, 100) == 1U);
 }
 
@@ -88,7 +88,7 @@ BOOST_AUTO_TEST_CASE(a_requested_report_is_not_delayed) {
     bench.count(0, "hits", 1);
     bench.pass(1ms);
     BOOST_TEST(bench.holders(0, 1) == 0U);
-    bench.machine(0).request_reports();
+    bench.machine(0).request_acks();
     bench.pass(0ns);
     BOOST_TEST(bench.holders(0, 1) == 2U);
 }
@@ -96,9 +96,9 @@ BOOST_AUTO_TEST_CASE(a_requested_report_is_not_delayed) {
 BOOST_AUTO_TEST_CASE(a_request_for_reports_reaches_the_nodes_behind_a_peer) {
     lab bench = quiet_line();
     fill(bench, 0, 1);
-    bench.machine(0).request_reports();
+    bench.machine(0).request_acks();
     // The node in the middle relays reports after a delay.
-    bench.pass(report_options().interval);
+    bench.pass(ack_options().interval);
     BOOST_TEST(bench.holders(0, 1) == 2U);
 }
 
@@ -106,11 +106,11 @@ BOOST_AUTO_TEST_CASE(a_requested_report_relays_nothing) {
     lab bench = quiet_line();
     bench.hold(0, 1);
     fill(bench, 0, 1);
-    bench.machine(0).request_reports();
+    bench.machine(0).request_acks();
     bench.pass(0ns);
     // Node 2 acknowledges the batch before node 0's request for a report reaches node 1.
     bench.let_through(0, 1, 1);
-    bench.machine(1).request_reports();
+    bench.machine(1).request_acks();
     bench.pass(1ms);
     bench.hold(0, 1, false);
     bench.pass(0ns);
@@ -126,11 +126,11 @@ BOOST_AUTO_TEST_CASE(the_first_batches_on_a_link_are_reported_at_once) {
 }
 
 BOOST_AUTO_TEST_CASE(a_small_window_does_not_wait_for_delayed_reports) {
-    delta_options how;
-    how.frames.frame_bytes_max = 1024;
-    how.frames.key_bytes_max = 256;
-    how.window_bytes = 1024;
-    lab bench = quiet_mesh(2, how);
+    delta_options options;
+    options.frames.frame_bytes_max = 1024;
+    options.frames.key_bytes_max = 256;
+    options.window_bytes = 1024;
+    lab bench = quiet_mesh(2, options);
     fill(bench, 0, 1);
     // This batch fits into the window only when the small one before it has been acknowledged.
     add(bench, 0, "large", std::string(700, 'x'));

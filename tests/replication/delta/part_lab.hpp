@@ -1,4 +1,4 @@
-// A node without a `delta_machine`, for testing the machine's components separately. The test acts as the node's peers.
+// A node without a `replicator`, for testing the machine's components separately. The test acts as the node's peers.
 //
 //   part_lab node;
 //   batch_sender sender(node.context, node.link(2), 4096);
@@ -25,11 +25,11 @@
 namespace phoenix::replication::testing {
 
 struct part_lab {
-    explicit part_lab(const delta_options& how = {}, std::uint64_t node = 1)
-        : options(how), objects(lab_types(), {node, 1}, {how.frames.key_bytes_max, {}}) {}
+    explicit part_lab(const delta_options& settings = {}, std::uint64_t node = 1)
+        : options(settings), objects(lab_types(), {node, 1}, {settings.frames.key_bytes_max, {}}) {}
 
     /// Adds a link to the peer with the id `node`. The link gets the same id.
-    peer_link& link(std::uint64_t node) { return reports.link_up(now, link_id{node}, {node, 1}); }
+    peer_link& link(std::uint64_t node) { return acks.link_up(now, link_id{node}, {node, 1}); }
 
     /// Like link(), but the peer has already reported that it has no batches.
     void link_empty_peer(std::uint64_t node) {
@@ -43,7 +43,7 @@ struct part_lab {
     }
 
     /// Puts all pending changes into batches. Returns the number of the last batch.
-    std::uint64_t close() { return own_batches(context).close(now); }
+    std::uint64_t close() { return batch_builder(context).close(now); }
 
     /// Removes and returns the frames of one kind that were sent since the last call. Drops all other frames.
     std::vector<codec::frame> take(codec::frame_kind kind) {
@@ -67,9 +67,9 @@ struct part_lab {
     joined_batches joined{options.buffer_bytes_max, options.buffer_batches_max};
     protocol_output out;
     delta_counters counters;
-    report_exchange reports{objects, joined.vector, options.reports, lowest, out, {}};
-    watermarks marks{reports, joined.sources, lowest};
-    delta_context context{objects, options, lowest, joined, reports, marks, out, counters};
+    ack_exchange acks{objects, joined.vector, options.acks, lowest, out, {}};
+    watermarks marks{acks, joined.sources, lowest};
+    delta_context context{objects, options, lowest, joined, acks, marks, out, counters};
 };
 
 /// Returns a batch of node `origin` that adds `element` to the set `key`.

@@ -13,7 +13,7 @@
 
 namespace phoenix::replication::testing {
 
-BOOST_AUTO_TEST_SUITE(delta_machine_test)
+BOOST_AUTO_TEST_SUITE(replicator_test)
 
 namespace {
 
@@ -99,9 +99,9 @@ BOOST_AUTO_TEST_CASE(a_batch_is_forwarded_byte_for_byte) {
 }
 
 BOOST_AUTO_TEST_CASE(a_delta_larger_than_a_frame_is_sent_in_parts_and_joined_when_complete) {
-    delta_options how = small_buffers();
-    how.buffer_bytes_max = 64 * 1024;
-    lab bench(3, how);
+    delta_options options = small_buffers();
+    options.buffer_bytes_max = 64 * 1024;
+    lab bench(3, options);
     bench.connect(0, 1);
     bench.connect(1, 2);
     bench.settle();
@@ -189,13 +189,13 @@ BOOST_AUTO_TEST_CASE(trap_present_in_both_still_removed) {
 }
 
 BOOST_AUTO_TEST_CASE(trap_sent_is_not_acked) {
-    delta_options how;
-    how.frames.frame_bytes_max = 1024;
-    how.frames.key_bytes_max = 256;
-    how.buffer_bytes_max = 8 * 1024;
-    how.window_bytes = 4 * 1024;
-    how.stall_max = 10s;
-    lab bench(2, how);
+    delta_options options;
+    options.frames.frame_bytes_max = 1024;
+    options.frames.key_bytes_max = 256;
+    options.buffer_bytes_max = 8 * 1024;
+    options.window_bytes = 4 * 1024;
+    options.stall_max = 10s;
+    lab bench(2, options);
     bench.connect(0, 1);
     bench.settle();
     // The peer's acknowledgements do not arrive.
@@ -208,10 +208,10 @@ BOOST_AUTO_TEST_CASE(trap_sent_is_not_acked) {
             most_under_way = std::max(most_under_way, link.sender.window().bytes());
         }
     }
-    BOOST_TEST(most_under_way <= how.window_bytes);
-    BOOST_TEST(bench.machine(0).log().bytes() <= how.buffer_bytes_max);
+    BOOST_TEST(most_under_way <= options.window_bytes);
+    BOOST_TEST(bench.machine(0).log().bytes() <= options.buffer_bytes_max);
     BOOST_TEST(bench.holders(0, 1) == 0U);
-    bench.pass(how.stall_max);
+    bench.pass(options.stall_max);
     BOOST_TEST_REQUIRE(!bench.failures().empty());
     // A state transfer replaces the evicted batches, so no change is lost.
     bench.connect(0, 1);
@@ -226,7 +226,7 @@ BOOST_AUTO_TEST_CASE(trap_remote_merge_keeps_own_delta) {
     bench.settle();
     bench.hold(1, 2);
     add(bench, 1, "shelf", "salt");
-    bench.machine(1).request_reports();
+    bench.machine(1).request_acks();
     bench.pass(1ms);
     // The milk is not put into a batch yet, since node 1 still waits for node 2 to acknowledge the salt.
     add(bench, 1, "basket", "milk");
@@ -268,14 +268,14 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
     codec::report heard;
     heard.peers.push_back({.about = {1, 1000}, .has = {{{1, 1000}, 5}}});
     bench.receive(1, 0, codec::encode(heard));
-    BOOST_TEST(bench.machine(0).reports().guard().overtaken_by() != 0U);
+    BOOST_TEST(bench.machine(0).acks().guard().fenced_by() != 0U);
     // Node 1 reports five batches that node 0 never made. That alone proves no other process.
     lab other(2);
     other.connect(0, 1);
     codec::report impossible;
     impossible.peers.push_back({.about = {2, 2}, .has = {{{1, 1}, 5}}});
     BOOST_TEST((other.refusal(1, 0, codec::encode(impossible)) == errc::protocol_violation));
-    BOOST_TEST(other.machine(0).reports().guard().overtaken_by() == 0U);
+    BOOST_TEST(other.machine(0).acks().guard().fenced_by() == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_restarted_peer_does_not_count_as_a_holder_of_earlier_batches) {
@@ -385,9 +385,9 @@ BOOST_AUTO_TEST_CASE(trap_chunk_forgets_removes) {
 }
 
 BOOST_AUTO_TEST_CASE(writes_during_a_transfer_arrive) {
-    delta_options how = small_buffers();
-    how.transfer_window_bytes = 1;
-    lab bench(2, how);
+    delta_options options = small_buffers();
+    options.transfer_window_bytes = 1;
+    lab bench(2, options);
     fill(bench, 0, 100);
     bench.connect(0, 1);
     bench.hold(0, 1);
@@ -406,9 +406,9 @@ BOOST_AUTO_TEST_CASE(writes_during_a_transfer_arrive) {
 }
 
 BOOST_AUTO_TEST_CASE(objects_from_an_interrupted_transfer_reach_all_nodes) {
-    delta_options how = small_buffers();
-    how.transfer_window_bytes = 1;
-    lab bench(3, how);
+    delta_options options = small_buffers();
+    options.transfer_window_bytes = 1;
+    lab bench(3, options);
     bench.connect(1, 2);
     fill(bench, 0, 100);
     bench.connect(0, 1);
@@ -423,7 +423,7 @@ BOOST_AUTO_TEST_CASE(objects_from_an_interrupted_transfer_reach_all_nodes) {
     bench.restart(0);
     bench.settle();
     BOOST_TEST(bench.objects(2).size() == 0U);
-    bench.pass(4 * how.stall_max);
+    bench.pass(4 * options.stall_max);
     BOOST_TEST(bench.machine(1).counters().objects_published == came);
     BOOST_TEST(bench.objects(2).size() == came);
 }
@@ -475,7 +475,7 @@ BOOST_AUTO_TEST_CASE(trap_overtaken_state_is_joined) {
     BOOST_TEST(bench.failures().empty());
     BOOST_TEST(bench.set(0, "orders").contains("tea"));
     BOOST_TEST(bench.set(2, "orders").contains("tea"));
-    BOOST_TEST(bench.machine(1).reports().guard().overtaken_by() == 1000U);
+    BOOST_TEST(bench.machine(1).acks().guard().fenced_by() == 1000U);
     // Node 1 was superseded by the later process, so holders() does not count it.
     const std::uint64_t number = bench.machine(0).close_batch(bench.now());
     add(bench, 0, "orders", "coffee");
@@ -498,7 +498,7 @@ BOOST_AUTO_TEST_CASE(a_node_learns_through_other_nodes_that_its_incarnation_is_o
     bench.receive(3, 2, codec::encode(heard));
     add(bench, 0, "basket", "tea");
     bench.settle();
-    BOOST_TEST(bench.machine(0).reports().guard().overtaken_by() == 1000U);
+    BOOST_TEST(bench.machine(0).acks().guard().fenced_by() == 1000U);
     BOOST_TEST(bench.set(3, "basket").contains("tea"));
     BOOST_TEST(bench.failures().empty());
 }
@@ -546,9 +546,9 @@ BOOST_AUTO_TEST_CASE(the_joined_part_of_a_malformed_batch_reaches_all_nodes_if_i
 }
 
 BOOST_AUTO_TEST_CASE(objects_from_two_interrupted_transfers_reach_all_nodes) {
-    delta_options how = small_buffers();
-    how.transfer_window_bytes = 1;
-    lab bench(4, how);
+    delta_options options = small_buffers();
+    options.transfer_window_bytes = 1;
+    lab bench(4, options);
     fill(bench, 0, 100);
     flush_buffer(bench, 1);
     bench.connect(0, 1);
@@ -565,7 +565,7 @@ BOOST_AUTO_TEST_CASE(objects_from_two_interrupted_transfers_reach_all_nodes) {
     BOOST_TEST(bench.objects(2).size() == came);
     bench.restart(1);
     bench.connect(2, 3);
-    bench.pass(5 * how.stall_max);
+    bench.pass(5 * options.stall_max);
     BOOST_TEST(bench.objects(3).size() == bench.objects(2).size());
 }
 
@@ -606,7 +606,7 @@ BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
     bench.pass(5ms);
     BOOST_TEST(bench.holders(1, number) == 1U);
     bench.settle();
-    BOOST_TEST(bench.machine(1).reports().peers().all().size() == former + 1);
+    BOOST_TEST(bench.machine(1).acks().peers().all().size() == former + 1);
     std::size_t bytes = 0;
     for (const codec::frame& each : bench.sent(0, 1, frame_kind::report)) {
         BOOST_TEST(each.bytes().size() < 64U * 1024);
@@ -636,7 +636,7 @@ BOOST_AUTO_TEST_CASE(the_whole_version_vector_of_a_returning_node_is_relayed) {
     bench.settle();
     bench.connect(1, 2);
     bench.settle();
-    const known_peer* const behind = bench.machine(0).reports().peers().find(bench.replica(2));
+    const known_peer* const behind = bench.machine(0).acks().peers().find(bench.replica(2));
     BOOST_TEST_REQUIRE(behind != nullptr);
     BOOST_TEST((behind->has.entries() == bench.machine(2).joined()));
 }
@@ -650,7 +650,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_receives_reports_about_many_busy_nodes_in_pages)
     const auto hear_of_all = [&](std::uint64_t written, std::uint64_t origins) {
         codec::report heard;
         for (std::uint64_t node = 0; node < others; ++node) {
-            codec::peer_report row{.about = {1000 + node, 1}};
+            codec::peer_ack row{.about = {1000 + node, 1}};
             for (std::uint64_t origin = 0; origin < origins; ++origin) {
                 row.has.push_back({{1000 + origin, 1}, written});
             }
@@ -671,13 +671,13 @@ BOOST_AUTO_TEST_CASE(a_newcomer_receives_reports_about_many_busy_nodes_in_pages)
     BOOST_TEST(bytes < 128U * 1024);
     bench.hold(0, 1, false);
     bench.settle();
-    BOOST_TEST(bench.machine(1).reports().peers().all().size() == others + 2);
+    BOOST_TEST(bench.machine(1).acks().peers().all().size() == others + 2);
 }
 
 BOOST_AUTO_TEST_CASE(transfers_omit_objects_larger_than_the_limit) {
-    delta_options how = small_buffers();
-    how.frames.object_bytes_max = 2048;
-    lab bench(3, how);
+    delta_options options = small_buffers();
+    options.frames.object_bytes_max = 2048;
+    lab bench(3, options);
     bench.connect(0, 2);
     for (int i = 0; i < 40; ++i) {
         add(bench, 0, "large", std::string(100, 'x') + std::to_string(i));
@@ -697,12 +697,12 @@ BOOST_AUTO_TEST_CASE(transfers_omit_objects_larger_than_the_limit) {
 }
 
 BOOST_AUTO_TEST_CASE(a_busy_origin_does_not_monopolize_the_window) {
-    delta_options how;
-    how.frames.frame_bytes_max = 1024;
-    how.frames.key_bytes_max = 256;
-    how.window_bytes = 1024;
-    how.batch_interval_max = 0ns;
-    lab bench(3, how);
+    delta_options options;
+    options.frames.frame_bytes_max = 1024;
+    options.frames.key_bytes_max = 256;
+    options.window_bytes = 1024;
+    options.batch_interval_max = 0ns;
+    lab bench(3, options);
     bench.connect(0, 1);
     bench.connect(1, 2);
     bench.settle();
@@ -759,9 +759,9 @@ BOOST_AUTO_TEST_CASE(batch_numbers_out_of_range_are_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(a_concurrent_second_transfer_is_refused) {
-    delta_options how = small_buffers();
-    how.transfer_window_bytes = 1;
-    lab bench(2, how);
+    delta_options options = small_buffers();
+    options.transfer_window_bytes = 1;
+    lab bench(2, options);
     fill(bench, 0, 200);
     bench.connect(0, 1);
     bench.hold(0, 1);
@@ -810,30 +810,30 @@ BOOST_AUTO_TEST_CASE(session_frames_are_refused) {
 
 BOOST_AUTO_TEST_CASE(the_error_for_an_invalid_option_names_the_option) {
     const auto refuses = [](auto change, const std::string& field) {
-        delta_options how;
-        change(how);
+        delta_options options;
+        change(options);
         try {
-            how.validate();
+            options.validate();
         } catch (const std::system_error& e) {
             return e.code() == errc::invalid_options &&
                    std::string(e.what()).find(field) != std::string::npos;
         }
         return false;
     };
-    BOOST_TEST(refuses([](auto& how) { how.buffer_bytes_max = 1; }, "buffer_bytes_max"));
-    BOOST_TEST(refuses([](auto& how) { how.buffer_batches_max = 0; }, "buffer_batches_max"));
-    BOOST_TEST(refuses([](auto& how) { how.window_bytes = 1; }, "window_bytes"));
-    BOOST_TEST(refuses([](auto& how) { how.transfer_window_bytes = 0; }, "transfer_window_bytes"));
-    BOOST_TEST(refuses([](auto& how) { how.batch_interval_min = -1ns; }, "batch_interval_min"));
-    BOOST_TEST(refuses([](auto& how) { how.batch_interval_max = -1ns; }, "batch_interval_max"));
-    BOOST_TEST(refuses([](auto& how) { how.batch_changes_max = 0; }, "batch_changes_max"));
-    BOOST_TEST(refuses([](auto& how) { how.frames.key_bytes_max = how.frames.frame_bytes_max; },
+    BOOST_TEST(refuses([](auto& options) { options.buffer_bytes_max = 1; }, "buffer_bytes_max"));
+    BOOST_TEST(refuses([](auto& options) { options.buffer_batches_max = 0; }, "buffer_batches_max"));
+    BOOST_TEST(refuses([](auto& options) { options.window_bytes = 1; }, "window_bytes"));
+    BOOST_TEST(refuses([](auto& options) { options.transfer_window_bytes = 0; }, "transfer_window_bytes"));
+    BOOST_TEST(refuses([](auto& options) { options.batch_interval_min = -1ns; }, "batch_interval_min"));
+    BOOST_TEST(refuses([](auto& options) { options.batch_interval_max = -1ns; }, "batch_interval_max"));
+    BOOST_TEST(refuses([](auto& options) { options.batch_changes_max = 0; }, "batch_changes_max"));
+    BOOST_TEST(refuses([](auto& options) { options.frames.key_bytes_max = options.frames.frame_bytes_max; },
                        "frames.key_bytes_max"));
-    BOOST_TEST(refuses([](auto& how) { how.forward_delay = 0ns; }, "forward_delay"));
-    BOOST_TEST(refuses([](auto& how) { how.reports.repeat_interval = 0ns; }, "repeat_interval"));
-    BOOST_TEST(refuses([](auto& how) { how.stall_max = 0ns; }, "stall_max"));
-    BOOST_TEST(refuses([](auto& how) { how.reports.nodes_max = 0; }, "nodes_max"));
-    BOOST_TEST(refuses([](auto& how) { how.reports.origins_max = 0; }, "origins_max"));
+    BOOST_TEST(refuses([](auto& options) { options.forward_delay = 0ns; }, "forward_delay"));
+    BOOST_TEST(refuses([](auto& options) { options.acks.repeat_interval = 0ns; }, "repeat_interval"));
+    BOOST_TEST(refuses([](auto& options) { options.stall_max = 0ns; }, "stall_max"));
+    BOOST_TEST(refuses([](auto& options) { options.acks.nodes_max = 0; }, "nodes_max"));
+    BOOST_TEST(refuses([](auto& options) { options.acks.origins_max = 0; }, "origins_max"));
     delta_options().validate();
 }
 

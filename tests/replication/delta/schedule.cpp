@@ -86,12 +86,12 @@ struct written {
 };
 
 struct member {
-    member(const crdt::replica_id& self, const delta_options& how)
-        : objects(std::make_unique<object_store>(types(), self, store_options{how.frames.key_bytes_max, {}})),
-          machine(std::make_unique<delta_machine>(*objects, how)) {}
+    member(const crdt::replica_id& self, const delta_options& options)
+        : objects(std::make_unique<object_store>(types(), self, store_options{options.frames.key_bytes_max, {}})),
+          machine(std::make_unique<replicator>(*objects, options)) {}
 
     std::unique_ptr<object_store> objects;
-    std::unique_ptr<delta_machine> machine;
+    std::unique_ptr<replicator> machine;
     /// True if something happened since the last tick.
     bool is_restless = false;
 };
@@ -152,7 +152,7 @@ struct schedule::world {
         options.window_bytes = one_in(2) ? 1024 : 64 * 1024;
         options.transfer_window_bytes = one_in(2) ? 512 : 64 * 1024;
         options.batch_changes_max = one_in(2) ? 2 : 100;
-        options.reports.repeat_interval = 250ms;
+        options.acks.repeat_interval = 250ms;
         options.stall_max = 500ms;
         is_lossy = one_in(3);
         restarts = one_in(3);
@@ -201,7 +201,7 @@ struct schedule::world {
         }
     }
 
-    delta_machine& machine(const wire& w, std::size_t end) { return *nodes[w.ends[end]].machine; }
+    replicator& machine(const wire& w, std::size_t end) { return *nodes[w.ends[end]].machine; }
 
     void deliver(wire& w, std::size_t end) {
         auto& lanes = w.queues[end];

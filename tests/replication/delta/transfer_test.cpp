@@ -1,4 +1,4 @@
-// A state transfer between two nodes, without a `delta_machine`. The last tests are about `uncovered_objects`, which
+// A state transfer between two nodes, without a `replicator`. The last tests are about `uncovered_objects`, which
 // tracks objects whose changes reached a node without their batches.
 #include <phoenix/replication/shard/delta/incoming_transfer.hpp>
 #include <phoenix/replication/shard/delta/outgoing_transfer.hpp>

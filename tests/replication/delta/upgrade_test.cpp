@@ -30,7 +30,7 @@ const type_registry& types() {
 
 /// Node 0 has changed ten `tally` objects at a time when another member could read only the first version of `tally`.
 struct upgrade_lab {
-    explicit upgrade_lab(const delta_options& how) : bench(3, how, types()) {
+    explicit upgrade_lab(const delta_options& options) : bench(3, options, types()) {
         select(2);
         for (int i = 0; i < 10; ++i) {
             write("tally " + std::to_string(i));
@@ -58,7 +58,7 @@ struct upgrade_lab {
 
     /// Tells node 0 that this incarnation of node 1 accepts keys of up to `bytes` bytes.
     void limit_keys(std::uint64_t incarnation, std::uint32_t bytes) {
-        bench.machine(0).reports().members().merge(
+        bench.machine(0).acks().members().merge(
             {.node = bench.replica(1).node, .incarnation = incarnation, .key_bytes_max = bytes});
     }
 
@@ -86,12 +86,12 @@ struct upgrade_lab {
 
 /// Returns options with a small window, and with batches of two changes.
 delta_options small_batches() {
-    delta_options how;
-    how.frames.frame_bytes_max = 1024;
-    how.frames.key_bytes_max = 256;
-    how.window_bytes = 1024;
-    how.batch_changes_max = 2;
-    return how;
+    delta_options options;
+    options.frames.frame_bytes_max = 1024;
+    options.frames.key_bytes_max = 256;
+    options.window_bytes = 1024;
+    options.batch_changes_max = 2;
+    return options;
 }
 
 } // namespace
@@ -122,9 +122,9 @@ BOOST_AUTO_TEST_CASE(after_an_upgrade_unsent_state_is_published_one_batch_at_a_t
 }
 
 BOOST_AUTO_TEST_CASE(after_an_upgrade_state_sent_in_a_transfer_also_reaches_the_other_nodes) {
-    delta_options how = small_buffers();
-    how.batch_changes_max = 2;
-    upgrade_lab upgrade(how);
+    delta_options options = small_buffers();
+    options.batch_changes_max = 2;
+    upgrade_lab upgrade(options);
     lab& bench = upgrade.bench;
     bench.connect(0, 2);
     upgrade.flush();
@@ -148,9 +148,9 @@ BOOST_AUTO_TEST_CASE(a_node_that_skipped_the_latest_version_of_a_type_still_ackn
     upgrade_lab upgrade(small_batches());
     lab& bench = upgrade.bench;
     const object_type& type = types().at<tally>();
-    bench.machine(0).reports().members().merge(
+    bench.machine(0).acks().members().merge(
         {.node = bench.replica(0).node, .incarnation = bench.replica(0).incarnation, .types = types().ids()});
-    bench.machine(0).reports().members().merge({.node = bench.replica(1).node,
+    bench.machine(0).acks().members().merge({.node = bench.replica(1).node,
                                                 .incarnation = bench.replica(1).incarnation,
                                                 .types = {type.previous_id()},
                                                 .skipped = {type.id()}});

@@ -107,21 +107,21 @@ constexpr std::string_view block_mark = "```hex ";
 }
 
 [[nodiscard]] handshake_options options_of(std::uint64_t node, const type_registry& types) {
-    handshake_options how;
-    how.self = {node, 1000 + node};
-    how.cluster = "tea";
-    how.secret = "sixteen bytes or more";
-    how.types = {{"set", types.at<text_set>().fingerprint()}};
-    how.compressions = 0b11110 | codec::short_forms_bit;
-    how.security.frames = frame_authentication::off;
-    return how;
+    handshake_options options;
+    options.self = {node, 1000 + node};
+    options.cluster = "tea";
+    options.secret = "sixteen bytes or more";
+    options.types = {{"set", types.at<text_set>().fingerprint()}};
+    options.compressions = 0b11110 | codec::short_forms_bit;
+    options.security.frames = frame_authentication::off;
+    return options;
 }
 
 /// Node 1 dials, and node 2 accepts.
-[[nodiscard]] handshake handshake_of(const handshake_options& how) {
+[[nodiscard]] handshake handshake_of(const handshake_options& options) {
     handshake::moment fresh{.time_us = 1'000'000};
-    fresh.nonce.fill(static_cast<std::byte>(how.self.node));
-    return {how.self.node == 1 ? handshake::side::dialer : handshake::side::acceptor, how, fresh,
+    fresh.nonce.fill(static_cast<std::byte>(options.self.node));
+    return {options.self.node == 1 ? handshake::side::dialer : handshake::side::acceptor, options, fresh,
             [](std::uint64_t /*node*/) -> std::uint64_t {
                 return 0;
             }};
@@ -171,17 +171,17 @@ void acknowledge_a_batch(examples& made) {
     bench.settle();
     add(bench, 0, "x", "tea");
     const std::size_t earlier_reports = bench.sent(1, 0, frame_kind::report).size();
-    bench.pass(report_options().interval);
+    bench.pass(ack_options().interval);
     const auto batches = bench.sent(0, 1, frame_kind::batch);
-    const auto reports = bench.sent(1, 0, frame_kind::report);
+    const auto acks = bench.sent(1, 0, frame_kind::report);
     BOOST_TEST_REQUIRE(batches.size() == 1U);
-    BOOST_TEST_REQUIRE(reports.size() == earlier_reports + 1);
+    BOOST_TEST_REQUIRE(acks.size() == earlier_reports + 1);
     const codec::entry only = codec::batch_view::read(batches[0].payload(), {}).entries()[0];
     BOOST_TEST(std::ranges::equal(only.key, std::as_bytes(std::span("x", 1))));
     made["batch"] = copy_of(batches[0].bytes());
-    const auto with = codec::make_compressor(codec::compression::zlib, codec::packing_window_min);
+    const auto with = codec::make_compressor(codec::compression::zlib, codec::compression_window_min);
     made["packed-batch"] = copy_of(codec::pack(*with, codec::compression::zlib, batches[0].bytes()).bytes());
-    made["report"] = copy_of(reports.back().bytes());
+    made["report"] = copy_of(acks.back().bytes());
 }
 
 void send_short_forms(examples& made) {
@@ -190,7 +190,7 @@ void send_short_forms(examples& made) {
     bench.settle();
     for (const char* const key : {"x", "y"}) {
         add(bench, 0, key, "tea");
-        bench.pass(report_options().interval);
+        bench.pass(ack_options().interval);
     }
     const codec::identity first = to_wire(bench.replica(0));
     const codec::identity second = to_wire(bench.replica(1));
@@ -200,9 +200,9 @@ void send_short_forms(examples& made) {
         const codec::frame envelope = codec::encode_envelope({1, 2, 3, 4}, {&each, 1});
         made["short-envelope"] = copy_of(batches.shorten(envelope).bytes());
     }
-    codec::frame_shortener reports(second, first, codec::limits().frame_bytes_max);
+    codec::frame_shortener acks(second, first, codec::limits().frame_bytes_max);
     for (const codec::frame& each : bench.sent(1, 0, frame_kind::report)) {
-        const codec::frame sent = reports.shorten(each);
+        const codec::frame sent = acks.shorten(each);
         made.try_emplace("compact-report", copy_of(sent.bytes()));
         made["short-report"] = copy_of(sent.bytes());
     }
@@ -211,7 +211,7 @@ void send_short_forms(examples& made) {
 /// The `anti_entropy` protocol of one lab node. It is linked to the other node.
 struct comparing_node {
     comparing_node(lab& bench, std::size_t node)
-        : repair(bench.objects(node), bench.machine(node).reports(), {}, {}, {}) {
+        : repair(bench.objects(node), bench.machine(node).acks(), {}, {}, {}) {
         repair.link_up(bench.now(), link, {.replica = bench.replica(1 - node)});
     }
 
@@ -220,7 +220,7 @@ struct comparing_node {
         protocol_output out;
         repair.tick(bench.now(), out);
         for (const auto& [to, frame] : out.frames) {
-            std::string name(codec::to_text(frame.kind()));
+            std::string name(codec::to_string(frame.kind()));
             std::ranges::replace(name, '_', '-');
             made.try_emplace(name, copy_of(frame.bytes()));
             other.repair.receive(bench.now(), link, frame);

@@ -74,7 +74,7 @@ struct cluster : sim_lab {
 
     sim_peer& add_peer(const std::function<void(node_options&)>& adjust = {}) {
         node_options settings = options(peers.size() + 1, addresses);
-        settings.forgetting.pinned_bytes_max = bound;
+        settings.gc.pinned_bytes_max = bound;
         if (adjust) {
             adjust(settings);
         }
@@ -91,8 +91,8 @@ struct cluster : sim_lab {
 
     [[nodiscard]] net::sim::node& machine(std::uint64_t id) const { return (*this)[id].machine(); }
 
-    [[nodiscard]] forgetting_status forgetting(std::uint64_t id) const {
-        return (*this)[id]->status().forgetting;
+    [[nodiscard]] gc_status gc(std::uint64_t id) const {
+        return (*this)[id]->status().gc;
     }
 
     /// Lets more than `bound` expire on a node, and waits for the reaction.
@@ -147,19 +147,19 @@ void overflow_log_while_excluded(cluster& here) {
     here.exceed_bound(1);
     here.all.run_for(100s);
     BOOST_TEST_REQUIRE(here[1]->status().objects == 0U);
-    BOOST_TEST(here.forgetting(3).unsent_deltas == 3U);
+    BOOST_TEST(here.gc(3).unsent_deltas == 3U);
 }
 
 void expect_exact_handover(cluster& here) {
     here.all.rejoin(here.machine(3));
     here.all.run_for(20s);
-    BOOST_TEST(here.forgetting(3).reloads == 1U);
+    BOOST_TEST(here.gc(3).reloads == 1U);
     for (const std::uint64_t id : {1, 2, 3}) {
         BOOST_TEST(here[id]->open<names>("basket")->size() == 300U);
         BOOST_TEST(here[id]->open<tally>("hits")->value() == 300);
         BOOST_TEST(here[id]->open<price_list>("prices")->size() == 1U);
         BOOST_TEST(here[id]->status().delta.stale_handovers == 0U);
-        BOOST_TEST(here.forgetting(id).unsent_deltas == 0U);
+        BOOST_TEST(here.gc(id).unsent_deltas == 0U);
     }
 }
 
@@ -182,7 +182,7 @@ struct divided_cluster : cluster {
             all.cut(machine(id), machine(5));
         }
         exceed_bound(1);
-        BOOST_TEST_REQUIRE(forgetting(1).excluded == (ids{4, 5}));
+        BOOST_TEST_REQUIRE(gc(1).excluded == (ids{4, 5}));
     }
 
     void bring_back(std::uint64_t returning) {
@@ -259,7 +259,7 @@ BOOST_AUTO_TEST_CASE(expiry_waits_for_a_named_peer_that_may_have_joined_during_t
     here.all.start(here.machine(3));
     here.all.run_for(20s);
     BOOST_TEST(here[1]->open<page>("session")->size() == 1U);
-    BOOST_TEST(here[1]->settled_until() > 0U);
+    BOOST_TEST(here[1]->stable_time() > 0U);
 }
 
 BOOST_AUTO_TEST_CASE(an_address_that_never_answers_delays_expiry_only_within_the_bound) {
@@ -291,7 +291,7 @@ BOOST_AUTO_TEST_CASE(above_the_bound_a_majority_goes_on_although_its_clocks_disa
         here.all.run_for(30s);
         BOOST_TEST(here[1]->is_time_provisional());
         here.exceed_bound(1);
-        BOOST_TEST(here.forgetting(1).excluded == ids{3});
+        BOOST_TEST(here.gc(1).excluded == ids{3});
         BOOST_TEST(here[1]->status().objects == 1U);
         here.all.start(here.machine(3));
         here.all.run_for(30s);
@@ -309,12 +309,12 @@ BOOST_AUTO_TEST_CASE(a_failed_disk_pins_removals_only_within_the_bound) {
     here.all.change_disk(here.machine(3), {.write_error_rate = 1'000'000});
     here[1]->open<names>("basket").remove();
     here.all.run_for(30s);
-    BOOST_TEST(here.forgetting(1).removed_objects == 1U);
+    BOOST_TEST(here.gc(1).removed_objects == 1U);
     for (std::size_t index = 0; index < bound / 200; ++index) {
         store(here[1], std::to_string(index) + std::string(200, 'k'), 1, 1s);
     }
     here.all.run_for(60s);
-    BOOST_TEST(here.forgetting(1).removed_objects == 0U);
+    BOOST_TEST(here.gc(1).removed_objects == 0U);
 
     here.all.kill(here.machine(3));
     here.all.change_disk(here.machine(3), {});
@@ -335,12 +335,12 @@ BOOST_AUTO_TEST_CASE(cache_with_peer_down) {
             here.all.run_for(1s);
             BOOST_TEST_REQUIRE(here[2]->status().objects < 25U);
         }
-        BOOST_TEST(here.forgetting(2).excluded == ids{down});
+        BOOST_TEST(here.gc(2).excluded == ids{down});
         BOOST_TEST(here[2].has_said("a majority goes on without node " + std::to_string(down)));
-        BOOST_TEST(here[2]->acknowledged(here[2]->mark(), level::all).missing == ids{down});
+        BOOST_TEST(here[2]->acknowledged(here[2]->mark(), consistency_level::all).missing == ids{down});
         here.all.start(here.machine(down));
         here.all.run_for(5s);
-        BOOST_TEST(here.forgetting(2).excluded.empty());
+        BOOST_TEST(here.gc(2).excluded.empty());
     }
 }
 
@@ -351,9 +351,9 @@ BOOST_AUTO_TEST_CASE(below_the_bound_an_absent_member_is_awaited_and_named) {
     here.all.isolate(here.machine(3));
     BOOST_TEST(here[3]->open<page>("session").persist());
     here.all.run_for(200s);
-    BOOST_TEST(here.forgetting(1).absent == ids{3});
-    BOOST_TEST(here.forgetting(1).blocked_by == 3U);
-    BOOST_TEST(here.forgetting(1).pinned_bytes > bound / 2);
+    BOOST_TEST(here.gc(1).absent == ids{3});
+    BOOST_TEST(here.gc(1).blocked_by == 3U);
+    BOOST_TEST(here.gc(1).pinned_bytes > bound / 2);
     here.all.rejoin(here.machine(3));
     here.all.run_for(20s);
     BOOST_TEST(here[1]->open<page>("session")->size() == 1U);
@@ -368,36 +368,36 @@ BOOST_AUTO_TEST_CASE(removal_records_inside_an_object_count_as_pinned) {
         });
     }
     here.all.run_for(70s);
-    BOOST_TEST(here.forgetting(1).excluded == ids{3});
+    BOOST_TEST(here.gc(1).excluded == ids{3});
 }
 
 BOOST_AUTO_TEST_CASE(a_program_that_is_short_of_memory_lowers_the_bound) {
     cluster here(3, [](node_options& options) {
         options.memory_max = 16UL << 20;
-        options.forgetting.pinned_bytes_max = 0;
+        options.gc.pinned_bytes_max = 0;
     });
     here.all.kill(here.machine(3));
     store(here[1], "page", 1UL << 20, 1s);
     here.all.run_for(20s);
-    BOOST_TEST(here.forgetting(1).excluded.empty());
+    BOOST_TEST(here.gc(1).excluded.empty());
     here[1]->set_memory_gauge([] { return 13UL << 20; });
     here.all.run_for(3s);
-    BOOST_TEST(here.forgetting(1).excluded == ids{3});
+    BOOST_TEST(here.gc(1).excluded == ids{3});
 }
 
 BOOST_AUTO_TEST_CASE(a_member_that_may_be_restarting_is_excluded_only_if_memory_is_nearly_full) {
     cluster here(3, [](node_options& options) {
         options.memory_max = 16UL << 20;
-        options.forgetting.absence_min = 60s;
+        options.gc.absence_min = 60s;
     });
     here[1]->set_memory_gauge([] { return 13UL << 20; });
     here.all.kill(here.machine(3));
     store(here[1], "page", 1UL << 20, 1s);
     here.all.run_for(20s);
-    BOOST_TEST(here.forgetting(1).excluded.empty());
+    BOOST_TEST(here.gc(1).excluded.empty());
     here[1]->set_memory_gauge([] { return 15UL << 20; });
     here.all.run_for(3s);
-    BOOST_TEST(here.forgetting(1).excluded == ids{3});
+    BOOST_TEST(here.gc(1).excluded == ids{3});
 }
 
 BOOST_AUTO_TEST_CASE(a_member_that_another_node_reaches_is_not_excluded) {
@@ -408,7 +408,7 @@ BOOST_AUTO_TEST_CASE(a_member_that_another_node_reaches_is_not_excluded) {
     }
     here.exceed_bound(1);
     here.all.run_for(30s);
-    BOOST_TEST(here.forgetting(1).excluded == ids{5});
+    BOOST_TEST(here.gc(1).excluded == ids{5});
     BOOST_TEST(!here[1].has_said("goes on without node 4"));
 }
 
@@ -417,15 +417,15 @@ BOOST_AUTO_TEST_CASE(a_minority_refuses_writes_and_names_the_absent_members) {
     here.all.kill(here.machine(4));
     here.all.kill(here.machine(5));
     here.exceed_bound(1);
-    BOOST_TEST(here.forgetting(1).excluded == (ids{4, 5}));
+    BOOST_TEST(here.gc(1).excluded == (ids{4, 5}));
     // Nodes 1 and 2 are a majority of the remaining three, but the excluded members still count.
     here.all.kill(here.machine(3));
     here.exceed_bound(1);
-    BOOST_TEST(here.forgetting(1).excluded == (ids{4, 5}));
+    BOOST_TEST(here.gc(1).excluded == (ids{4, 5}));
     BOOST_TEST(refusal_of(here[1]).find("absence of node 3") != std::string::npos);
     here.all.start(here.machine(5));
     here.all.run_for(30s);
-    BOOST_TEST(here.forgetting(1).excluded == (ids{3, 4}));
+    BOOST_TEST(here.gc(1).excluded == (ids{3, 4}));
     BOOST_TEST(refusal_of(here[1]) == "");
 }
 
@@ -446,14 +446,14 @@ BOOST_AUTO_TEST_CASE(nodes_that_only_passed_through_do_not_count) {
         }
         here.all.kill(here.machine(3));
         here.exceed_bound(1);
-        BOOST_TEST(here.forgetting(1).excluded == (ids{3, 4, 5, 6}));
+        BOOST_TEST(here.gc(1).excluded == (ids{3, 4, 5, 6}));
         BOOST_TEST(here[1]->status().objects == 0U);
     }
 }
 
 BOOST_AUTO_TEST_CASE(refusing_writes_keeps_the_renewals_of_an_absent_member) {
     cluster here(
-        3, [](node_options& options) { options.forgetting.on_absence = absence_policy::refuse_writes; });
+        3, [](node_options& options) { options.gc.on_absence = absence_policy::refuse_writes; });
     store(here[1], "session", 10, 10s);
     here.all.run_for(1s);
     here.all.isolate(here.machine(3));
@@ -501,11 +501,11 @@ BOOST_AUTO_TEST_CASE(unsent_changes_are_dropped_once_the_others_have_them) {
         add(here[1], std::to_string(index), "tea");
         here.all.run_for(10ms);
     }
-    BOOST_TEST(here.forgetting(3).unsent_deltas > 0U);
-    BOOST_TEST(here.forgetting(1).unsent_deltas == 0U);
+    BOOST_TEST(here.gc(3).unsent_deltas > 0U);
+    BOOST_TEST(here.gc(1).unsent_deltas == 0U);
     here.all.rejoin(here.machine(3));
     here.all.run_for(20s);
-    BOOST_TEST(here.forgetting(3).unsent_deltas == 0U);
+    BOOST_TEST(here.gc(3).unsent_deltas == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_replay_drops_the_unsent_changes_of_an_earlier_absence) {

@@ -17,7 +17,7 @@
 
 namespace phoenix::replication::testing {
 
-BOOST_AUTO_TEST_SUITE(forgetting_test)
+BOOST_AUTO_TEST_SUITE(gc_test)
 
 namespace {
 
@@ -48,9 +48,9 @@ void count(const sim_peer& peer, std::int64_t amount = 1) {
 struct trio : sim_lab {
     explicit trio(void (*adjust)(node_options&) = [](node_options&) {}) {
         for (const std::uint64_t id : {1, 2, 3}) {
-            node_options how = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
-            adjust(how);
-            peers.push_back(&add(how));
+            node_options settings = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
+            adjust(settings);
+            peers.push_back(&add(settings));
             peers.back()->add_types = [](type_registry& types) {
                 types.add<tally>("tally");
                 types.add<timed_tally>("timed tally");
@@ -69,11 +69,11 @@ struct trio : sim_lab {
     }
 
     /// Isolates node 3, and removes it from the member list.
-    void send_away(departure how = departure::for_now) {
+    void send_away(departure kind = departure::for_now) {
         all.run_for(1s);
         all.isolate((*this)[3].machine());
         all.run_for(7s);
-        BOOST_TEST((*this)[1]->forget(3, how));
+        BOOST_TEST((*this)[1]->forget(3, kind));
     }
 
     void let_return() {
@@ -90,10 +90,10 @@ struct trio : sim_lab {
     std::vector<sim_peer*> peers;
 };
 
-void with_disk(node_options& how) {
-    how.directory = "/";
-    how.durability.journal.segment_bytes = 16'384;
-    how.durability.snapshot_after_bytes = 4096;
+void with_disk(node_options& options) {
+    options.directory = "/";
+    options.durability.journal.segment_bytes = 16'384;
+    options.durability.snapshot_after_bytes = 4096;
 }
 
 /// Node 3 removes two objects of node 1, and is then isolated. Node 1 loses power, so only node 3 keeps the batches
@@ -158,14 +158,14 @@ void remove_objects_of_absent_batches(trio& here) {
     here.all.run_for(20s);
 }
 
-void with_slow_transfers(node_options& how) {
-    how.delta.buffer_batches_max = 2;
-    how.delta.transfer_window_bytes = 1;
+void with_slow_transfers(node_options& options) {
+    options.delta.buffer_batches_max = 2;
+    options.delta.transfer_window_bytes = 1;
 }
 
-void with_disk_on_third(node_options& how) {
-    if (how.id == 3) {
-        with_disk(how);
+void with_disk_on_third(node_options& options) {
+    if (options.id == 3) {
+        with_disk(options);
     }
 }
 
@@ -177,7 +177,7 @@ void lose_peers_during_reload(trio& here) {
     add(here[3], "durable");
     here.all.run_for(5s);
     here.all.rejoin(here[3].machine());
-    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here[3]->status().forgetting.reloads == 1; }, 15s));
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return here[3]->status().gc.reloads == 1; }, 15s));
     here.all.kill(here[1].machine());
     here.all.kill(here[2].machine());
 }
@@ -210,15 +210,15 @@ BOOST_AUTO_TEST_CASE(trap_timed_tombstone_gc) {
     here.all.isolate(here[3].machine());
     here[1]->open<names>("basket").remove();
     here.all.run_for(10min);
-    const forgetting_status blocked = here[1]->status().forgetting;
+    const gc_status blocked = here[1]->status().gc;
     BOOST_TEST(blocked.blocked_by == 3U);
     BOOST_TEST(blocked.removed_objects == 1U);
     BOOST_TEST(blocked.pinned_bytes > 100U);
     BOOST_TEST(blocked.watermark.empty());
     here.let_return();
     BOOST_TEST(here.all_have(0));
-    BOOST_TEST(here[1]->status().forgetting.blocked_by == 0U);
-    BOOST_TEST(here[3]->status().forgetting.reloads == 0U);
+    BOOST_TEST(here[1]->status().gc.blocked_by == 0U);
+    BOOST_TEST(here[3]->status().gc.reloads == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_counter_that_changes_all_the_time_is_folded_too) {
@@ -256,7 +256,7 @@ BOOST_AUTO_TEST_CASE(trap_collected_below_vector) {
         BOOST_TEST((*each)->open<names>("basket")->contains("new"));
         BOOST_TEST(counted(*each) == 2);
     }
-    BOOST_TEST(here[3]->status().forgetting.reloads == 1U);
+    BOOST_TEST(here[3]->status().gc.reloads == 1U);
     BOOST_TEST((here[3]->self() > before && !here[3]->is_loading()));
 }
 
@@ -270,12 +270,12 @@ BOOST_AUTO_TEST_CASE(a_removal_that_arrived_before_the_addition_still_applies_af
         }
         here.let_return();
         BOOST_TEST(here.all_have(0));
-        BOOST_TEST(here[3]->status().forgetting.reloads == (must_load_again ? 1U : 0U));
+        BOOST_TEST(here[3]->status().gc.reloads == (must_load_again ? 1U : 0U));
     }
 }
 
 BOOST_AUTO_TEST_CASE(removals_are_repeated_for_a_peer_that_is_still_loading) {
-    trio here([](node_options& how) { how.life.loading.links_max_beside_open = 10s; });
+    trio here([](node_options& options) { options.life.loading.links_max_beside_open = 10s; });
     leave_additions_with_absent_remover(here);
     here.restart(1);
     BOOST_TEST(here[1]->is_loading());
@@ -286,7 +286,7 @@ BOOST_AUTO_TEST_CASE(removals_are_repeated_for_a_peer_that_is_still_loading) {
 }
 
 BOOST_AUTO_TEST_CASE(a_node_whose_batches_were_evicted_hands_over_only_its_own_data) {
-    trio here([](node_options& how) { how.delta.buffer_batches_max = 2; });
+    trio here([](node_options& options) { options.delta.buffer_batches_max = 2; });
     add(here[1], "basket", "old");
     add(here[1], "untouched");
     here.send_away();
@@ -340,9 +340,9 @@ BOOST_AUTO_TEST_CASE(a_stopping_node_waits_for_a_peer_to_publish_the_objects_of_
 
 /// The returning node has received the batches from their author, and is the only one that still has them.
 BOOST_AUTO_TEST_CASE(a_returning_node_restores_only_the_objects_that_an_interrupted_transfer_had_missed) {
-    trio here([](node_options& how) {
-        if (how.id == 1) {
-            with_slow_transfers(how);
+    trio here([](node_options& options) {
+        if (options.id == 1) {
+            with_slow_transfers(options);
         }
     });
     here.all.kill(here[2].machine());
@@ -371,7 +371,7 @@ BOOST_AUTO_TEST_CASE(
     here.all.run_for(20s);
     for (const sim_peer* const each : here.peers) {
         BOOST_TEST((*each)->status().objects == 19U);
-        BOOST_TEST((*each)->status().forgetting.removed_objects == 0U);
+        BOOST_TEST((*each)->status().gc.removed_objects == 0U);
         BOOST_TEST((*each)->open<names>("0")->size() == 0U);
         BOOST_TEST(counted(*each) == 0);
     }
@@ -383,13 +383,13 @@ BOOST_AUTO_TEST_CASE(missing_batches_pin_only_their_objects_and_only_until_the_a
     add(here[2], "basket");
     BOOST_TEST(here[2]->open<names>("basket").remove());
     here.all.run_for(5s);
-    BOOST_TEST(here[3]->status().forgetting.removed_objects == 2U);
-    BOOST_TEST(here[3]->status().forgetting.blocked_by == 1U);
-    BOOST_TEST((here[3]->status().forgetting.waiting > 20s));
+    BOOST_TEST(here[3]->status().gc.removed_objects == 2U);
+    BOOST_TEST(here[3]->status().gc.blocked_by == 1U);
+    BOOST_TEST((here[3]->status().gc.waiting > 20s));
     BOOST_TEST(here[2]->forget(1, departure::for_good));
     here.all.run_for(5s);
-    BOOST_TEST(here[3]->status().forgetting.removed_objects == 0U);
-    BOOST_TEST(here[3]->status().forgetting.blocked_by == 0U);
+    BOOST_TEST(here[3]->status().gc.removed_objects == 0U);
+    BOOST_TEST(here[3]->status().gc.blocked_by == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_whose_peers_die_during_its_reload_asks_for_a_restart) {
@@ -449,10 +449,10 @@ BOOST_AUTO_TEST_CASE(a_stale_directory_is_recognized_after_all_nodes_have_restar
     }
     here.let_return();
     BOOST_TEST(here.all_have(1));
-    BOOST_TEST(here[3]->status().forgetting.reloads == 1U);
+    BOOST_TEST(here[3]->status().gc.reloads == 1U);
     here.restart(3);
     BOOST_TEST(here.all_have(1));
-    BOOST_TEST(here[3]->status().forgetting.reloads == 0U);
+    BOOST_TEST(here[3]->status().gc.reloads == 0U);
 }
 
 /// A removal is not forgotten until every member has it on disk; an acknowledgement from memory is not enough.
@@ -463,24 +463,24 @@ BOOST_AUTO_TEST_CASE(trap_stability_from_volatile_ack) {
     here.all.stall_disk(here[3].machine(), 4s);
     here[1]->open<names>("basket").remove();
     here.all.run_for(3s);
-    BOOST_TEST(here[1]->status().forgetting.blocked_by == 3U);
+    BOOST_TEST(here[1]->status().gc.blocked_by == 3U);
     here.all.run_for(3s);
     BOOST_TEST(here.all_have(0));
 }
 
 BOOST_AUTO_TEST_CASE(folds_wait_for_a_node_that_may_return_with_a_removal) {
-    for (const departure how : {departure::for_now, departure::for_good}) {
+    for (const departure kind : {departure::for_now, departure::for_good}) {
         trio here;
         count(here[1]);
         here.all.run_for(100ms);
         here.restart(1);
         count(here[1]);
-        here.send_away(how);
+        here.send_away(kind);
         here.all.run_for(100ms);
         here.restart(1);
-        BOOST_TEST(shares(here[2]) == (how == departure::for_now ? 2U : 1U));
-        if (how == departure::for_now) {
-            BOOST_TEST(here[1]->status().forgetting.fold_blocked_by == 3U);
+        BOOST_TEST(shares(here[2]) == (kind == departure::for_now ? 2U : 1U));
+        if (kind == departure::for_now) {
+            BOOST_TEST(here[1]->status().gc.fold_blocked_by == 3U);
             here[3]->open<tally>("hits").remove();
             here.let_return();
             BOOST_TEST(here.all_have(0));
@@ -503,7 +503,7 @@ BOOST_AUTO_TEST_CASE(increments_of_an_overtaken_process_still_count_after_its_sh
     BOOST_TEST(shares(here[1]) == 1U);
     here.let_return();
     BOOST_TEST(counted(successor) == 111);
-    BOOST_TEST(!successor->is_overtaken());
+    BOOST_TEST(!successor->is_fenced());
     // The old process of node 3 was superseded and gets no more changes, so it must not serve its old data.
     BOOST_TEST(here[3]->is_loading());
     add(here[1], "basket");
@@ -529,7 +529,7 @@ BOOST_AUTO_TEST_CASE(no_node_reloads_when_a_standalone_node_joins_after_forgetti
     here.all.run_for(10s);
     BOOST_TEST(here.all_have(1));
     for (const sim_peer* const each : here.peers) {
-        BOOST_TEST((*each)->status().forgetting.reloads == 0U);
+        BOOST_TEST((*each)->status().gc.reloads == 0U);
     }
 }
 
@@ -593,7 +593,7 @@ BOOST_AUTO_TEST_CASE(forgetting_metadata_inside_an_object_increments_the_rebuild
 }
 
 BOOST_AUTO_TEST_CASE(writes_reuse_no_dots_after_an_object_is_replaced_by_a_copy_without_its_history) {
-    trio here([](node_options& how) { how.forgetting.is_enabled = false; });
+    trio here([](node_options& options) { options.gc.is_enabled = false; });
     add(here[1], "basket", "old");
     count(here[1], 5);
     here[1]->open<names>("basket").remove();
@@ -615,19 +615,19 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_skipped_objects_keeps_others_from_forgettin
     here[3]->objects().skip_type(here[3]->objects().types().at<names>().id());
     here[1]->open<names>("basket").remove();
     here.all.run_for(5s);
-    BOOST_TEST(here[1]->status().forgetting.blocked_by == 3U);
+    BOOST_TEST(here[1]->status().gc.blocked_by == 3U);
 }
 
 BOOST_AUTO_TEST_CASE(the_memory_limit_is_divided_among_the_buffers) {
     constexpr std::size_t limit = 64UL * 1024 * 1024;
-    const trio here([](node_options& how) {
-        with_disk(how);
-        how.memory_max = limit;
+    const trio here([](node_options& options) {
+        with_disk(options);
+        options.memory_max = limit;
     });
     const memory_status memory = here[1]->status().memory;
     BOOST_TEST(memory.batches.share == limit / 8);
     BOOST_TEST(memory.journal.share == limit / 8);
-    BOOST_TEST(memory.batches.share + memory.journal.share + memory.forgetting.share + memory.objects_share ==
+    BOOST_TEST(memory.batches.share + memory.journal.share + memory.gc.share + memory.objects_share ==
                limit);
     node_options tiny = sim_lab::options(1);
     tiny.memory_max = 1000;

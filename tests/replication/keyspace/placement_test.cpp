@@ -47,7 +47,7 @@ struct placed_program {
     explicit placed_program(const space_options& layout) : space(service.add_space(layout)) {}
 
     placement_service service;
-    key_space& space;
+    keyspace& space;
     operation<hit_counter, std::uint32_t> increment = service.define<hit_counter, std::uint32_t>(
         "increment", [](auto counter, std::uint32_t amount) { counter.increment(amount); });
     operation<word_set, std::string> add = service.define_change<word_set, std::string>(
@@ -60,7 +60,7 @@ struct placed_program {
 class placement_lab {
 public:
     placement_lab(std::uint64_t nodes, std::uint32_t factor, std::uint32_t groups = 8)
-        : layout{"lab", groups, factor}, founders_(nodes) {
+        : layout{"lab", groups, factor}, initial_members_(nodes) {
         while (peers_.size() < nodes) {
             add();
         }
@@ -69,7 +69,7 @@ public:
     testing::sim_peer& add() {
         const std::uint64_t id = peers_.size() + 1;
         std::vector<std::string> addresses;
-        for (std::uint64_t other = 1; other <= std::max(id, founders_); ++other) {
+        for (std::uint64_t other = 1; other <= std::max(id, initial_members_); ++other) {
             addresses.push_back("10.0.0." + std::to_string(other) + ":7000");
         }
         peers_.push_back(&lab_.add(testing::sim_lab::options(id, std::move(addresses))));
@@ -112,19 +112,19 @@ public:
         return error ? (std::rethrow_exception(error), Result()) : *std::move(result);
     }
 
-    write_result increment(std::uint64_t id, const std::string& key, level wanted = level::majority) {
+    write_result increment(std::uint64_t id, const std::string& key, consistency_level wanted = consistency_level::majority) {
         return finish(id, (*this)[id].space.write((*this)[id].increment, key, 1, wanted, 1s));
     }
 
     /// Returns -1 if the read fails.
     [[nodiscard]] std::int64_t read(std::uint64_t id, const std::string& key,
-                                    level wanted = level::majority) {
+                                    consistency_level wanted = consistency_level::majority) {
         const auto found = finish(id, (*this)[id].space.read<hit_counter>(key, wanted, 1s));
         return found ? static_cast<std::int64_t>(found.value->value()) : -1;
     }
 
     /// Increments each of `keys()` once.
-    void fill(level wanted = level::majority) {
+    void fill(consistency_level wanted = consistency_level::majority) {
         for (const std::string& key : keys()) {
             BOOST_TEST_REQUIRE(static_cast<bool>(increment(1, key, wanted)));
         }
@@ -192,7 +192,7 @@ private:
         });
     }
 
-    const std::uint64_t founders_;
+    const std::uint64_t initial_members_;
     std::deque<placed_program> programs_;
     std::map<std::uint64_t, placed_program*> latest_;
     std::vector<testing::sim_peer*> peers_;
@@ -247,10 +247,10 @@ BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_holders_keep
     const ids holders = here.holders("hits", members);
     BOOST_TEST(here.read(1, "hits") == 0);
     for (const std::uint64_t id : members) {
-        const write_result written = here.increment(id, "hits", level::all);
+        const write_result written = here.increment(id, "hits", consistency_level::all);
         BOOST_TEST((written && written.outcome == write_outcome::applied && written.reason.empty()));
         BOOST_TEST(written.acknowledged.nodes == holders);
-        BOOST_TEST(here.read(6 - id, "hits", level::local) == static_cast<std::int64_t>(id));
+        BOOST_TEST(here.read(6 - id, "hits", consistency_level::local) == static_cast<std::int64_t>(id));
     }
     BOOST_TEST(here.nodes_with("hits", 5) == holders);
     for (const std::uint64_t id : members) {
@@ -266,23 +266,23 @@ BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_holders_keep
 
 BOOST_AUTO_TEST_CASE(key_spaces_with_different_factors_share_a_node) {
     placement_lab here(3, 3);
-    std::map<std::uint64_t, key_space*> single;
+    std::map<std::uint64_t, keyspace*> single;
     for (const std::uint64_t id : {1, 2, 3}) {
         single[id] = &here[id].service.add_space({"single", 4, 1});
     }
     here.settle();
     BOOST_TEST(
-        static_cast<bool>(here.finish(1, single[1]->write(here[1].add, "key", "tea", level::all, 1s))));
+        static_cast<bool>(here.finish(1, single[1]->write(here[1].add, "key", "tea", consistency_level::all, 1s))));
     BOOST_TEST(
-        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "rum", level::all, 1s))));
+        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "rum", consistency_level::all, 1s))));
     BOOST_TEST(single[1]->status().objects + single[2]->status().objects + single[3]->status().objects == 1U);
     for (const auto& [id, space] : single) {
-        const auto found = here.finish(id, space->read<word_set>("key", level::local, 1s));
+        const auto found = here.finish(id, space->read<word_set>("key", consistency_level::local, 1s));
         BOOST_TEST((found && found.value->contains("tea") && !found.value->contains("rum")));
     }
 
-    BOOST_TEST(static_cast<bool>(here.finish(2, single[2]->remove<word_set>("key", level::all, 1s))));
-    BOOST_TEST(here.finish(3, single[3]->read<word_set>("key", level::local, 1s)).value.value().empty());
+    BOOST_TEST(static_cast<bool>(here.finish(2, single[2]->remove<word_set>("key", consistency_level::all, 1s))));
+    BOOST_TEST(here.finish(3, single[3]->read<word_set>("key", consistency_level::local, 1s)).value.value().empty());
     BOOST_TEST(here[3].space.find_here<word_set>("key")->contains("rum"));
 }
 
@@ -290,12 +290,12 @@ BOOST_AUTO_TEST_CASE(a_write_stays_if_its_level_is_not_met_and_the_result_names_
     placement_lab here(3, 3);
     here.settle();
     here.world().isolate(here.machine(3));
-    BOOST_TEST(static_cast<bool>(here.increment(1, "hits", level::majority)));
-    const write_result written = here.increment(1, "hits", level::all);
+    BOOST_TEST(static_cast<bool>(here.increment(1, "hits", consistency_level::majority)));
+    const write_result written = here.increment(1, "hits", consistency_level::all);
     BOOST_TEST((!written && written.outcome == write_outcome::applied));
     BOOST_TEST(written.reason == "level not met: acknowledged by 1, 2; missing 3");
-    BOOST_TEST(here.read(3, "hits", level::local) == 0);
-    BOOST_TEST(here.read(3, "hits", level::majority) == -1);
+    BOOST_TEST(here.read(3, "hits", consistency_level::local) == 0);
+    BOOST_TEST(here.read(3, "hits", consistency_level::majority) == -1);
 
     here.world().rejoin(here.machine(3));
     here.run_until([&] { return here.nodes_with("hits", 2).size() == 3; });
@@ -307,14 +307,14 @@ BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_re
         "erase", [](auto set, const std::string& word) { set.remove(word); });
     here.settle();
     BOOST_TEST(
-        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "tea", level::all, 1s))));
+        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "tea", consistency_level::all, 1s))));
     here.world().isolate(here.machine(3));
-    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.remove<word_set>("key", level::majority, 1s))));
-    key_space& space = here[2].space;
-    BOOST_TEST(here.finish(2, space.remove<word_set>("key", level::all, 1s)).acknowledged.missing == ids{3});
-    BOOST_TEST(here.finish(2, space.write(erase, "key", "tea", level::all, 1s)).acknowledged.missing ==
+    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.remove<word_set>("key", consistency_level::majority, 1s))));
+    keyspace& space = here[2].space;
+    BOOST_TEST(here.finish(2, space.remove<word_set>("key", consistency_level::all, 1s)).acknowledged.missing == ids{3});
+    BOOST_TEST(here.finish(2, space.write(erase, "key", "tea", consistency_level::all, 1s)).acknowledged.missing ==
                ids{3});
-    BOOST_TEST(static_cast<bool>(here.finish(2, space.write(erase, "key", "tea", level::majority, 1s))));
+    BOOST_TEST(static_cast<bool>(here.finish(2, space.write(erase, "key", "tea", consistency_level::majority, 1s))));
 }
 
 BOOST_AUTO_TEST_CASE(a_write_with_a_partial_effect_waits_for_the_write_that_did_the_rest) {
@@ -326,10 +326,10 @@ BOOST_AUTO_TEST_CASE(a_write_with_a_partial_effect_waits_for_the_write_that_did_
         });
     here.settle();
     BOOST_TEST(
-        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "tea", level::all, 1s))));
+        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "tea", consistency_level::all, 1s))));
     here.world().clog(here.machine(1), here.machine(3));
-    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.remove<word_set>("key", level::majority, 1s))));
-    BOOST_TEST(static_cast<bool>(here.finish(2, here[2].space.write(replace, "key", "rum", level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.remove<word_set>("key", consistency_level::majority, 1s))));
+    BOOST_TEST(static_cast<bool>(here.finish(2, here[2].space.write(replace, "key", "rum", consistency_level::all, 1s))));
     BOOST_TEST(!here[3].space.find_here<word_set>("key")->contains("tea"));
 }
 
@@ -337,11 +337,11 @@ BOOST_AUTO_TEST_CASE(a_cancelled_request_does_not_stay_until_its_deadline) {
     placement_lab here(2, 2, 1);
     here.settle();
     here.world().isolate(here.machine(2));
-    net::task<write_result> write = here[1].space.write(here[1].increment, "hits", 1, level::all, 1h);
+    net::task<write_result> write = here[1].space.write(here[1].increment, "hits", 1, consistency_level::all, 1h);
     BOOST_CHECK_THROW((void)here.finish(1, cancel_after(std::move(write), 100ms)), std::system_error);
     const protocol& service = here[1].service;
     BOOST_TEST(!service.delays_stop());
-    BOOST_TEST(here.read(1, "hits", level::local) == 1);
+    BOOST_TEST(here.read(1, "hits", consistency_level::local) == 1);
 }
 
 BOOST_AUTO_TEST_CASE(a_read_that_throws_fails_without_stopping_its_group) {
@@ -355,8 +355,8 @@ BOOST_AUTO_TEST_CASE(a_read_that_throws_fails_without_stopping_its_group) {
             return brittle_flag();
         });
     here.settle();
-    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.write(set, "flag", true, level::local, 1s))));
-    BOOST_TEST(here.finish(1, here[1].space.read<brittle_flag>("flag", level::local, 1s)).reason ==
+    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.write(set, "flag", true, consistency_level::local, 1s))));
+    BOOST_TEST(here.finish(1, here[1].space.read<brittle_flag>("flag", consistency_level::local, 1s)).reason ==
                "the flag is broken");
     BOOST_TEST(static_cast<bool>(here.increment(1, "hits")));
 }
@@ -376,19 +376,19 @@ BOOST_AUTO_TEST_CASE(requests_avoid_a_suspected_holder) {
 BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_protocols) {
     placement_lab here(2, 1, 1);
     for (const std::uint64_t id : {1, 2}) {
-        here.peer(id).how.session.bulk_bytes_max = 1;
-        here.peer(id).how.delta.buffer_bytes_max = here.peer(id).how.delta.window_bytes = 1024UL * 1024;
+        here.peer(id).options.session.bulk_bytes_max = 1;
+        here.peer(id).options.delta.buffer_bytes_max = here.peer(id).options.delta.window_bytes = 1024UL * 1024;
     }
     here.settle();
     const std::uint64_t asking = 3 - here.holders("w", {1, 2}).front();
-    key_space& space = here[asking].space;
+    keyspace& space = here[asking].space;
     const std::string large(500'000, 'x');
     BOOST_TEST(
-        static_cast<bool>(here.finish(asking, space.write(here[asking].add, "w", large, level::all, 1s))));
+        static_cast<bool>(here.finish(asking, space.write(here[asking].add, "w", large, consistency_level::all, 1s))));
     // The replies to these reads exceed the windows of all channels and of the node's own objects.
     here.world().clog(here.machine(3 - asking), here.machine(asking));
     for (int reads = 0; reads < 40; ++reads) {
-        BOOST_TEST(!here.finish(asking, space.read<word_set>("w", level::local, 10ms)));
+        BOOST_TEST(!here.finish(asking, space.read<word_set>("w", consistency_level::local, 10ms)));
     }
     here.world().unclog(here.machine(3 - asking), here.machine(asking));
     here.world().run_for(2s);
@@ -429,7 +429,7 @@ BOOST_AUTO_TEST_CASE(a_moving_group_is_sent_once_and_the_former_holder_frees_it)
     for (const std::uint64_t id : {1, 2, 3}) {
         const std::string word = large + std::to_string(id);
         BOOST_TEST(static_cast<bool>(
-            here.finish(id, here[id].space.write(here[id].add, "w", word, level::all, 1s))));
+            here.finish(id, here[id].space.write(here[id].add, "w", word, consistency_level::all, 1s))));
     }
     here.fill();
     here.add();
@@ -465,8 +465,8 @@ BOOST_AUTO_TEST_CASE(the_only_copy_stays_and_takes_writes_until_the_new_holder_h
     here.world().run_for(20s);
     BOOST_TEST((here[former].space.status(group).role == group_role::leaving));
     BOOST_TEST((here[3].space.status(group).role == group_role::loading));
-    BOOST_TEST(here.read(3, key, level::local) == -1);
-    BOOST_TEST(static_cast<bool>(here.increment(3 - former, key, level::local)));
+    BOOST_TEST(here.read(3, key, consistency_level::local) == -1);
+    BOOST_TEST(static_cast<bool>(here.increment(3 - former, key, consistency_level::local)));
 
     here.world().heal(here.machine(former), here.machine(3));
     here.settle();
@@ -507,7 +507,7 @@ BOOST_AUTO_TEST_CASE(a_move_survives_the_death_of_its_source) {
 
 BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_group_over) {
     placement_lab here(1, 1);
-    here.peer(1).how.admits_restrictive_nodes = true;
+    here.peer(1).options.admits_restrictive_nodes = true;
     here.peer(1).add_types = [](type_registry& types) {
         types.add<crdt::or_set<std::int64_t>>("numbers");
     };
@@ -515,7 +515,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_group_over) {
         "add number", [](auto set, std::int64_t number) { set.add(number); });
     here.settle();
     const std::string key = here.key_held_by({2}, {1, 2});
-    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.write(add, key, 7, level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.write(add, key, 7, consistency_level::all, 1s))));
     here.add();
     here.world().run_for(10s);
     BOOST_TEST(here.peer(2).has_said("cannot hold the group"));
@@ -536,14 +536,14 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse_when_a_group_returns_to_a_node) {
     here.world().kill(here.machine(4));
     here.run_until([&] { return here.peer(1)->forget(4); });
     here.settle();
-    BOOST_TEST(static_cast<bool>(here.increment(former, "hits", level::all)));
+    BOOST_TEST(static_cast<bool>(here.increment(former, "hits", consistency_level::all)));
     BOOST_TEST(here.nodes_with("hits", 2) == (ids{1, 2, 3}));
 }
 
 BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
     placement_lab here(3, 3);
     for (const std::uint64_t id : {1, 2, 3}) {
-        here.peer(id).how.members = {1, 2, 3};
+        here.peer(id).options.members = {1, 2, 3};
     }
     here.settle();
     here.fill();
@@ -554,7 +554,7 @@ BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
     here.world().run_for(20s);
     BOOST_TEST(!here.peer(1)->is_loading());
     BOOST_TEST(here[1].space.status().awaited == (ids{2, 3}));
-    BOOST_TEST(here.read(1, "key:0", level::local) == -1);
+    BOOST_TEST(here.read(1, "key:0", consistency_level::local) == -1);
 
     here.world().rejoin(here.machine(1));
     here.settle();
@@ -566,9 +566,9 @@ BOOST_AUTO_TEST_CASE(a_node_that_opened_alone_loads_again_and_hands_over_its_wri
     here.world().isolate(here.machine(1));
     here.world().run_for(15s);
     for (const std::string& key : placement_lab::keys()) {
-        BOOST_TEST((here.increment(1, key, level::local) && here.increment(2, key, level::all)));
+        BOOST_TEST((here.increment(1, key, consistency_level::local) && here.increment(2, key, consistency_level::all)));
     }
-    BOOST_TEST(!here.increment(1, "alone", level::majority));
+    BOOST_TEST(!here.increment(1, "alone", consistency_level::majority));
 
     here.world().rejoin(here.machine(1));
     here.run_until([&] { return here[1].space.status().loading > 0; });
@@ -580,14 +580,14 @@ BOOST_AUTO_TEST_CASE(a_node_that_opened_alone_loads_again_and_hands_over_its_wri
 BOOST_AUTO_TEST_CASE(trap_stop_loses_writes) {
     placement_lab here(2, 2, 1);
     // The node must not wait for the sake of its own objects, and its window holds only one of the writes.
-    here.peer(1).how.life.handover_max = 0s;
-    here.peer(1).how.delta.window_bytes = codec::limits().frame_bytes_max;
+    here.peer(1).options.life.handover_max = 0s;
+    here.peer(1).options.delta.window_bytes = codec::limits().frame_bytes_max;
     here.settle();
     here.world().clog(here.machine(2), here.machine(1));
     const std::string large(900'000, 'x');
     for (const char* const key : {"a", "b", "c"}) {
         BOOST_TEST(static_cast<bool>(
-            here.finish(1, here[1].space.write(here[1].add, key, large, level::local, 1s))));
+            here.finish(1, here[1].space.write(here[1].add, key, large, consistency_level::local, 1s))));
     }
     here.world().after(500ms, [&] { here.world().unclog(here.machine(2), here.machine(1)); });
     here.world().stop(here.machine(1));
@@ -633,10 +633,10 @@ BOOST_AUTO_TEST_CASE(a_request_that_no_holder_accepts_names_the_awaited_members)
     BOOST_TEST(mentions(refused.reason, "holders: 1; members that are unreachable"), refused.reason);
     BOOST_TEST(refused.reason.ends_with(": 2"), refused.reason);
 
-    key_space& unused = here[2].space;
-    BOOST_CHECK_EXCEPTION((void)unused.remove<word_set>("k", level::local, 1s), std::system_error,
+    keyspace& unused = here[2].space;
+    BOOST_CHECK_EXCEPTION((void)unused.remove<word_set>("k", consistency_level::local, 1s), std::system_error,
                           is_invalid("node::add()"));
-    BOOST_CHECK_EXCEPTION((void)here.finish(2, unused.read<word_set>("k", level::local, 1s)),
+    BOOST_CHECK_EXCEPTION((void)here.finish(2, unused.read<word_set>("k", consistency_level::local, 1s)),
                           std::system_error, is_invalid("node::add()"));
 }
 
@@ -650,24 +650,24 @@ BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
     });
     here.settle();
     BOOST_CHECK_EXCEPTION(here[1].service.add_space({"late"}), std::system_error, is_invalid("not run yet"));
-    BOOST_CHECK_EXCEPTION((void)here.increment(1, "k", level::all.durable()), std::system_error,
+    BOOST_CHECK_EXCEPTION((void)here.increment(1, "k", consistency_level::all.durable()), std::system_error,
                           is_invalid("not durable"));
-    BOOST_CHECK_EXCEPTION((void)here.increment(1, "k", level::nodes(2)), std::system_error,
+    BOOST_CHECK_EXCEPTION((void)here.increment(1, "k", consistency_level::nodes(2)), std::system_error,
                           is_invalid("factor"));
 
-    key_space& space = here[1].space;
+    keyspace& space = here[1].space;
     const std::string near = here.key_held_by({1}, {1, 2});
     const std::string far = here.key_held_by({2}, {1, 2});
-    const write_result thrown = here.finish(1, space.write(fail, near, true, level::local, 1s));
+    const write_result thrown = here.finish(1, space.write(fail, near, true, consistency_level::local, 1s));
     BOOST_TEST((thrown.outcome == write_outcome::unknown && thrown.reason == "no more tea"));
-    const write_result undefined = here.finish(1, space.write(fail, far, true, level::local, 1s));
+    const write_result undefined = here.finish(1, space.write(fail, far, true, consistency_level::local, 1s));
     BOOST_TEST((undefined.outcome == write_outcome::rejected && mentions(undefined.reason, "define()")));
 
     const std::string large(1'100'000, 'x');
-    const write_result unsent = here.finish(1, space.write(here[1].add, far, large, level::local, 1s));
+    const write_result unsent = here.finish(1, space.write(here[1].add, far, large, consistency_level::local, 1s));
     BOOST_TEST((unsent.outcome == write_outcome::rejected && mentions(unsent.reason, "at most 1048576")));
-    BOOST_TEST(static_cast<bool>(here.finish(1, space.write(here[1].add, near, large, level::local, 1s))));
-    const auto unread = here.finish(2, here[2].space.read<word_set>(near, level::local, 1s));
+    BOOST_TEST(static_cast<bool>(here.finish(1, space.write(here[1].add, near, large, consistency_level::local, 1s))));
+    const auto unread = here.finish(2, here[2].space.read<word_set>(near, consistency_level::local, 1s));
     BOOST_TEST((!unread && mentions(unread.reason, "frame_bytes_max")));
     BOOST_TEST(here.peer(1).links() == 1U);
 }

@@ -112,19 +112,19 @@ BOOST_AUTO_TEST_CASE(unreachable_addresses_of_a_host_name_do_not_delay_a_link_to
 
 BOOST_AUTO_TEST_CASE(trap_address_outlives_node_a_new_node_at_an_old_address_is_found) {
     sim_lab here;
-    sim_peer& old_place = here.add(here.options(1));
+    sim_peer& old_index = here.add(here.options(1));
     const sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000"}));
     BOOST_TEST(here.all.run_until([&] { return two.is_linked(1); }, 5s));
     // Node 1 moves to another address, and dials node 2.
-    here.all.stop(old_place.machine());
+    here.all.stop(old_index.machine());
     here.add(here.options(1, {"10.0.0.2:7000"}));
     here.all.run_for(5s);
     BOOST_TEST(two.is_linked(1));
     BOOST_TEST(!target_at(two, "10.0.0.1:7000").is_linked);
     BOOST_TEST(target_at(two, "10.0.0.1:7000").failure != "");
     // Another node starts at the old address, and dials no peer.
-    old_place.how = here.options(4);
-    here.all.start(old_place.machine());
+    old_index.options = here.options(4);
+    here.all.start(old_index.machine());
     BOOST_TEST(here.all.run_until([&] { return two.is_linked(4); }, 5s));
     BOOST_TEST(two.is_linked(1));
     BOOST_TEST(target_at(two, "10.0.0.1:7000").node == 4U);
@@ -337,11 +337,11 @@ BOOST_AUTO_TEST_CASE(a_stranger_cannot_pass_off_a_failure_as_a_harmless_second_c
 
 BOOST_AUTO_TEST_CASE(a_dialling_node_finds_the_secret_that_its_peer_accepts) {
     sim_lab here;
-    node_options how = here.options(2, {"10.0.0.1:7000"});
-    how.secret_fallbacks = {how.secret};
-    how.secret = "the secret of next year";
+    node_options options = here.options(2, {"10.0.0.1:7000"});
+    options.secret_fallbacks = {options.secret};
+    options.secret = "the secret of next year";
     const sim_peer& one = here.add(here.options(1));
-    const sim_peer& two = here.add(how);
+    const sim_peer& two = here.add(options);
     BOOST_TEST(here.all.run_until([&] { return two.is_linked(1); }, 1s));
     here.all.run_for(1s);
     BOOST_TEST(one->status().refusals.empty());
@@ -390,9 +390,9 @@ BOOST_AUTO_TEST_CASE(subscribers_are_told_of_peers_that_join_and_leave) {
 
 BOOST_AUTO_TEST_CASE(a_node_listens_at_several_addresses) {
     sim_lab here;
-    node_options how = here.options(1);
-    how.listen.push_back(net::endpoint::any_v4(7001));
-    const sim_peer& one = here.add(how);
+    node_options options = here.options(1);
+    options.listen.push_back(net::endpoint::any_v4(7001));
+    const sim_peer& one = here.add(options);
     const sim_peer& two = here.add(here.options(2, {"10.0.0.1:7000"}));
     const sim_peer& three = here.add(here.options(3, {"10.0.0.1:7001"}));
     here.all.run_for(5s);

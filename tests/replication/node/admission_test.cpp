@@ -67,7 +67,7 @@ struct admission_lab : sim_lab {
 
     sim_peer& add_small_node(std::uint64_t id, const std::vector<int>& machines) {
         sim_peer& added = add_node(id, machines);
-        added.how.delta.frames.object_bytes_max = 4096;
+        added.options.delta.frames.object_bytes_max = 4096;
         return added;
     }
 
@@ -91,7 +91,7 @@ struct admission_lab : sim_lab {
     [[nodiscard]] bool is_replicated(const sim_peer& peer) {
         const write_mark mark = peer->mark();
         all.run_for(2s);
-        return peer->acknowledged(mark, level::others(1)).is_met;
+        return peer->acknowledged(mark, consistency_level::others(1)).is_met;
     }
 };
 
@@ -168,15 +168,15 @@ BOOST_FIXTURE_TEST_CASE(members_can_be_upgraded_and_rolled_back_even_if_they_sta
     restart(two);
     BOOST_CHECK_NO_THROW(add_to_tally(one));
     two.add_types = nullptr;
-    two.how.delta.frames.object_bytes_max = 4096;
+    two.options.delta.frames.object_bytes_max = 4096;
     restart(two);
     BOOST_TEST(two->open<text_set>("texts")->contains("alone"));
 }
 
 BOOST_FIXTURE_TEST_CASE(wire_small_limit_loses_write, admission_lab) {
-    add_node(1, {2}).how.admits_restrictive_nodes = true;
+    add_node(1, {2}).options.admits_restrictive_nodes = true;
     sim_peer& two = add_node(2, {1});
-    two.how.directory = "/";
+    two.options.directory = "/";
     settle();
     sim_peer& small = add_small_node(3, {1, 2});
     settle();
@@ -186,7 +186,7 @@ BOOST_FIXTURE_TEST_CASE(wire_small_limit_loses_write, admission_lab) {
     // Nothing is pending any more, and the journal is idle.
     BOOST_TEST(!is_durable(two));
     BOOST_TEST(!is_replicated(two));
-    small.how.delta.frames = {};
+    small.options.delta.frames = {};
     restart(small);
     BOOST_TEST(is_durable(two));
     BOOST_TEST(is_replicated(two));
@@ -194,7 +194,7 @@ BOOST_FIXTURE_TEST_CASE(wire_small_limit_loses_write, admission_lab) {
 
 BOOST_FIXTURE_TEST_CASE(a_node_is_no_holder_of_an_object_that_has_outgrown_its_limit, admission_lab) {
     sim_peer& one = add_small_node(1, {});
-    one.how.delta.buffer_bytes_kept = 0;
+    one.options.delta.buffer_bytes_kept = 0;
     const sim_peer& two = add_small_node(2, {1});
     settle();
     for (const char letter : {'a', 'b'}) {
@@ -212,7 +212,7 @@ BOOST_FIXTURE_TEST_CASE(a_write_to_a_new_field_is_confirmed_only_after_the_upgra
     one.has_usual_types = two.has_usual_types = false;
     one.add_types = add_first_tally;
     two.add_types = add_second_tally;
-    two.how.directory = "/";
+    two.options.directory = "/";
     settle();
     two->open<tally>("plain").change([](tally& state, auto& here) {
         tally delta(crdt::grow_counter().increment(here, 1));

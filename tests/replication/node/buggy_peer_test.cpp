@@ -121,7 +121,7 @@ struct buggy_trio {
         for (const auto& [writer, other] : {std::pair(&one, 2U), std::pair(&two, 1U)}) {
             write(*writer, "more");
             BOOST_TEST(
-                std::ranges::count((*writer)->acknowledged((*writer)->mark(), level::all).nodes, other) == 1);
+                std::ranges::count((*writer)->acknowledged((*writer)->mark(), consistency_level::all).nodes, other) == 1);
         }
     }
 
@@ -143,7 +143,7 @@ BOOST_FIXTURE_TEST_CASE(wire_ack_one_too_high, buggy_trio) {
     send(2, high_acknowledgement());
     two->cut(3);
     write(one, "second");
-    BOOST_TEST(one->acknowledged(one->mark(), level::all).missing == std::vector<std::uint64_t>{3});
+    BOOST_TEST(one->acknowledged(one->mark(), consistency_level::all).missing == std::vector<std::uint64_t>{3});
     BOOST_TEST((one->self() == before));
     BOOST_TEST(!two.has_said("reported batch"));
     expect_service();
@@ -164,7 +164,7 @@ BOOST_FIXTURE_TEST_CASE(an_unmade_batch_cannot_be_confirmed_as_durable, buggy_tr
     send(1, codec::encode(codec::durable_batches{{{to_wire(one->self()), 2}}}));
     write(one, "second");
     lab.all.run_for(2s);
-    BOOST_TEST(!one->acknowledged(one->mark(), level::all.durable()).is_met);
+    BOOST_TEST(!one->acknowledged(one->mark(), consistency_level::all.durable()).is_met);
 }
 
 BOOST_FIXTURE_TEST_CASE(wire_stamp_returns_from_journal, buggy_trio) {
@@ -190,7 +190,7 @@ BOOST_AUTO_TEST_CASE(a_node_outlives_any_incarnation_that_a_peer_makes_up) {
         const std::uint64_t claimed[] = {all.one->self().incarnation + 1,
                                          incarnation_max_at(all.two->cluster_time()), number_max};
         all.send(2, codec::encode(codec::members{{{.node = 1, .incarnation = claimed[choice]}}}));
-        BOOST_TEST(!all.one->is_overtaken());
+        BOOST_TEST(!all.one->is_fenced());
         all.lab.all.run_for(3s);
         all.expect_service();
         all.restart();
@@ -201,12 +201,12 @@ BOOST_AUTO_TEST_CASE(a_node_outlives_any_incarnation_that_a_peer_makes_up) {
 BOOST_FIXTURE_TEST_CASE(a_process_is_overtaken_only_while_the_later_one_runs, buggy_trio) {
     const sim_peer& later = lab.add(options(1));
     lab.all.run_for(40s);
-    BOOST_TEST((one->is_overtaken() && !later->is_overtaken()));
+    BOOST_TEST((one->is_fenced() && !later->is_fenced()));
     lab.all.isolate(one.machine());
     lab.all.run_for(40s);
     lab.all.rejoin(one.machine());
     lab.all.run_for(10s);
-    BOOST_TEST((one->is_overtaken() && !later->is_overtaken()));
+    BOOST_TEST((one->is_fenced() && !later->is_fenced()));
     lab.all.kill(later.machine());
     lab.all.run_for(12s);
     expect_service();
@@ -230,7 +230,7 @@ BOOST_FIXTURE_TEST_CASE(an_invalid_entry_is_named_and_leaves_the_nodes_equal, bu
     writer.add(set_type(), key_bytes_of("good"), tea());
     writer.add(set_type(), key_bytes_of("wrong\n"), key_bytes_of("junk"));
     send(1, writer.finish(codec::batch_head{to_wire(buggy->self()), 1, 1, {}}));
-    BOOST_TEST(one.has_said("node " + to_text(buggy->self()) + " sent batch 1"));
+    BOOST_TEST(one.has_said("node " + to_string(buggy->self()) + " sent batch 1"));
     BOOST_TEST(one.has_said(R"(key "wrong\x0a" of type "set")"));
     BOOST_TEST(one->open<words>("good")->size() == two->open<words>("good")->size());
 }
@@ -242,7 +242,7 @@ BOOST_FIXTURE_TEST_CASE(a_type_is_skipped_only_if_some_node_has_announced_it, bu
     send(2, codec::encode(
                 codec::members{{{.node = 3, .incarnation = buggy->self().incarnation, .skipped = {0x77}}}}));
     send(2, batch(0x77));
-    BOOST_TEST(two.has_said("skipped data from node " + to_text(buggy->self()) + " of the unknown type 0x"));
+    BOOST_TEST(two.has_said("skipped data from node " + to_string(buggy->self()) + " of the unknown type 0x"));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_falsely_announced_type_does_not_outlast_its_member, buggy_trio) {
@@ -292,7 +292,7 @@ BOOST_FIXTURE_TEST_CASE(a_batch_cannot_claim_the_numbers_of_later_ones, buggy_tr
 
 BOOST_FIXTURE_TEST_CASE(a_watermark_of_unreported_batches_drops_no_state, buggy_trio) {
     send(2, codec::encode(codec::watermark{.has = {{to_wire(one->self()), 2}}}));
-    BOOST_TEST(two->status().forgetting.reloads == 0U);
+    BOOST_TEST(two->status().gc.reloads == 0U);
     BOOST_TEST(two.has_said("sent a watermark"));
     expect_service();
 }

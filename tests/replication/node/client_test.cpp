@@ -127,9 +127,9 @@ struct stream_lab {
 
     void erase(const std::string& key) {
         if (const stored_object* const found = objects.find_object(types.at<words>(), key)) {
-            objects.remove(found->place());
+            objects.remove(found->index());
             close_batch();
-            BOOST_REQUIRE(objects.forget(found->place()));
+            BOOST_REQUIRE(objects.forget(found->index()));
         }
     }
 
@@ -147,13 +147,13 @@ net::task<client_write_result> visit_twice(const sim_client* guest) {
     const auto hits = (*guest)->open<visits>("hits");
     const increment one;
     client_write_result result = co_await hits.apply(one);
-    const client_write_options unreachable{level::others(3), 5s};
+    const client_write_options unreachable{consistency_level::others(3), 5s};
     result = co_await hits.apply(one, unreachable);
     co_return result;
 }
 
 net::task<> write_as_visitor(net::loop* loop) {
-    visitor guest(*loop, {.cluster = "lab", .secret = sim_lab::options(1).secret});
+    admin_client guest(*loop, {.cluster = "lab", .secret = sim_lab::options(1).secret});
     const net::endpoint address = net::endpoint::parse("10.0.0.1:7000");
     co_await guest.connect(address);
     const codec::frame write = codec::encode(
@@ -249,7 +249,7 @@ BOOST_AUTO_TEST_CASE(a_client_follows_its_types_and_reads_its_writes) {
     lab.put(1, "shelf", large + "y");
     BOOST_TEST(guest.succeeds(shelf.apply(add_word{large})));
     BOOST_TEST(shelf->contains(large));
-    BOOST_TEST(guest.succeeds(shelf.remove({.wanted = level::all})));
+    BOOST_TEST(guest.succeeds(shelf.remove({.wanted = consistency_level::all})));
     BOOST_TEST(lab.member(3).open<words>("shelf")->size() == 0U);
     BOOST_TEST((guest->status().objects == 0 && std::ranges::count(sizes, 3U) == 1 && sizes.back() == 0));
     const client_counts counted = lab.member(1).status().clients;
@@ -330,8 +330,8 @@ BOOST_AUTO_TEST_CASE(a_result_waits_for_the_level_and_for_the_disk_of_a_strict_t
     sim_client guest(lab.all, client_types());
     const auto hits = guest->open<visits>("hits");
     lab.all.kill(lab.machine(3));
-    BOOST_TEST(guest.succeeds(hits.apply(increment{}, {level::majority.durable(), 500ms})));
-    const client_write_result late = guest.finish(hits.apply(increment{}, {level::others(2), 100ms}));
+    BOOST_TEST(guest.succeeds(hits.apply(increment{}, {consistency_level::majority.durable(), 500ms})));
+    const client_write_result late = guest.finish(hits.apply(increment{}, {consistency_level::others(2), 100ms}));
     BOOST_TEST((late.outcome == outcome::unconfirmed && late.reason.ends_with("missing 3")), late.reason);
     BOOST_TEST(hits->value() == 2);
 
@@ -360,7 +360,7 @@ BOOST_AUTO_TEST_CASE(after_a_broken_link_the_copy_is_replaced_and_writes_are_unk
     const auto hits = guest->open<visits>("hits");
     BOOST_TEST((guest.finish(hits.apply(increment{})).outcome == outcome::unknown));
     BOOST_TEST(guest->open<words>("gone")->size() == 1U, "the old copy stays readable");
-    BOOST_TEST(lab.member(first).status().forgetting.forgotten_objects == 1U);
+    BOOST_TEST(lab.member(first).status().gc.collected_objects == 1U);
     guest.catch_up();
     lab.all.run_for(1s);
     BOOST_TEST(guest->status().member != first);
@@ -438,13 +438,13 @@ BOOST_AUTO_TEST_CASE(a_waiting_write_is_not_overtaken_by_later_ones) {
     guest.catch_up();
     const auto hits = guest->open<visits>("hits");
     for (std::size_t slot = 1; slot < codec::client_write::in_flight_max; ++slot) {
-        guest.begin(hits.apply(increment{}, {level::others(3), 5s}));
+        guest.begin(hits.apply(increment{}, {consistency_level::others(3), 5s}));
     }
     guest.begin(visit_twice(&guest));
-    BOOST_TEST(guest.succeeds(hits.apply(increment{}, {level::local, 1s})));
+    BOOST_TEST(guest.succeeds(hits.apply(increment{}, {consistency_level::local, 1s})));
 
     // Now all slots are taken. A write that gives up is never sent.
-    const client_write_result late = guest.finish(hits.apply(increment{}, {level::local, 100ms}));
+    const client_write_result late = guest.finish(hits.apply(increment{}, {consistency_level::local, 100ms}));
     BOOST_TEST(is_rejected(late, errc::unavailable, "too many writes"));
     lab.all.run_for(7s);
     BOOST_TEST(hits->value() == std::int64_t{codec::client_write::in_flight_max + 2});
@@ -497,7 +497,7 @@ BOOST_AUTO_TEST_CASE(a_client_stays_outside_an_agreed_list_and_leaves_a_former_m
     client_options options = sim_client::lab_options({lab[3].address()});
     options.cluster = "tea";
     sim_client guest(lab.all, types, options);
-    BOOST_TEST(guest.succeeds(guest->open<words>("shelf").apply(add_word{"tea"}, {.wanted = level::all})));
+    BOOST_TEST(guest.succeeds(guest->open<words>("shelf").apply(add_word{"tea"}, {.wanted = consistency_level::all})));
     BOOST_TEST((lab[1].holds("shelf") && lab[1].listed() == listed::ids{1, 2, 3}));
     BOOST_TEST(lab.finish(lab[3], lab[3].members->leave()).is_committed());
     lab.all.run_for(1s);
@@ -550,7 +550,7 @@ BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behi
         lab.all.run_for(400ms);
         for (const sim_peer* const each : lab.members) {
             const node_status status = (*each)->status();
-            BOOST_REQUIRE_MESSAGE(status.forgetting.waiting < 100ms && status.forgetting.removed_objects <= 3,
+            BOOST_REQUIRE_MESSAGE(status.gc.waiting < 100ms && status.gc.removed_objects <= 3,
                                   "collection does not wait");
             BOOST_REQUIRE(status.peers.size() == 2 && status.links.size() == 2 && status.has.size() == 3);
             linked_max = std::max(linked_max, status.clients.linked);
@@ -567,7 +567,7 @@ BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behi
         const node_status status = (*each)->status();
         BOOST_TEST((*each)->open<visits>("hits")->value() == 1000);
         BOOST_TEST((status.objects == 1 && status.clients.linked == 0));
-        BOOST_TEST((*each)->acknowledged({}, level::all).nodes.size() == 3U);
+        BOOST_TEST((*each)->acknowledged({}, consistency_level::all).nodes.size() == 3U);
     }
 }
 

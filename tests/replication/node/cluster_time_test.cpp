@@ -198,7 +198,7 @@ BOOST_AUTO_TEST_CASE(a_majority_confirms_the_time_without_the_absent_member) {
 BOOST_AUTO_TEST_CASE(one_disk_keeps_the_time_for_nodes_without_disks) {
     fleet here(1h);
     here.power_off({1, 2, 3});
-    here[1].how.directory = here[2].how.directory = "";
+    here[1].options.directory = here[2].options.directory = "";
     here.start({1, 2, 3});
     here.expect_session();
 }
@@ -235,12 +235,12 @@ BOOST_AUTO_TEST_CASE(deadlines_that_were_set_with_a_wrong_time_are_corrected) {
     for (const bool has_disk : {true, false}) {
         for (const std::chrono::hours wrong : {-1h, 1h}) {
             fleet here;
-            here[3].how.directory = has_disk ? "/" : "";
+            here[3].options.directory = has_disk ? "/" : "";
             fill(here.restart_alone(wrong, 70s), "new", 1min);
             const net::nanoseconds end = here.all.elapsed() + 1min;
             here.heal();
             here.expect_end("new", end);
-            BOOST_TEST(!here[3]->is_overtaken());
+            BOOST_TEST(!here[3]->is_fenced());
         }
     }
 }
@@ -276,8 +276,8 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_met_nobody_deletes_only_if_it_names_no_peer
 BOOST_AUTO_TEST_CASE(a_node_that_took_itself_for_the_whole_cluster_is_outvoted) {
     fleet here;
     here.power_off({3});
-    here[3].how.directory = "";
-    here[3].how.peers.clear();
+    here[3].options.directory = "";
+    here[3].options.peers.clear();
     here.set_clocks({3}, 1h);
     here.all.isolate(here[3].machine());
     here.start({3});

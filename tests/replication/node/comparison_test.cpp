@@ -28,9 +28,9 @@ public:
     comparison_lab() {
         const std::vector<std::string> addresses{"10.0.0.1:7000", "10.0.0.2:7000"};
         for (std::size_t id = 1; id <= 2; ++id) {
-            node_options how = sim_lab::options(id, addresses);
-            how.repair.interval = {};
-            peers_.push_back(&here_.add(how));
+            node_options options = sim_lab::options(id, addresses);
+            options.repair.interval = {};
+            peers_.push_back(&here_.add(options));
         }
         BOOST_TEST_REQUIRE(here_.all.run_until([&] { return is_linked(0) && is_linked(1); }, 20s));
     }
@@ -69,8 +69,8 @@ private:
     static net::task<> visit(net::loop* here, std::string secret, std::optional<comparison>* found,
                              std::exception_ptr* failure) {
         try {
-            visitor first(*here, {.cluster = "lab", .secret = secret});
-            visitor second(*here, {.cluster = "lab", .secret = secret});
+            admin_client first(*here, {.cluster = "lab", .secret = secret});
+            admin_client second(*here, {.cluster = "lab", .secret = secret});
             const net::endpoint first_at = net::endpoint::parse("10.0.0.1:7000");
             const net::endpoint second_at = net::endpoint::parse("10.0.0.2:7000");
             co_await first.connect(first_at);

@@ -36,7 +36,7 @@ struct course {
     /// The time from the start of node 2 until it has all objects.
     net::nanoseconds time{0};
     /// The compression figures of each node's only link.
-    std::array<packing_figures, 2> packing{};
+    std::array<compression_figures, 2> packing{};
 };
 
 [[nodiscard]] std::string some_json(std::size_t number) {
@@ -50,22 +50,22 @@ struct course {
 net::task<> run_compressing_node(net::sim::node& self, course& its) {
     type_registry types;
     types.add<texts>("texts");
-    node_options how;
-    how.id = self.number();
-    how.cluster = "compressed";
-    how.secret = "a secret of some length";
-    how.listen = {net::endpoint::any_v4(7000)};
-    how.session.compression = its.compression.at(how.id - 1);
-    if (how.id == 2) {
-        how.peers = {"10.0.0.1:7000"};
+    node_options options;
+    options.id = self.number();
+    options.cluster = "compressed";
+    options.secret = "a secret of some length";
+    options.listen = {net::endpoint::any_v4(7000)};
+    options.session.compression = its.compression.at(options.id - 1);
+    if (options.id == 2) {
+        options.peers = {"10.0.0.1:7000"};
     }
-    node peer(self.here(), std::move(types), how);
-    for (std::size_t at = 0; how.id == 1 && at < objects; ++at) {
+    node peer(self.here(), std::move(types), options);
+    for (std::size_t at = 0; options.id == 1 && at < objects; ++at) {
         peer.open<texts>(std::to_string(at)).edit([at](auto set) { set.add(some_json(at)); });
     }
-    its.nodes.at(how.id - 1) = &peer;
+    its.nodes.at(options.id - 1) = &peer;
     const net::monotonic_time begun = self.here().now();
-    const subscription watching = peer.on_change_elsewhere([&](const change&) {
+    const subscription watching = peer.on_remote_change([&](const change&) {
         its.arrived = peer.objects().size();
         its.time = self.here().now() - begun;
     });
@@ -75,9 +75,9 @@ net::task<> run_compressing_node(net::sim::node& self, course& its) {
 [[nodiscard]] course join_over(std::uint64_t bytes_per_second, link_compression first,
                                link_compression second) {
     course its{.compression = {first, second}};
-    net::sim::plan how;
-    how.bytes_per_second = bytes_per_second;
-    net::sim::world all(1, how);
+    net::sim::plan options;
+    options.bytes_per_second = bytes_per_second;
+    net::sim::world all(1, options);
     for (int each = 0; each < 2; ++each) {
         all.add_node([&its](net::sim::node& self) { return run_compressing_node(self, its); });
     }
@@ -101,8 +101,8 @@ BOOST_AUTO_TEST_CASE(a_node_without_compression_gets_no_compressed_frames) {
     testing::sim_lab lab;
     testing::sim_peer& one = lab.add(testing::sim_lab::options(1));
     testing::sim_peer& two = lab.add(testing::sim_lab::options(2, {"10.0.0.1:7000"}));
-    one.how.session.compression = link_compression::zlib;
-    two.how.session.compression = link_compression::none;
+    one.options.session.compression = link_compression::zlib;
+    two.options.session.compression = link_compression::none;
     lab.all.run_for(1s);
     BOOST_TEST(one->status().links.at(0).packing.raw_bytes == 0U);
     BOOST_TEST(!two.has_said("compression"));
@@ -123,9 +123,9 @@ BOOST_AUTO_TEST_CASE(without_compression_the_size_of_a_batch_does_not_reveal_sim
     // Returns the bytes that a node sends for `guess`, directly after it has sent a secret.
     const auto bytes_for = [](link_compression compression, const std::string& guess) {
         testing::sim_lab lab;
-        node_options how = testing::sim_lab::options(1);
-        how.session.compression = compression;
-        testing::sim_peer& one = lab.add(how);
+        node_options options = testing::sim_lab::options(1);
+        options.session.compression = compression;
+        testing::sim_peer& one = lab.add(options);
         lab.add(testing::sim_lab::options(2, {"10.0.0.1:7000"}));
         lab.all.run_for(2500ms);
         one->open<texts>("a").edit([](auto set) { set.add(std::string(32, 's')); });

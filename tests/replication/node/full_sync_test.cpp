@@ -84,7 +84,7 @@ struct sync_lab : sim_lab {
 
     [[nodiscard]] std::string finish(const pending_sync& pending) {
         BOOST_TEST_REQUIRE(all.run_until([&] { return pending->has_value(); }, 60s));
-        return to_text(pending->value());
+        return to_string(pending->value());
     }
 
     [[nodiscard]] std::string sync(std::uint64_t peer) { return finish(start(peer)); }
@@ -164,7 +164,7 @@ BOOST_AUTO_TEST_CASE(concurrent_writes_and_removals_hold_and_survive_a_power_los
 }
 
 BOOST_AUTO_TEST_CASE(removals_that_only_the_peer_remembers_are_not_published_again) {
-    sync_lab nodes([](node_options& options) { options.forgetting.is_enabled = options.id != 2; });
+    sync_lab nodes([](node_options& options) { options.gc.is_enabled = options.id != 2; });
     BOOST_TEST(nodes.at(2)->open<basket>("0").remove());
     nodes.all.run_for(5s);
     BOOST_TEST(nodes.at(1)->status().objects == 9U);

@@ -62,10 +62,10 @@ struct placed_load {
         for (int next = 0; !is_stopping; ++next) {
             const std::string key = std::to_string(next % keys);
             const placement::write_result written =
-                co_await through->space.write(through->increment, key, 1, level::majority, 1s);
+                co_await through->space.write(through->increment, key, 1, consistency_level::majority, 1s);
             ++(written ? acknowledged : unacknowledged);
             least[key] += written ? 1 : 0;
-            const auto found = co_await through->space.read<crdt::folding_counter>(key, level::majority, 1s);
+            const auto found = co_await through->space.read<crdt::folding_counter>(key, consistency_level::majority, 1s);
             stale_reads += found && (found.value ? found.value->value() : 0) < least[key] ? 1 : 0;
             co_await net::sleep_for(2ms);
         }
@@ -75,7 +75,7 @@ struct placed_load {
     net::task<> add_up(placed_counters* through) {
         for (int next = 0; next < keys; ++next) {
             const std::string key = std::to_string(next);
-            const auto found = co_await through->space.read<crdt::folding_counter>(key, level::majority, 1s);
+            const auto found = co_await through->space.read<crdt::folding_counter>(key, consistency_level::majority, 1s);
             total += found && found.value ? found.value->value() : 0;
         }
     }
@@ -235,7 +235,7 @@ BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_can_return_with_the_only_co
     here.all.rejoin(*keeping.machine);
     here.all.run_for(20s);
     BOOST_TEST_REQUIRE(counting.hits()->value() == 2);
-    BOOST_TEST(counting.self->status().forgetting.fold_blocked_by == 2U);
+    BOOST_TEST(counting.self->status().gc.fold_blocked_by == 2U);
 
     here.all.start(*leaving.machine);
     here.all.run_for(20s);
@@ -297,13 +297,13 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_now_leaves_for_good) {
     }
     BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_committed());
     BOOST_TEST(is_outcome(here.finish(here[3], here[3].members->leave()), unknown, "the voters"));
-    BOOST_TEST(here[2].self->status().forgetting.fold_blocked_by == 3U);
+    BOOST_TEST(here[2].self->status().gc.fold_blocked_by == 3U);
 
     here.all.rejoin(*here[3].machine);
     BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
     here.all.kill(*here[3].machine);
     here.all.run_for(10s);
-    BOOST_TEST(here[2].self->status().forgetting.fold_blocked_by == 0U);
+    BOOST_TEST(here[2].self->status().gc.fold_blocked_by == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(nodes_that_leave_at_once_wait_for_the_disk_of_the_one_that_stays) {
@@ -312,10 +312,10 @@ BOOST_AUTO_TEST_CASE(nodes_that_leave_at_once_wait_for_the_disk_of_the_one_that_
     here.all.stall_disk(*here[5].machine, 5s);
     here[2].write("last");
     std::array<std::optional<list_outcome>, 3> left;
-    for (std::size_t place = 0; place < left.size(); ++place) {
-        const host& leaving = here[2 + place];
+    for (std::size_t index = 0; index < left.size(); ++index) {
+        const host& leaving = here[2 + index];
         here.all.run_for(10ms);
-        leaving.machine->here().spawn(store_outcome(leaving.members->leave(4s), &left.at(place)));
+        leaving.machine->here().spawn(store_outcome(leaving.members->leave(4s), &left.at(index)));
     }
     here.all.run_for(4500ms);
     for (const std::optional<list_outcome>& each : left) {
@@ -352,14 +352,14 @@ BOOST_AUTO_TEST_CASE(nodes_that_leave_under_load_hand_over_their_key_groups) {
 
         // Each node is switched off as soon as it has left.
         std::array<std::optional<list_outcome>, 3> left;
-        for (std::size_t place = 0; place < left.size(); ++place) {
-            const host& leaving = here[4 + place];
-            leaving.machine->here().spawn(store_outcome(leaving.members->leave(), &left.at(place)));
+        for (std::size_t index = 0; index < left.size(); ++index) {
+            const host& leaving = here[4 + index];
+            leaving.machine->here().spawn(store_outcome(leaving.members->leave(), &left.at(index)));
         }
-        for (std::size_t place = 0; place < left.size(); ++place) {
-            BOOST_TEST_REQUIRE(here.all.run_until([&] { return left.at(place).has_value(); }, 15s));
-            BOOST_TEST(left.at(place).value_or(list_outcome()).is_committed());
-            here.all.kill(*here[4 + place].machine);
+        for (std::size_t index = 0; index < left.size(); ++index) {
+            BOOST_TEST_REQUIRE(here.all.run_until([&] { return left.at(index).has_value(); }, 15s));
+            BOOST_TEST(left.at(index).value_or(list_outcome()).is_committed());
+            here.all.kill(*here[4 + index].machine);
         }
         here.all.run_for(200ms);
         load.is_stopping = true;
@@ -577,7 +577,7 @@ BOOST_AUTO_TEST_CASE(a_node_can_leave_although_the_changes_that_it_handed_over_b
     here.all.kill(*here[2].machine);
     here.all.rejoin(*absent.machine);
     BOOST_TEST_REQUIRE(
-        here.all.run_until([&] { return absent.self->status().forgetting.reloads == 1; }, 15s));
+        here.all.run_until([&] { return absent.self->status().gc.reloads == 1; }, 15s));
     here.restart(here[1]);
     here.all.start(*here[2].machine);
     BOOST_TEST(here.finish(absent, absent.members->leave(30s)).is_committed());

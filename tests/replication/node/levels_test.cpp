@@ -26,7 +26,7 @@ using namespace std::chrono_literals;
 
 net::task<> store_text(net::task<acknowledgements> work, std::optional<std::string>* result) {
     const acknowledgements found = co_await std::move(work);
-    *result = to_text(found);
+    *result = to_string(found);
 }
 
 net::task<> store_error(net::task<> work, std::optional<std::string>* result) {
@@ -47,15 +47,15 @@ public:
         bool has_disks = false;
     };
 
-    explicit levels_lab(const shape& how) {
-        for (std::uint64_t id = 1; id <= how.count; ++id) {
+    explicit levels_lab(const shape& settings) {
+        for (std::uint64_t id = 1; id <= settings.count; ++id) {
             node_options made = options(id);
-            for (std::uint64_t other = 1; other <= how.count; ++other) {
-                if (!how.is_line || other + 1 == id) {
+            for (std::uint64_t other = 1; other <= settings.count; ++other) {
+                if (!settings.is_line || other + 1 == id) {
                     made.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
                 }
             }
-            made.directory = how.has_disks ? "/" : "";
+            made.directory = settings.has_disks ? "/" : "";
             made.durability.journal.segment_bytes = 16'384;
             made.durability.journal.sync_interval = 1h;
             made.durability.snapshot_after_bytes = 65'536;
@@ -74,7 +74,7 @@ public:
         return (*this)[id]->open<crdt::or_set<std::string>>("guests");
     }
 
-    [[nodiscard]] std::optional<std::string>& begin_write(std::uint64_t id, level wanted,
+    [[nodiscard]] std::optional<std::string>& begin_write(std::uint64_t id, consistency_level wanted,
                                                           net::nanoseconds timeout) {
         const auto increment = [](auto& state, auto& here) {
             return state.increment(here, 1);
@@ -82,19 +82,19 @@ public:
         return begin(id, counter(id).change(increment, wanted, timeout));
     }
 
-    std::string write(std::uint64_t id, level wanted, net::nanoseconds timeout = 100ms) {
+    std::string write(std::uint64_t id, consistency_level wanted, net::nanoseconds timeout = 100ms) {
         return finish(begin_write(id, wanted, timeout));
     }
 
     /// Removes a guest on one node, and waits for the level.
-    std::string remove(std::uint64_t id, const std::string& guest, level wanted) {
+    std::string remove(std::uint64_t id, const std::string& guest, consistency_level wanted) {
         const auto remove = [&](auto set) {
             set.remove(guest);
         };
         return finish(begin(id, guests(id).edit(remove, wanted, 5ms)));
     }
 
-    std::string read(std::uint64_t id, level wanted, net::nanoseconds timeout = 100ms) {
+    std::string read(std::uint64_t id, consistency_level wanted, net::nanoseconds timeout = 100ms) {
         return finish(begin(id, (*this)[id]->read_barrier(wanted, timeout)));
     }
 
@@ -102,7 +102,7 @@ public:
     std::string reach(std::uint64_t id, const causal_token& token) {
         std::optional<std::string>& result = results_.emplace_back();
         machine(id).here().spawn(
-            store_error((*this)[id]->reach(causal_token::parse(token.to_text()), 5s), &result));
+            store_error((*this)[id]->reach(causal_token::parse(token.to_string()), 5s), &result));
         return finish(result);
     }
 
@@ -152,17 +152,17 @@ const std::string timed_out = make_error_code(net::errc::timed_out).message();
 
 BOOST_AUTO_TEST_CASE(levels_count_members_rather_than_links_and_an_unmet_write_stays) {
     levels_lab lab({.count = 4});
-    BOOST_TEST(lab.write(1, level::all) == "level met: acknowledged by 1, 2, 3, 4; missing none");
+    BOOST_TEST(lab.write(1, consistency_level::all) == "level met: acknowledged by 1, 2, 3, 4; missing none");
     lab.all.isolate(lab.machine(4));
-    BOOST_TEST(lab.write(1, level::majority) == "level met: acknowledged by 1, 2, 3; missing 4");
-    BOOST_TEST(lab.write(1, level::all) == "level not met: acknowledged by 1, 2, 3; missing 4");
+    BOOST_TEST(lab.write(1, consistency_level::majority) == "level met: acknowledged by 1, 2, 3; missing 4");
+    BOOST_TEST(lab.write(1, consistency_level::all) == "level not met: acknowledged by 1, 2, 3; missing 4");
 
     lab.all.isolate(lab.machine(3));
     BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[1].links() == 1; }, 20s));
-    BOOST_TEST(lab.write(1, level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4");
-    BOOST_TEST(lab.write(1, level::local) == "level met: acknowledged by 1; missing 2, 3, 4");
-    BOOST_TEST(is_met(lab.write(1, level::nodes(2))));
-    BOOST_TEST(!is_met(lab.write(1, level::others(2))));
+    BOOST_TEST(lab.write(1, consistency_level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4");
+    BOOST_TEST(lab.write(1, consistency_level::local) == "level met: acknowledged by 1; missing 2, 3, 4");
+    BOOST_TEST(is_met(lab.write(1, consistency_level::nodes(2))));
+    BOOST_TEST(!is_met(lab.write(1, consistency_level::others(2))));
 
     lab.all.rejoin(lab.machine(4));
     BOOST_TEST(lab.all.run_until([&] { return lab.hits(4) == 7; }, 20s));
@@ -171,8 +171,8 @@ BOOST_AUTO_TEST_CASE(levels_count_members_rather_than_links_and_an_unmet_write_s
 BOOST_AUTO_TEST_CASE(writes_and_reads_do_not_wait_for_the_periodic_reports) {
     levels_lab lab({});
     for (int round = 0; round < 3; ++round) {
-        BOOST_TEST(is_met(lab.write(1, level::all, 1ms)));
-        BOOST_TEST(is_met(lab.read(2, level::all, 1ms)));
+        BOOST_TEST(is_met(lab.write(1, consistency_level::all, 1ms)));
+        BOOST_TEST(is_met(lab.read(2, consistency_level::all, 1ms)));
     }
 }
 
@@ -180,7 +180,7 @@ BOOST_AUTO_TEST_CASE(a_waiting_write_notices_that_a_member_was_forgotten) {
     levels_lab lab({});
     lab.all.kill(lab.machine(3));
     lab.all.run_for(10s);
-    const auto& result = lab.begin_write(1, level::all, 1h);
+    const auto& result = lab.begin_write(1, consistency_level::all, 1h);
     lab.all.run_for(100ms);
     BOOST_TEST(!result.has_value());
     BOOST_TEST(lab[1]->forget(3));
@@ -195,23 +195,23 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_met_none_of_its_peers_is_no_majority) {
     lab.until_open(1);
     const std::string alone =
         "level not met: acknowledged by 1; missing none; this node does not know all members yet";
-    BOOST_TEST(lab.write(1, level::majority) == alone);
-    BOOST_TEST(lab.read(1, level::majority) == alone);
+    BOOST_TEST(lab.write(1, consistency_level::majority) == alone);
+    BOOST_TEST(lab.read(1, consistency_level::majority) == alone);
 
-    lab[1].how.members = {1, 2, 3};
+    lab[1].options.members = {1, 2, 3};
     lab.restart(1);
-    BOOST_TEST(lab.write(1, level::majority) == "level not met: acknowledged by 1; missing 2, 3");
+    BOOST_TEST(lab.write(1, consistency_level::majority) == "level not met: acknowledged by 1; missing 2, 3");
 
-    BOOST_TEST(is_met(levels_lab({.count = 1}).write(1, level::majority)));
+    BOOST_TEST(is_met(levels_lab({.count = 1}).write(1, consistency_level::majority)));
 }
 
 BOOST_AUTO_TEST_CASE(a_restarted_node_without_a_disk_does_not_count_for_what_it_lost) {
     levels_lab lab({});
-    BOOST_TEST(is_met(lab.write(1, level::all)));
+    BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
     const write_mark mark = lab[1]->mark();
     lab.restart(3);
     const auto counts_again = [&] {
-        return lab[1]->acknowledged(mark, level::all).is_met;
+        return lab[1]->acknowledged(mark, consistency_level::all).is_met;
     };
     BOOST_TEST_REQUIRE(lab.all.run_until([&] { return !counts_again(); }, 5s));
     BOOST_TEST(lab.hits(3) == 0U);
@@ -221,7 +221,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_without_a_disk_does_not_count_for_what_it_
 
 BOOST_AUTO_TEST_CASE(a_restarted_node_stops_counting_before_its_first_report_is_relayed) {
     levels_lab lab({.is_line = true});
-    BOOST_TEST(is_met(lab.write(1, level::all)));
+    BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
     const write_mark mark = lab[1]->mark();
     lab.all.run_for(1s);
     lab.restart(3);
@@ -229,54 +229,54 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_stops_counting_before_its_first_report_is_
     lab.all.clog(lab.machine(2), lab.machine(3));
     lab.all.run_for(5ms);
     BOOST_TEST_REQUIRE(lab.hits(3) == 0U);
-    BOOST_TEST(to_text(lab[1]->acknowledged(mark, level::all)) ==
+    BOOST_TEST(to_string(lab[1]->acknowledged(mark, consistency_level::all)) ==
                "level not met: acknowledged by 1, 2; missing 3");
 }
 
 BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_repeats) {
     levels_lab lab({.count = 4});
     lab.guests(1).edit([](auto set) { set.add("ann"); });
-    BOOST_TEST(is_met(lab.write(1, level::all)));
+    BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
     lab.all.run_for(1s);
     lab.all.clog(lab.machine(1), lab.machine(3));
     lab.all.clog(lab.machine(1), lab.machine(4));
-    BOOST_TEST(lab.remove(1, "ann", level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4");
+    BOOST_TEST(lab.remove(1, "ann", consistency_level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4");
 
     // The client tries again on node 2, which has the removal but has not forwarded it yet.
-    BOOST_TEST(lab.remove(2, "ann", level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4");
-    BOOST_TEST(is_met(lab.write(2, level::majority, 1ms)));
+    BOOST_TEST(lab.remove(2, "ann", consistency_level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4");
+    BOOST_TEST(is_met(lab.write(2, consistency_level::majority, 1ms)));
     BOOST_TEST_REQUIRE(lab.guests(3)->contains("ann"));
 
     lab.all.run_for(1s);
-    BOOST_TEST(is_met(lab.remove(2, "ann", level::majority)));
+    BOOST_TEST(is_met(lab.remove(2, "ann", consistency_level::majority)));
 }
 
 BOOST_AUTO_TEST_CASE(a_durable_write_makes_the_disks_sync_at_once_and_survives_a_power_failure) {
     levels_lab lab({.has_disks = true});
     lab.all.stall_disk(lab.machine(3), 10s);
-    BOOST_TEST(lab.write(1, level::all.durable()) == "level not met: acknowledged by 1, 2; missing 3");
-    BOOST_TEST(is_met(lab.write(1, level::local.durable())));
-    BOOST_TEST(is_met(lab.write(1, level::majority.durable())));
+    BOOST_TEST(lab.write(1, consistency_level::all.durable()) == "level not met: acknowledged by 1, 2; missing 3");
+    BOOST_TEST(is_met(lab.write(1, consistency_level::local.durable())));
+    BOOST_TEST(is_met(lab.write(1, consistency_level::majority.durable())));
     lab.all.lose_power(lab.machine(1));
     lab.restart(3);
     lab.restart(2);
     lab.until_open(3);
-    BOOST_TEST(is_met(lab.read(3, level::majority, 10s)));
+    BOOST_TEST(is_met(lab.read(3, consistency_level::majority, 10s)));
     BOOST_TEST(lab.hits(3) == 3U);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_without_a_disk_never_acknowledges_a_durable_write) {
-    BOOST_TEST(levels_lab({}).write(1, level::nodes(1).durable()) ==
+    BOOST_TEST(levels_lab({}).write(1, consistency_level::nodes(1).durable()) ==
                "level not met: acknowledged by none; missing 1, 2, 3");
 }
 
 BOOST_AUTO_TEST_CASE(only_nodes_with_a_disk_count_for_a_durable_level_before_the_first_write) {
     levels_lab lab({.has_disks = true});
-    lab[3].how.directory = "";
+    lab[3].options.directory = "";
     lab.restart(3);
     lab.until_open(3);
     lab.all.run_for(1s);
-    BOOST_TEST(to_text(lab[1]->acknowledged({}, level::all.durable())) ==
+    BOOST_TEST(to_string(lab[1]->acknowledged({}, consistency_level::all.durable())) ==
                "level not met: acknowledged by 1, 2; missing 3");
 }
 
@@ -284,17 +284,17 @@ BOOST_AUTO_TEST_CASE(only_nodes_with_a_disk_count_for_a_durable_level_before_the
 
 BOOST_AUTO_TEST_CASE(a_majority_read_does_not_trust_earlier_reports) {
     levels_lab lab({});
-    BOOST_TEST(is_met(lab.read(3, level::majority)));
+    BOOST_TEST(is_met(lab.read(3, consistency_level::majority)));
     lab.all.isolate(lab.machine(3));
-    BOOST_TEST(is_met(lab.write(1, level::majority)));
+    BOOST_TEST(is_met(lab.write(1, consistency_level::majority)));
     BOOST_TEST_REQUIRE(lab[3].links() == 2U);
-    BOOST_TEST(lab.read(3, level::majority) == "level not met: acknowledged by 3; missing 1, 2");
-    BOOST_TEST(is_met(lab.read(3, level::local)));
+    BOOST_TEST(lab.read(3, consistency_level::majority) == "level not met: acknowledged by 3; missing 1, 2");
+    BOOST_TEST(is_met(lab.read(3, consistency_level::local)));
     BOOST_TEST(lab.hits(3) == 0U);
 
     lab.all.kill(lab.machine(1));
     lab.all.rejoin(lab.machine(3));
-    BOOST_TEST(lab.read(3, level::majority, 20s) == "level met: acknowledged by 2, 3; missing 1");
+    BOOST_TEST(lab.read(3, consistency_level::majority, 20s) == "level met: acknowledged by 2, 3; missing 1");
     BOOST_TEST(lab.hits(3) == 1U);
 }
 
@@ -303,22 +303,22 @@ BOOST_AUTO_TEST_CASE(a_majority_read_does_not_count_a_node_that_is_loading) {
     lab.all.isolate(lab.machine(1));
     lab.restart(2);
     BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[2].is_linked(3); }, 1s));
-    BOOST_TEST(!is_met(lab.read(3, level::majority, 1s)));
+    BOOST_TEST(!is_met(lab.read(3, consistency_level::majority, 1s)));
     lab.until_open(2);
-    BOOST_TEST(is_met(lab.read(3, level::majority)));
+    BOOST_TEST(is_met(lab.read(3, consistency_level::majority)));
 }
 
 BOOST_AUTO_TEST_CASE(a_read_reaches_members_through_other_nodes) {
     levels_lab lab({.count = 5, .is_line = true});
     lab.all.clog(lab.machine(3), lab.machine(2));
-    BOOST_TEST(lab.write(5, level::majority) == "level met: acknowledged by 3, 4, 5; missing 1, 2");
-    BOOST_TEST(lab.read(1, level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4, 5");
+    BOOST_TEST(lab.write(5, consistency_level::majority) == "level met: acknowledged by 3, 4, 5; missing 1, 2");
+    BOOST_TEST(lab.read(1, consistency_level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4, 5");
     BOOST_TEST(lab.hits(1) == 0U);
     lab.all.unclog(lab.machine(3), lab.machine(2));
-    BOOST_TEST(lab.read(1, level::majority).starts_with("level met: acknowledged by 1, 2, 3"));
+    BOOST_TEST(lab.read(1, consistency_level::majority).starts_with("level met: acknowledged by 1, 2, 3"));
     BOOST_TEST(lab.hits(1) == 1U);
     lab.all.cut(lab.machine(2), lab.machine(3));
-    BOOST_TEST(lab.read(1, level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4, 5");
+    BOOST_TEST(lab.read(1, consistency_level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4, 5");
 }
 
 // --- Tokens.
@@ -326,8 +326,8 @@ BOOST_AUTO_TEST_CASE(a_read_reaches_members_through_other_nodes) {
 BOOST_AUTO_TEST_CASE(a_token_names_what_was_written_or_read_and_tokens_can_be_merged) {
     levels_lab lab({});
     lab.all.isolate(lab.machine(3));
-    BOOST_TEST(is_met(lab.write(1, level::majority)));
-    BOOST_TEST(is_met(lab.write(3, level::local)));
+    BOOST_TEST(is_met(lab.write(1, consistency_level::majority)));
+    BOOST_TEST(is_met(lab.write(3, consistency_level::local)));
     const causal_token has_read = lab[2]->token();
     causal_token both = lab[3]->token();
     both.merge(has_read);
@@ -345,12 +345,12 @@ BOOST_AUTO_TEST_CASE(a_token_of_lost_writes_is_never_reached) {
     levels_lab lab({});
     lab.all.isolate(lab.machine(1));
     BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[1].links() == 0; }, 20s));
-    BOOST_TEST(is_met(lab.write(1, level::local)));
+    BOOST_TEST(is_met(lab.write(1, consistency_level::local)));
     const causal_token lost = lab[1]->token();
     lab.restart(1);
     lab.all.rejoin(lab.machine(1));
     lab.until_open(1);
-    BOOST_TEST(is_met(lab.write(1, level::all, 20s)));
+    BOOST_TEST(is_met(lab.write(1, consistency_level::all, 20s)));
     BOOST_TEST(lab.hits(2) == 1U);
     BOOST_TEST(lab.reach(1, lost) == timed_out);
     BOOST_TEST(lab.reach(2, lost) == timed_out);
@@ -358,9 +358,9 @@ BOOST_AUTO_TEST_CASE(a_token_of_lost_writes_is_never_reached) {
 
 BOOST_AUTO_TEST_CASE(a_token_does_not_grow_with_restarts_but_still_names_their_writes) {
     const auto write_in_incarnation = [](levels_lab& lab, std::uint64_t number) {
-        lab[1].how.incarnation = 4'000'000'000'000'000 + number;
+        lab[1].options.incarnation = 4'000'000'000'000'000 + number;
         lab.restart(1);
-        BOOST_TEST(is_met(lab.write(1, level::all, 20s)));
+        BOOST_TEST(is_met(lab.write(1, consistency_level::all, 20s)));
         return lab[1]->token();
     };
     levels_lab lab({.count = 2});
@@ -368,7 +368,7 @@ BOOST_AUTO_TEST_CASE(a_token_does_not_grow_with_restarts_but_still_names_their_w
     for (std::uint64_t number = 0; number < 8; ++number) {
         tokens.push_back(write_in_incarnation(lab, number));
     }
-    BOOST_TEST(tokens[7].to_text().size() == tokens[2].to_text().size());
+    BOOST_TEST(tokens[7].to_string().size() == tokens[2].to_string().size());
     causal_token merged;
     merged.merge(tokens[2]);
     BOOST_TEST(lab.reach(2, merged) == "reached");
@@ -384,15 +384,15 @@ BOOST_AUTO_TEST_CASE(a_token_does_not_grow_with_restarts_but_still_names_their_w
 BOOST_AUTO_TEST_CASE(a_token_hashes_no_entries_of_which_an_absent_member_may_have_more) {
     levels_lab lab({.has_disks = true});
     lab.all.isolate(lab.machine(2));
-    BOOST_TEST(is_met(lab.write(1, level::others(1).durable())));
+    BOOST_TEST(is_met(lab.write(1, consistency_level::others(1).durable())));
     lab.all.lose_power(lab.machine(3));
     // Node 1 loses its disk. Only node 3 has the first write.
-    lab[1].how.directory = "";
+    lab[1].options.directory = "";
     lab.restart(1);
     lab.all.rejoin(lab.machine(2));
     for (int restarts = 0; restarts < 3; ++restarts) {
         lab.restart(1);
-        BOOST_TEST(is_met(lab.write(1, level::others(1), 20s)));
+        BOOST_TEST(is_met(lab.write(1, consistency_level::others(1), 20s)));
     }
     const causal_token issued = lab[2]->token();
     lab.all.start(lab.machine(3));
@@ -404,7 +404,7 @@ BOOST_AUTO_TEST_CASE(a_token_names_the_state_that_a_reloading_node_has_dropped) 
     levels_lab lab({});
     auto guests = lab.guests(1);
     guests.edit([](auto set) { set.add("ann"); });
-    BOOST_TEST(is_met(lab.write(1, level::all)));
+    BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
     lab.all.isolate(lab.machine(3));
     lab.all.run_for(10s);
     BOOST_TEST(lab[1]->forget(3));
@@ -419,12 +419,12 @@ BOOST_AUTO_TEST_CASE(a_token_names_the_state_that_a_reloading_node_has_dropped) 
 BOOST_AUTO_TEST_CASE(the_metrics_count_the_waits_for_levels_and_tokens) {
     levels_lab lab({.count = 2});
     lab.all.isolate(lab.machine(2));
-    lab.write(2, level::local);
-    lab.write(1, level::local);
-    lab.write(1, level::local);
-    lab.write(1, level::all, 100ms);
-    lab.read(1, level::local);
-    lab.read(1, level::all, 200ms);
+    lab.write(2, consistency_level::local);
+    lab.write(1, consistency_level::local);
+    lab.write(1, consistency_level::local);
+    lab.write(1, consistency_level::all, 100ms);
+    lab.read(1, consistency_level::local);
+    lab.read(1, consistency_level::all, 200ms);
     lab.reach(1, lab[1]->token());
     lab.reach(1, lab[2]->token());
 
@@ -445,8 +445,8 @@ BOOST_AUTO_TEST_CASE(the_metrics_count_the_waits_for_levels_and_tokens) {
 
 BOOST_AUTO_TEST_CASE(a_damaged_token_is_refused) {
     levels_lab lab({.count = 1});
-    BOOST_TEST(is_met(lab.write(1, level::local)));
-    const std::string text = lab[1]->token().to_text();
+    BOOST_TEST(is_met(lab.write(1, consistency_level::local)));
+    const std::string text = lab[1]->token().to_string();
     BOOST_TEST((causal_token::parse(text) == lab[1]->token()));
     for (std::size_t at = 0; at < text.size(); ++at) {
         std::string changed = text;
@@ -463,7 +463,7 @@ BOOST_AUTO_TEST_CASE(a_forged_token_cannot_make_a_node_check_more_hashes_than_it
     // Both tokens have an entry for incarnation 30 of node 2. Their hashes end at the incarnations 30 and 29.
     const std::string issued = "AQcAAAAAAAAAAQIeBAECHgkAAAAAAAAALcCyqw";
     const std::string forged = "AQcAAAAAAAAAAQIeBAECHQkAAAAAAAAABMwdsg";
-    BOOST_TEST(causal_token::parse(issued).to_text() == issued);
+    BOOST_TEST(causal_token::parse(issued).to_string() == issued);
     BOOST_CHECK_EXCEPTION(static_cast<void>(causal_token::parse(forged)), std::system_error,
                           is_invalid_token);
 }
@@ -471,7 +471,7 @@ BOOST_AUTO_TEST_CASE(a_forged_token_cannot_make_a_node_check_more_hashes_than_it
 BOOST_AUTO_TEST_CASE(a_token_of_another_cluster_is_refused) {
     levels_lab lab({.count = 1});
     causal_token foreign = lab[1]->token();
-    lab[1].how.cluster = "another";
+    lab[1].options.cluster = "another";
     lab.restart(1);
     BOOST_TEST(lab.reach(1, foreign) == "invalid token");
     BOOST_CHECK_EXCEPTION(foreign.merge(lab[1]->token()), std::system_error, is_invalid_token);

@@ -25,35 +25,35 @@ net::task<> begin_another_incarnation(node_lab& here, node_log& /*log*/) {
     here.expect("linked", [&] { return former.links() == 1; });
     co_await here.expected();
     co_await here.stop(former);
-    node_options how = options_of_node(2);
+    node_options options = options_of_node(2);
     // An incarnation is usually the start time. This one is a minute too high, as if the clock had been fast.
-    how.incarnation = peer->self().incarnation + 60'000'000;
-    how.peers = {peer.address()};
-    const std::uint64_t first = how.incarnation;
-    test_node& before = here.start(how);
+    options.incarnation = peer->self().incarnation + 60'000'000;
+    options.peers = {peer.address()};
+    const std::uint64_t first = options.incarnation;
+    test_node& before = here.start(options);
     here.expect("linked", [&] { return before.links() == 1; });
     co_await here.expected();
     co_await here.stop(before);
-    how.incarnation = 0;
-    test_node& after = here.start(how);
+    options.incarnation = 0;
+    test_node& after = here.start(options);
     after.count();
     here.expect("the node begins another incarnation", [&] { return after->self().incarnation > first; });
     co_await here.expected();
     // Node 2 made the write under its previous incarnation. Only node 1 has it, since node 3 was stopped.
-    const acknowledgements one = co_await after->until_acknowledged(after->mark(), level::others(1), 30s);
+    const acknowledgements one = co_await after->until_acknowledged(after->mark(), consistency_level::others(1), 30s);
     BOOST_TEST(one.is_met);
     const acknowledgements holders =
-        co_await after->until_acknowledged(after->mark(), level::others(2), 50ms);
+        co_await after->until_acknowledged(after->mark(), consistency_level::others(2), 50ms);
     BOOST_TEST(holders.others == 1U);
     BOOST_TEST(peer.counted() == 1);
 }
 
 net::task<> write_too_much(node_lab& here, node_log& log) {
     test_node& one = here.start(options_of_tolerant_node(1));
-    node_options how = options_of_node(2);
-    how.peers = {one.address()};
-    how.delta.frames.object_bytes_max = 4096;
-    test_node& small = here.start(how);
+    node_options options = options_of_node(2);
+    options.peers = {one.address()};
+    options.delta.frames.object_bytes_max = 4096;
+    test_node& small = here.start(options);
     one.count();
     here.expect("linked", [&] { return small.counted() == 1; });
     co_await here.expected();
@@ -61,12 +61,12 @@ net::task<> write_too_much(node_lab& here, node_log& log) {
     one.add(large);
     here.expect("the change is held back", [&] { return log.has("is not sent"); });
     co_await here.expected();
-    const acknowledgements none = co_await one->until_acknowledged(one->mark(), level::others(1), 50ms);
+    const acknowledgements none = co_await one->until_acknowledged(one->mark(), consistency_level::others(1), 50ms);
     BOOST_TEST(none.others == 0U);
     BOOST_CHECK_EXCEPTION(static_cast<void>(one->token()), std::system_error,
                           [](const auto& e) { return e.code() == errc::limit_exceeded; });
     one->open<names>("guests").edit([&](auto set) { set.remove(large); });
-    const acknowledgements holders = co_await one->until_acknowledged(one->mark(), level::others(1), 30s);
+    const acknowledgements holders = co_await one->until_acknowledged(one->mark(), consistency_level::others(1), 30s);
     BOOST_TEST(holders.others == 1U);
     one.add(large);
     co_await here.stop(one);
@@ -82,10 +82,10 @@ net::task<> wait_until_loaded(node* self, std::error_code* seen) {
 }
 
 net::task<> stop_while_loading(node_lab& here, node_log& /*log*/) {
-    node_options how = options_of_node(1);
-    how.peers = {"127.0.0.1:1"};
-    how.life.loading.links_max = 1h;
-    test_node& alone = here.start(how);
+    node_options options = options_of_node(1);
+    options.peers = {"127.0.0.1:1"};
+    options.life.loading.links_max = 1h;
+    test_node& alone = here.start(options);
     std::error_code seen;
     net::scope waiting(here.loop());
     waiting.spawn(wait_until_loaded(&*alone, &seen));
@@ -102,7 +102,7 @@ net::task<> stop_while_loading(node_lab& here, node_log& /*log*/) {
 net::task<> add_sets(node* to, int count, std::vector<std::size_t>* pending) {
     co_await net::yield();
     pending->push_back(to->objects().pending());
-    to->change_together([&] {
+    to->batch([&] {
         for (int each = 0; each < count; ++each) {
             const std::string key = "set " + std::to_string(to->objects().size());
             to->open<names>(key).edit([](auto set) { set.add("ann"); });
@@ -112,9 +112,9 @@ net::task<> add_sets(node* to, int count, std::vector<std::size_t>* pending) {
 }
 
 net::task<> fill_a_batch(node_lab& here, node_log& /*log*/) {
-    node_options how = options_of_node(1);
-    how.delta.batch_objects_max = 3;
-    test_node& alone = here.start(how);
+    node_options options = options_of_node(1);
+    options.delta.batch_objects_max = 3;
+    test_node& alone = here.start(options);
     co_await net::sleep_for(1ms);
     // All writers are ready at the same time, so no tick comes between them.
     std::vector<std::size_t> pending;

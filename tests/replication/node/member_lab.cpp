@@ -38,13 +38,13 @@ net::task<> run_host(net::loop& here, host* own) {
     if (has_directory && own->forgets_list) {
         co_await net::remove_file(own->directory + "/members");
     }
-    raft::service_options raft_how{.directory = own->directory, .voters_max = 3};
-    raft_how.log.journal.segment_bytes = 16UL * 1024;
-    raft::raft_service voting(here, own->id, raft_how);
-    const member_options how{.address = own->address(),
+    raft::service_options raft_settings{.directory = own->directory, .voters_max = 3};
+    raft_settings.log.journal.segment_bytes = 16UL * 1024;
+    raft::raft_service voting(here, own->id, raft_settings);
+    const member_options settings{.address = own->address(),
                              .directory = has_disk ? own->directory : "",
                              .before_leaving = own->before_leaving};
-    member_service members(here, how, has_disk ? &voting : nullptr);
+    member_service members(here, settings, has_disk ? &voting : nullptr);
     type_registry types;
     types.add<names>("names");
     if (own->can_count) {

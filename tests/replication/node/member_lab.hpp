@@ -31,7 +31,7 @@ struct placed_counters {
     explicit placed_counters(std::uint32_t factor) : space(service.add_space({"placed", 16, factor})) {}
 
     placement::placement_service service;
-    placement::key_space& space;
+    placement::keyspace& space;
     placement::operation<crdt::folding_counter, std::uint32_t> increment =
         service.define<crdt::folding_counter, std::uint32_t>(
             "increment", [](auto counter, std::uint32_t amount) { counter.increment(amount); });

@@ -233,10 +233,10 @@ BOOST_AUTO_TEST_CASE(a_node_whose_founding_was_overtaken_becomes_a_voter) {
     const host& second = here.add(disk);
     BOOST_TEST(here.finish(first, first.members->found()).is_committed());
     // A founding creates the Raft group first, and then commits the list.
-    std::optional<list_outcome> overtaken;
-    second.machine->here().spawn(found_until_group_exists(second.members, &overtaken));
+    std::optional<list_outcome> fenced;
+    second.machine->here().spawn(found_until_group_exists(second.members, &fenced));
     here.all.run_for(1s);
-    BOOST_REQUIRE(!overtaken && second.members->status().voters == ids{2});
+    BOOST_REQUIRE(!fenced && second.members->status().voters == ids{2});
 
     second.self->dial(first.address());
     here.all.run_for(5s);
@@ -406,18 +406,18 @@ BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_
     absent.write("unsent");
     asked.self->open<names>("deleted").remove();
     here.all.run_for(1min);
-    BOOST_TEST(asked.self->status().forgetting.blocked_by == 3U);
-    BOOST_TEST(asked.self->status().forgetting.pinned_bytes > 0U);
+    BOOST_TEST(asked.self->status().gc.blocked_by == 3U);
+    BOOST_TEST(asked.self->status().gc.pinned_bytes > 0U);
 
     BOOST_TEST(here.finish(asked, asked.members->remove(3)).is_committed());
     here.all.run_for(3s);
-    BOOST_TEST(asked.self->status().forgetting.pinned_bytes == 0U);
-    BOOST_TEST(asked.self->acknowledged(asked.self->mark(), level::all).is_met);
+    BOOST_TEST(asked.self->status().gc.pinned_bytes == 0U);
+    BOOST_TEST(asked.self->acknowledged(asked.self->mark(), consistency_level::all).is_met);
     BOOST_TEST(here[1].members->status().voters == (ids{1, 2}));
 
     here.all.rejoin(*absent.machine);
     here.all.run_for(15s);
-    BOOST_TEST(absent.self->status().forgetting.reloads == 1U);
+    BOOST_TEST(absent.self->status().gc.reloads == 1U);
     for (const host& each : here.hosts) {
         BOOST_TEST(each.listed() == (ids{1, 2, 3, 4}));
         BOOST_TEST(each.holds("unsent"));
@@ -438,10 +438,10 @@ BOOST_AUTO_TEST_CASE(a_member_with_an_old_list_settles_no_time_at_which_a_newcom
     newcomer.write("only here");
     here.all.run_for(30s);
     BOOST_TEST_REQUIRE(late.listed() == (ids{1, 2, 3}));
-    BOOST_TEST(late.self->settled_until() < written);
+    BOOST_TEST(late.self->stable_time() < written);
 
     here.all.rejoin(*newcomer.machine);
-    BOOST_TEST(here.all.run_until([&] { return late.self->settled_until() >= written; }, 1min));
+    BOOST_TEST(here.all.run_until([&] { return late.self->stable_time() >= written; }, 1min));
     BOOST_TEST(late.holds("only here"));
 }
 
@@ -512,10 +512,10 @@ BOOST_AUTO_TEST_CASE(impossible_lists_and_requests_end_the_link_and_are_not_adop
     here.add(memory, &here[1]).own_protocol = &forger;
     here.restart(here[2]);
     here.all.run_for(5s);
-    codec::agreed_list altered{.founding = 7, .group = 7, .number = 1, .rows = {{.node = 2, .revision = 1}}};
+    codec::raft_member_list altered{.cluster_id = 7, .group = 7, .number = 1, .rows = {{.node = 2, .revision = 1}}};
     altered.checksum = codec::checksum_of(altered);
     ++altered.rows.front().node;
-    codec::agreed_list last = altered;
+    codec::raft_member_list last = altered;
     last.number = std::uint64_t{1} << 62;
     last.checksum = codec::checksum_of(last);
     for (const codec::frame& each :
@@ -531,7 +531,7 @@ BOOST_AUTO_TEST_CASE(impossible_lists_and_requests_end_the_link_and_are_not_adop
 }
 
 BOOST_AUTO_TEST_CASE(a_delayed_request_undoes_no_later_change) {
-    codec::agreed_list list;
+    codec::raft_member_list list;
     const codec::list_row joining = joining_row(list, {.node = 7, .address = "tea:1"});
     put_row(list, joining);
     const codec::list_row removing = removing_row(joining, departure::for_now);
@@ -544,7 +544,7 @@ BOOST_AUTO_TEST_CASE(a_delayed_request_undoes_no_later_change) {
 }
 
 BOOST_AUTO_TEST_CASE(the_largest_list_fits_into_a_command_and_takes_no_further_node) {
-    codec::agreed_list list;
+    codec::raft_member_list list;
     for (std::uint64_t node = 1; node <= list_members_max; ++node) {
         put_row(
             list,

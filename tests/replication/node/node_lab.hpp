@@ -37,35 +37,35 @@ inline type_registry node_types() {
 /// Returns options with short pauses, so that the tests are fast. Timeouts that would change the outcome of a test are
 /// so long that a busy machine cannot cause them. A test that needs such a timeout shortens it.
 inline node_options options_of_node(std::uint64_t id) {
-    node_options how;
-    how.id = id;
-    how.cluster = "lab";
-    how.secret = "a secret of some length";
-    how.listen = {net::endpoint::loopback_v4(0)};
-    how.session.first_pause = std::chrono::milliseconds(2);
-    how.session.longest_pause = std::chrono::milliseconds(20);
-    how.session.ping_interval = std::chrono::milliseconds(20);
-    how.session.silence_max = std::chrono::minutes(1);
-    how.session.close_timeout = std::chrono::seconds(10);
-    how.life.loading.links_max = std::chrono::minutes(1);
-    how.life.loading.links_max_beside_open = std::chrono::milliseconds(50);
-    how.life.handover_max = std::chrono::milliseconds(20);
-    return how;
+    node_options options;
+    options.id = id;
+    options.cluster = "lab";
+    options.secret = "a secret of some length";
+    options.listen = {net::endpoint::loopback_v4(0)};
+    options.session.first_pause = std::chrono::milliseconds(2);
+    options.session.longest_pause = std::chrono::milliseconds(20);
+    options.session.ping_interval = std::chrono::milliseconds(20);
+    options.session.silence_max = std::chrono::minutes(1);
+    options.session.close_timeout = std::chrono::seconds(10);
+    options.life.loading.links_max = std::chrono::minutes(1);
+    options.life.loading.links_max_beside_open = std::chrono::milliseconds(50);
+    options.life.handover_max = std::chrono::milliseconds(20);
+    return options;
 }
 
 /// Like options_of_node(), for a node that admits newcomers with fewer types or lower limits.
 inline node_options options_of_tolerant_node(std::uint64_t id) {
-    node_options how = options_of_node(id);
-    how.admits_restrictive_nodes = true;
-    return how;
+    node_options options = options_of_node(id);
+    options.admits_restrictive_nodes = true;
+    return options;
 }
 
 /// A node that runs in a scope of its own, until stop().
 class test_node {
 public:
-    test_node(net::loop& owner, const node_options& how, type_registry types,
+    test_node(net::loop& owner, const node_options& options, type_registry types,
               const std::vector<protocol*>& protocols)
-        : self_(owner, std::move(types), how), running_(owner) {
+        : self_(owner, std::move(types), options), running_(owner) {
         for (protocol* const each : protocols) {
             self_.add(*each);
         }
@@ -108,17 +108,17 @@ public:
 
     [[nodiscard]] net::loop& loop() noexcept { return loop_; }
 
-    test_node& start(const node_options& how, type_registry types = node_types(),
+    test_node& start(const node_options& options, type_registry types = node_types(),
                      const std::vector<protocol*>& protocols = {}) {
-        return *nodes_.emplace_back(std::make_unique<test_node>(loop_, how, std::move(types), protocols));
+        return *nodes_.emplace_back(std::make_unique<test_node>(loop_, options, std::move(types), protocols));
     }
 
     test_node& start(std::uint64_t id, const std::vector<test_node*>& peers = {}) {
-        node_options how = options_of_node(id);
+        node_options options = options_of_node(id);
         for (test_node* const each : peers) {
-            how.peers.push_back(each->address());
+            options.peers.push_back(each->address());
         }
-        return start(how);
+        return start(options);
     }
 
     [[nodiscard]] net::task<> stop(test_node& which) {

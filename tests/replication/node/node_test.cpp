@@ -42,9 +42,9 @@ net::task<> alone(node_lab& here, node_log&) {
 
 net::task<> both_dial(node_lab& here, node_log& log) {
     test_node& high = here.start(2);
-    node_options how = options_of_node(1);
-    how.peers = {high.address()};
-    test_node& low = here.start(how);
+    node_options options = options_of_node(1);
+    options.peers = {high.address()};
+    test_node& low = here.start(options);
     node_options third = options_of_node(3);
     third.peers = {low.address(), high.address()};
     test_node& other = here.start(third);
@@ -71,9 +71,9 @@ net::task<> dial_each_other(node_lab& here, net::nanoseconds between) {
     // Each node needs the other's port before it starts. So start two temporary nodes, and reuse their ports. They
     // listen at an address that no other test uses, so that the ports stay free in between.
     const auto start_temporary = [&](std::uint64_t id) -> test_node& {
-        node_options how = options_of_node(id);
-        how.listen = {net::endpoint::parse("127.0.0.7:0")};
-        return here.start(how);
+        node_options options = options_of_node(id);
+        options.listen = {net::endpoint::parse("127.0.0.7:0")};
+        return here.start(options);
     };
     test_node& first = start_temporary(7);
     test_node& second = start_temporary(8);
@@ -146,7 +146,7 @@ net::task<> line_of_four(node_lab& here, node_log&) {
     co_await here.expected();
     // Node 1 is linked only to node 2, which relays the reports of nodes 3 and 4.
     const write_mark mark = a->mark();
-    const acknowledgements holders = co_await a->until_acknowledged(mark, level::others(3), 30s);
+    const acknowledgements holders = co_await a->until_acknowledged(mark, consistency_level::others(3), 30s);
     BOOST_TEST(holders.others == 3U);
 }
 
@@ -154,10 +154,10 @@ net::task<> who_holds(node_lab& here, node_log&) {
     test_node& a = here.start(1);
     a.count();
     const write_mark alone = a->mark();
-    const acknowledgements none = co_await a->until_acknowledged(alone, level::others(1), 20ms);
+    const acknowledgements none = co_await a->until_acknowledged(alone, consistency_level::others(1), 20ms);
     BOOST_TEST(none.others == 0U);
     test_node& b = here.start(2, {&a});
-    const acknowledgements one = co_await a->until_acknowledged(alone, level::others(1), 30s);
+    const acknowledgements one = co_await a->until_acknowledged(alone, consistency_level::others(1), 30s);
     BOOST_TEST(one.others == 1U);
     BOOST_TEST(b.counted() == 1);
 }
@@ -197,7 +197,7 @@ net::task<> told(node_lab& here, node_log& log) {
         throw std::runtime_error("a callback that throws");
     });
     int from_others = 0;
-    const auto others = b->on_change_elsewhere([&](const change&) { ++from_others; });
+    const auto others = b->on_remote_change([&](const change&) { ++from_others; });
     // Three changes in one iteration of the event loop cause one notification.
     a.count();
     a.count();
@@ -224,42 +224,42 @@ net::task<> told(node_lab& here, node_log& log) {
 
 net::task<> one_id_twice(node_lab& here, node_log& log) {
     test_node& a = here.start(1);
-    node_options how = options_of_node(2);
-    how.peers = {a.address()};
-    test_node& early = here.start(how);
+    node_options options = options_of_node(2);
+    options.peers = {a.address()};
+    test_node& early = here.start(options);
     early.count(1);
     here.expect("linked", [&] { return a.counted() == 1; });
     co_await here.expected();
-    test_node& late = here.start(how);
-    here.expect("the earlier process knows that it was overtaken", [&] { return early->is_overtaken(); });
+    test_node& late = here.start(options);
+    here.expect("the earlier process knows that it was overtaken", [&] { return early->is_fenced(); });
     co_await here.expected();
     BOOST_CHECK_EXCEPTION(early.count(1), std::system_error,
-                          [](const auto& e) { return e.code() == errc::overtaken; });
+                          [](const auto& e) { return e.code() == errc::fenced; });
     BOOST_TEST(log.has("another process runs as node 2"));
     late.count(1);
     here.expect("increments of the later process count", [&] { return a.counted() == 2; });
     co_await here.expected();
-    BOOST_TEST(!late->is_overtaken());
+    BOOST_TEST(!late->is_fenced());
 }
 
 net::task<> clock_set_back(node_lab& here, node_log& log) {
     test_node& a = here.start(1);
-    node_options how = options_of_node(2);
-    how.peers = {a.address()};
-    test_node& before = here.start(how);
+    node_options options = options_of_node(2);
+    options.peers = {a.address()};
+    test_node& before = here.start(options);
     const std::uint64_t first_life = before->self().incarnation;
     before.count(1);
     here.expect("linked", [&] { return a.counted() == 1; });
     co_await here.expected();
     co_await here.stop(before);
-    how.incarnation = first_life - 1'000'000;
-    test_node& after = here.start(how);
+    options.incarnation = first_life - 1'000'000;
+    test_node& after = here.start(options);
     after.count(10);
     here.expect("both nodes have both increments",
                 [&] { return a.counted() == 11 && after.counted() == 11; });
     co_await here.expected();
     BOOST_TEST((after->self().incarnation > first_life));
-    BOOST_TEST(!after->is_overtaken());
+    BOOST_TEST(!after->is_fenced());
     BOOST_TEST(log.has("the clock may have been set back"));
     after.count(100);
     here.expect("increments of the new incarnation count too", [&] { return a.counted() == 111; });
@@ -271,21 +271,21 @@ net::task<> clock_set_back(node_lab& here, node_log& log) {
 net::task<> clock_set_back_twice(node_lab& here, node_log&) {
     test_node& a = here.start(1);
     test_node& c = here.start(3);
-    node_options how = options_of_node(2);
-    how.peers = {a.address(), c.address()};
+    node_options options = options_of_node(2);
+    options.peers = {a.address(), c.address()};
     // An incarnation is usually the start time. This one is a minute too high, as if the clock had been fast.
     const std::uint64_t first_life = a->self().incarnation + 60'000'000;
-    how.incarnation = first_life;
-    test_node& before = here.start(how);
+    options.incarnation = first_life;
+    test_node& before = here.start(options);
     here.expect("linked", [&] { return before.links() == 2; });
     co_await here.expected();
     co_await here.stop(before);
-    how.incarnation = 0;
+    options.incarnation = 0;
 
     std::vector<std::uint64_t> lives;
     for (test_node* const each : {&a, &c}) {
-        how.peers = {each->address()};
-        test_node& after = here.start(how);
+        options.peers = {each->address()};
+        test_node& after = here.start(options);
         here.expect("linked anew", [&] { return after.links() == 1; });
         co_await here.expected();
         lives.push_back(after->self().incarnation);
@@ -299,10 +299,10 @@ net::task<> clock_set_back_twice(node_lab& here, node_log&) {
 net::task<> one_too_many(node_lab& here, node_log& log) {
     test_node& b = here.start(2);
     test_node& c = here.start(3);
-    node_options how = options_of_node(1);
-    how.delta.reports.nodes_max = 1;
-    how.peers = {b.address(), c.address()};
-    test_node& a = here.start(how);
+    node_options options = options_of_node(1);
+    options.delta.acks.nodes_max = 1;
+    options.peers = {b.address(), c.address()};
+    test_node& a = here.start(options);
     here.expect("one peer is refused", [&] { return log.has("nodes_max"); });
     co_await here.expected();
     b.count(1);
@@ -388,20 +388,20 @@ BOOST_AUTO_TEST_CASE(one_node_too_many_is_refused) {
 BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option) {
     net::loop loop;
     const auto refused = [&](auto change, std::string_view name) {
-        node_options how = options_of_node(1);
-        change(how);
-        BOOST_CHECK_EXCEPTION(node(loop, node_types(), how), std::system_error, [&](const auto& e) {
+        node_options options = options_of_node(1);
+        change(options);
+        BOOST_CHECK_EXCEPTION(node(loop, node_types(), options), std::system_error, [&](const auto& e) {
             return std::string_view(e.what()).find(name) != std::string_view::npos;
         });
     };
-    refused([](node_options& how) { how.id = 0; }, "id");
-    refused([](node_options& how) { how.cluster.clear(); }, "cluster");
-    refused([](node_options& how) { how.secret = "short"; }, "secret");
-    refused([](node_options& how) { how.peers = {"no-port"}; }, "HOST:PORT");
-    refused([](node_options& how) { how.peers = {"::1:80"}; }, "brackets");
-    refused([](node_options& how) { how.peers = {"host:66000"}; }, "port");
-    refused([](node_options& how) { how.session.silence_max = how.session.ping_interval; }, "silence_max");
-    refused([](node_options& how) { how.delta.window_bytes = 0; }, "window_bytes");
+    refused([](node_options& options) { options.id = 0; }, "id");
+    refused([](node_options& options) { options.cluster.clear(); }, "cluster");
+    refused([](node_options& options) { options.secret = "short"; }, "secret");
+    refused([](node_options& options) { options.peers = {"no-port"}; }, "HOST:PORT");
+    refused([](node_options& options) { options.peers = {"::1:80"}; }, "brackets");
+    refused([](node_options& options) { options.peers = {"host:66000"}; }, "port");
+    refused([](node_options& options) { options.session.silence_max = options.session.ping_interval; }, "silence_max");
+    refused([](node_options& options) { options.delta.window_bytes = 0; }, "window_bytes");
 }
 
 BOOST_AUTO_TEST_CASE(the_trace_log_shows_the_numbers_of_ordinary_and_of_short_batches) {

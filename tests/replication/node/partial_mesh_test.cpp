@@ -88,7 +88,7 @@ public:
 private:
     static net::task<> keep_text(net::task<acknowledgements> work, std::optional<std::string>* text) {
         const acknowledgements found = co_await std::move(work);
-        *text = to_text(found);
+        *text = to_string(found);
     }
 
     std::vector<sim_peer*> nodes_;
@@ -162,20 +162,20 @@ BOOST_AUTO_TEST_CASE(the_root_of_a_tree_loads_from_both_halves_and_joins_them_ag
     BOOST_TEST(lab.hits(1) == 2U);
     lab.all.run_for(1s);
     BOOST_TEST(lab.hits(4) == 2U);
-    BOOST_TEST(lab[4]->lag().has_converged(), to_text(lab[4]->lag()));
+    BOOST_TEST(lab[4]->lag().has_converged(), to_string(lab[4]->lag()));
 }
 
 BOOST_AUTO_TEST_CASE(levels_count_the_far_leaves_of_a_tree) {
     partial_mesh lab(tree_of_seven);
-    const auto write = [&](const level& wanted) {
+    const auto write = [&](const consistency_level& wanted) {
         lab.count(4);
         return lab.outcome(4, lab[4]->until_acknowledged(lab[4]->mark(), wanted, 200ms));
     };
-    BOOST_TEST(write(level::all).starts_with("level met"));
-    BOOST_TEST(lab.outcome(7, lab[7]->read_barrier(level::all, 200ms)).starts_with("level met"));
+    BOOST_TEST(write(consistency_level::all).starts_with("level met"));
+    BOOST_TEST(lab.outcome(7, lab[7]->read_barrier(consistency_level::all, 200ms)).starts_with("level met"));
     lab.all.cut(lab.machine(3), lab.machine(7));
-    BOOST_TEST(write(level::all) == "level not met: acknowledged by 1, 2, 3, 4, 5, 6; missing 7");
-    BOOST_TEST(write(level::majority).starts_with("level met"));
+    BOOST_TEST(write(consistency_level::all) == "level not met: acknowledged by 1, 2, 3, 4, 5, 6; missing 7");
+    BOOST_TEST(write(consistency_level::majority).starts_with("level met"));
 }
 
 BOOST_AUTO_TEST_CASE(a_removal_is_forgotten_only_once_the_far_end_of_a_chain_has_it) {
@@ -187,7 +187,7 @@ BOOST_AUTO_TEST_CASE(a_removal_is_forgotten_only_once_the_far_end_of_a_chain_has
     names.remove();
     lab.all.run_for(15s);
     BOOST_TEST(lab[1]->objects().size() == 1U);
-    BOOST_TEST(lab[1]->status().forgetting.blocked_by == 5U);
+    BOOST_TEST(lab[1]->status().gc.blocked_by == 5U);
     lab.all.heal(lab.machine(4), lab.machine(5));
     BOOST_TEST(
         lab.all.run_until([&] { return lab[1]->objects().size() + lab[5]->objects().size() == 0; }, 30s));
@@ -198,7 +198,7 @@ BOOST_AUTO_TEST_CASE(a_removal_is_forgotten_only_once_the_far_end_of_a_chain_has
 BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_oldest) {
     partial_mesh lab(chain_of_five);
     lab.all.clog(lab.machine(4), lab.machine(5));
-    lab[1]->change_together([&] {
+    lab[1]->batch([&] {
         lab.count(1, "a");
         lab.count(1, "b");
     });
@@ -208,7 +208,7 @@ BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_
         lab.count(3, key);
     }
     lab.all.run_for(2450ms);
-    BOOST_TEST(to_text(lab[1]->lag()) == "3 of 4 other members have everything that node 1 has\n"
+    BOOST_TEST(to_string(lab[1]->lag()) == "3 of 4 other members have everything that node 1 has\n"
                                          "node 2 is up to date\n"
                                          "node 3 is up to date (no direct link)\n"
                                          "node 4 is up to date (no direct link)\n"
@@ -221,9 +221,9 @@ BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_
 }
 
 BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_never_seen) {
-    partial_mesh lab(pair_of_nodes, [](node_options& how) {
-        how.members = {1, 2, 3};
-        how.delta.buffer_batches_max = 4;
+    partial_mesh lab(pair_of_nodes, [](node_options& options) {
+        options.members = {1, 2, 3};
+        options.delta.buffer_batches_max = 4;
     });
     for (int batch = 0; batch < 20; ++batch) {
         lab.count(2, "a");
@@ -234,7 +234,7 @@ BOOST_AUTO_TEST_CASE(the_lag_includes_evicted_batches_and_members_that_were_neve
     const member_lag absent = lab[1]->lag().members.at(1);
     BOOST_TEST(absent.changes == 40U);
     BOOST_TEST((absent.age > 1s));
-    BOOST_TEST(to_text(absent).ends_with("behind (unreachable)"));
+    BOOST_TEST(to_string(absent).ends_with("behind (unreachable)"));
 }
 
 BOOST_AUTO_TEST_CASE(a_dead_member_of_a_full_mesh_is_unreachable_at_once) {
@@ -243,20 +243,20 @@ BOOST_AUTO_TEST_CASE(a_dead_member_of_a_full_mesh_is_unreachable_at_once) {
     // Node 2 hears of node 3 for longer than node 1 does, and relays this.
     lab[1]->cut(3);
     lab.deliver(3, 1);
-    BOOST_TEST(to_text(lab[1]->lag().members.at(1)) == "node 3 is up to date (no direct link)");
+    BOOST_TEST(to_string(lab[1]->lag().members.at(1)) == "node 3 is up to date (no direct link)");
     lab.all.kill(lab.machine(3));
     lab.all.run_for(1s);
-    BOOST_TEST(to_text(lab[1]->lag().members.at(1)) == "node 3 may be behind (unreachable)");
+    BOOST_TEST(to_string(lab[1]->lag().members.at(1)) == "node 3 may be behind (unreachable)");
     BOOST_TEST(!lab[1]->lag().has_converged());
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_is_loading_has_not_converged) {
     net::loop owner;
-    node_options how;
-    how.id = 1;
-    how.cluster = "lab";
-    how.secret = "a secret of some length";
-    BOOST_TEST(!node(owner, {}, how).lag().has_converged());
+    node_options options;
+    options.id = 1;
+    options.cluster = "lab";
+    options.secret = "a secret of some length";
+    BOOST_TEST(!node(owner, {}, options).lag().has_converged());
 }
 
 // cloudnative-pg issue 2003 and tarantool issue 2976: an idle cluster showed a lag.
@@ -266,8 +266,8 @@ BOOST_AUTO_TEST_CASE(idle_nodes_have_no_lag_and_stay_reachable_while_another_mem
     lab.all.kill(lab.machine(5));
     lab.all.jump_clock(lab.machine(4), 1h);
     lab.all.run_for(90s);
-    BOOST_TEST(to_text(lab[1]->lag().members.at(2)) == "node 4 is up to date (no direct link)");
-    BOOST_TEST(to_text(lab[1]->lag().members.at(3)) == "node 5 may be behind (unreachable)");
+    BOOST_TEST(to_string(lab[1]->lag().members.at(2)) == "node 4 is up to date (no direct link)");
+    BOOST_TEST(to_string(lab[1]->lag().members.at(3)) == "node 5 may be behind (unreachable)");
     BOOST_TEST(!lab[1]->lag().has_converged());
 }
 
@@ -281,7 +281,7 @@ BOOST_AUTO_TEST_CASE(a_distant_node_has_no_lag_after_a_long_absence) {
     lab.all.run_for(1s);
     lab.all.heal(lab.machine(4), lab.machine(5));
     lab.all.run_for(30s);
-    BOOST_TEST(lab[1]->lag().has_converged(), to_text(lab[1]->lag()));
+    BOOST_TEST(lab[1]->lag().has_converged(), to_string(lab[1]->lag()));
 }
 
 // --- The log of updates.
@@ -317,7 +317,7 @@ BOOST_AUTO_TEST_CASE(an_update_has_its_operation_its_time_and_the_batch_that_cov
 }
 
 BOOST_AUTO_TEST_CASE(the_log_keeps_the_last_thousand_updates_unless_it_is_turned_off) {
-    partial_mesh lab(pair_of_nodes, [](node_options& how) { how.updates_kept *= how.id == 1 ? 1 : 0; });
+    partial_mesh lab(pair_of_nodes, [](node_options& options) { options.updates_kept *= options.id == 1 ? 1 : 0; });
     for (int write = 1; write <= 2500; ++write) {
         lab.count(1, std::to_string(write));
     }

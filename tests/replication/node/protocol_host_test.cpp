@@ -65,7 +65,7 @@ private:
 session_peer peer_with(std::uint64_t id, std::uint32_t frame_bytes_max) {
     session_peer made;
     made.replica = {id, 1};
-    made.abilities.frame_bytes_max = frame_bytes_max;
+    made.capabilities.frame_bytes_max = frame_bytes_max;
     return made;
 }
 
@@ -140,7 +140,7 @@ BOOST_AUTO_TEST_CASE(batches_within_their_window_need_no_margin) {
     sim_lab here;
     sim_peer& one = here.add(sim_lab::options(1));
     const sim_peer& two = here.add(sim_lab::options(2, {"10.0.0.1:7000"}));
-    one.how.session.bulk_bytes_max = 1;
+    one.options.session.bulk_bytes_max = 1;
     here.all.run_for(1s);
     const std::string large(500'000, 'x');
     one->open<words>("words").edit([&](auto set) { set.add(large); });

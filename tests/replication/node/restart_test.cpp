@@ -61,7 +61,7 @@ BOOST_AUTO_TEST_CASE(a_node_keeps_its_link_after_a_pause_longer_than_its_silence
 BOOST_AUTO_TEST_CASE(a_whole_version_vector_fits_into_the_queue_for_control_frames) {
     // A new peer gets the whole version vector at once. If the queue cannot hold it, the session ends.
     BOOST_TEST(session_options().control_bytes_max >=
-               delta_options().reports.origins_max * sizeof(codec::vector_entry));
+               delta_options().acks.origins_max * sizeof(codec::vector_entry));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_stops_while_loading_delivers_its_changes_even_with_a_wrong_clock) {
@@ -130,7 +130,7 @@ BOOST_AUTO_TEST_CASE(a_node_started_offline_with_a_wrong_clock_is_linked_and_ado
         here.all.jump_clock(two.machine(), -wrong);
         here.all.run_for(10s);
         BOOST_TEST(two.is_linked(1));
-        BOOST_TEST(!two->is_overtaken());
+        BOOST_TEST(!two->is_fenced());
         const auto apart = static_cast<std::int64_t>(two->cluster_time() - one->cluster_time());
         BOOST_TEST(std::abs(apart) < 1'000'000);
         count(two);

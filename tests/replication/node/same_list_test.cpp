@@ -23,13 +23,13 @@ using namespace std::chrono_literals;
 net::task<> run_node(net::sim::node& self, const node*& running) {
     type_registry types;
     types.add<crdt::grow_counter>("counter");
-    node_options how;
-    how.id = self.number();
-    how.cluster = "same list";
-    how.secret = "a secret of some length";
-    how.listen = {net::endpoint::any_v4(7000)};
-    how.peers = {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"};
-    node peer(self.here(), types, how);
+    node_options options;
+    options.id = self.number();
+    options.cluster = "same list";
+    options.secret = "a secret of some length";
+    options.listen = {net::endpoint::any_v4(7000)};
+    options.peers = {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"};
+    node peer(self.here(), types, options);
     running = &peer;
     co_await peer.run();
 }
@@ -38,15 +38,15 @@ net::task<> run_node(net::sim::node& self, const node*& running) {
 
 BOOST_AUTO_TEST_CASE(nodes_with_the_same_list_of_peers_are_linked_and_ignore_their_own_addresses) {
     std::vector<std::string> complaints;
-    net::loop_options how;
-    how.log.level = net::log_level::warning;
-    how.log.sink = [&complaints](const net::log_record& said) {
+    net::loop_options options;
+    options.log.level = net::log_level::warning;
+    options.log.sink = [&complaints](const net::log_record& said) {
         complaints.emplace_back(said.message);
     };
     std::array<const node*, 3> nodes{};
     net::sim::world all(1);
     for (const node*& each : nodes) {
-        all.add_node([&each](net::sim::node& self) { return run_node(self, each); }, how);
+        all.add_node([&each](net::sim::node& self) { return run_node(self, each); }, options);
     }
     all.run_for(60s);
     for (const node* each : nodes) {

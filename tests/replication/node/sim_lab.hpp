@@ -28,10 +28,10 @@ namespace phoenix::replication::testing {
 
 class sim_peer {
 public:
-    explicit sim_peer(node_options how) : how(std::move(how)) {}
+    explicit sim_peer(node_options options) : options(std::move(options)) {}
 
     /// Options for the next start of the machine's process.
-    node_options how;
+    node_options options;
     /// An optional function that registers further types at each start.
     void (*add_types)(type_registry&) = nullptr;
     /// If false, the node has only the types of `add_types`.
@@ -97,7 +97,7 @@ private:
         if (peer.add_types != nullptr) {
             peer.add_types(types);
         }
-        node self(machine.here(), types, peer.how);
+        node self(machine.here(), types, peer.options);
         if (peer.own_protocol != nullptr) {
             self.add(*peer.own_protocol);
         }
@@ -114,18 +114,18 @@ public:
     explicit sim_lab(std::uint64_t seed = 1) : all(seed) {}
 
     [[nodiscard]] static node_options options(std::uint64_t id, std::vector<std::string> peers = {}) {
-        node_options how;
-        how.id = id;
-        how.cluster = "lab";
-        how.secret = "a secret of some length";
-        how.listen = {net::endpoint::any_v4(7000)};
-        how.peers = std::move(peers);
-        return how;
+        node_options settings;
+        settings.id = id;
+        settings.cluster = "lab";
+        settings.secret = "a secret of some length";
+        settings.listen = {net::endpoint::any_v4(7000)};
+        settings.peers = std::move(peers);
+        return settings;
     }
 
     /// Adds a machine. Addresses count up from 10.0.0.1. The machine's process starts when the test lets time pass.
-    sim_peer& add(node_options how) {
-        sim_peer& added = peers_.emplace_back(std::move(how));
+    sim_peer& add(node_options options) {
+        sim_peer& added = peers_.emplace_back(std::move(options));
         net::loop_options logged;
         logged.log.sink = [&added](const net::log_record& each) {
             added.said.emplace_back(each.message);

@@ -35,9 +35,9 @@ public:
 private:
     void run(const std::string& peer) {
         net::loop here;
-        node_options how = options_of_node(2);
-        how.peers = {peer};
-        node self(here, node_types(), how);
+        node_options options = options_of_node(2);
+        options.peers = {peer};
+        node self(here, node_types(), options);
         const auto watching =
             self.open<names>("guests").on_change([this](const names&) { arrived_.set_value(); });
         loop_.set_value(&here);
@@ -56,7 +56,7 @@ net::task<> slow_callback(node_lab& here, node_log& /*log*/) {
     a.count();
     const write_mark first = a->mark();
     here.expect("the peer acknowledges changes",
-                [&] { return !a->is_loading() && a->acknowledged(first, level::others(1)).is_met; });
+                [&] { return !a->is_loading() && a->acknowledged(first, consistency_level::others(1)).is_met; });
     co_await here.expected();
     bool was_told = false;
     const auto watching = a->open<names>("guests").on_change([&](const names&) {

@@ -36,28 +36,28 @@ struct course {
 net::task<> run_node(net::sim::node& self, course& its) {
     type_registry types;
     types.add<texts>("texts");
-    node_options how;
-    how.id = self.number();
-    how.cluster = "slow";
-    how.secret = "a secret of some length";
-    how.listen = {net::endpoint::any_v4(7000)};
-    how.delta = its.delta;
-    if (how.id == 2) {
-        how.peers = {"10.0.0.1:7000"};
+    node_options options;
+    options.id = self.number();
+    options.cluster = "slow";
+    options.secret = "a secret of some length";
+    options.listen = {net::endpoint::any_v4(7000)};
+    options.delta = its.delta;
+    if (options.id == 2) {
+        options.peers = {"10.0.0.1:7000"};
     }
-    node peer(self.here(), std::move(types), how);
-    for (std::size_t at = 0; how.id == 1 && at < objects; ++at) {
+    node peer(self.here(), std::move(types), options);
+    for (std::size_t at = 0; options.id == 1 && at < objects; ++at) {
         peer.open<texts>(std::to_string(at)).edit([](auto set) { set.add(std::string(object_bytes, 'x')); });
     }
-    const subscription watching = peer.on_change_elsewhere([&](const change&) { ++its.arrived; });
+    const subscription watching = peer.on_remote_change([&](const change&) { ++its.arrived; });
     co_await peer.run();
 }
 
 bool gets_through(const delta_options& delta) {
     course its{.delta = delta};
-    net::sim::plan how;
-    how.bytes_per_second = link_bytes_per_second;
-    net::sim::world all(1, how);
+    net::sim::plan options;
+    options.bytes_per_second = link_bytes_per_second;
+    net::sim::world all(1, options);
     for (int each = 0; each < 2; ++each) {
         all.add_node([&its](net::sim::node& self) { return run_node(self, its); });
     }

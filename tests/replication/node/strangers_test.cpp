@@ -74,10 +74,10 @@ net::task<codec::bye> say_in_time(net::endpoint where, std::vector<std::byte> wo
 
 /// Returns the options of a node that soon gives up on a silent peer.
 node_options impatient_node(std::uint64_t id) {
-    node_options how = options_of_node(id);
-    how.session.handshake_deadline = short_deadline;
-    how.session.silence_max = 200ms;
-    return how;
+    node_options options = options_of_node(id);
+    options.session.handshake_deadline = short_deadline;
+    options.session.silence_max = 200ms;
+    return options;
 }
 
 void check_reason(const codec::bye& heard, close_reason why) {
@@ -85,9 +85,9 @@ void check_reason(const codec::bye& heard, close_reason why) {
 }
 
 net::task<> wrong_words(node_lab& here, node_log& log) {
-    node_options how = options_of_node(1);
-    how.session.handshake_deadline = short_deadline;
-    test_node& a = here.start(how);
+    node_options options = options_of_node(1);
+    options.session.handshake_deadline = short_deadline;
+    test_node& a = here.start(options);
     test_node& b = here.start(2, {&a});
     here.expect("linked", [&] { return a.links() == 1 && b.links() == 1; });
     co_await here.expected();
@@ -163,10 +163,10 @@ net::task<> wrong_words(node_lab& here, node_log& log) {
 }
 
 net::task<> slow_strangers(node_lab& here, node_log&) {
-    node_options how = options_of_node(1);
-    how.session.strangers_max = 8;
-    how.session.handshake_deadline = 1min;
-    test_node& a = here.start(how);
+    node_options options = options_of_node(1);
+    options.session.unauthenticated_max = 8;
+    options.session.handshake_deadline = 1min;
+    test_node& a = here.start(options);
     std::vector<net::stream> silent;
     for (int i = 0; i < 100; ++i) {
         net::stream one = co_await net::connect(*a->local_endpoint());
@@ -194,10 +194,10 @@ net::task<> slow_strangers(node_lab& here, node_log&) {
 
 net::task<> wrong_secret(node_lab& here, node_log& log) {
     test_node& a = here.start(1);
-    node_options how = options_of_node(2);
-    how.peers = {a.address()};
-    how.secret = "another secret of length";
-    test_node& b = here.start(how);
+    node_options options = options_of_node(2);
+    options.peers = {a.address()};
+    options.secret = "another secret of length";
+    test_node& b = here.start(options);
     here.expect("refused", [&] { return log.has("does not accept the secret"); });
     co_await here.expected();
     BOOST_TEST(a.links() == 0U);
@@ -207,9 +207,9 @@ net::task<> wrong_secret(node_lab& here, node_log& log) {
 net::task<> replayed(node_lab& here, node_log&) {
     test_node& a = here.start(1);
     relay between(here.loop(), *a->local_endpoint());
-    node_options how = options_of_node(2);
-    how.peers = {between.address()};
-    test_node& b = here.start(how);
+    node_options options = options_of_node(2);
+    options.peers = {between.address()};
+    test_node& b = here.start(options);
     b.count();
     here.expect("linked", [&] { return a.counted() == 1; });
     co_await here.expected();
@@ -223,9 +223,9 @@ net::task<> replayed(node_lab& here, node_log&) {
 net::task<> half_open(node_lab& here, node_log& log) {
     test_node& a = here.start(impatient_node(1));
     relay between(here.loop(), *a->local_endpoint());
-    node_options how = impatient_node(2);
-    how.peers = {between.address()};
-    test_node& b = here.start(how);
+    node_options options = impatient_node(2);
+    options.peers = {between.address()};
+    test_node& b = here.start(options);
     here.expect("linked", [&] { return a.links() == 1 && b.links() == 1; });
     co_await here.expected();
     between.swallow(true);
@@ -249,10 +249,10 @@ net::task<> slow_reader(node_lab& here, node_log&) {
     first.delta.buffer_bytes_max = 1024UL * 1024;
     test_node& a = here.start(first);
     relay between(here.loop(), *a->local_endpoint());
-    node_options how = impatient_node(2);
-    how.peers = {between.address()};
-    how.delta = first.delta;
-    test_node& b = here.start(how);
+    node_options options = impatient_node(2);
+    options.peers = {between.address()};
+    options.delta = first.delta;
+    test_node& b = here.start(options);
     node_options third = options_of_node(3);
     third.peers = {a.address()};
     third.delta = first.delta;

@@ -27,9 +27,9 @@ type_registry only_counters() {
 }
 
 node_options dialing(std::uint64_t id, const test_node& peer) {
-    node_options how = options_of_node(id);
-    how.peers = {peer.address()};
-    return how;
+    node_options options = options_of_node(id);
+    options.peers = {peer.address()};
+    return options;
 }
 
 [[nodiscard]] bool refuses_names(test_node& at, std::string_view why) {
@@ -180,7 +180,7 @@ net::task<> join_without_the_type(node_lab& here, node_log& log) {
                 [&] { return !foreign->objects().skipped_types().empty() && refuses_names(only, "node 2"); });
     co_await here.expected();
     const acknowledgements holders =
-        co_await only->until_acknowledged(mark, level::others(1), std::chrono::milliseconds(50));
+        co_await only->until_acknowledged(mark, consistency_level::others(1), std::chrono::milliseconds(50));
     BOOST_TEST(holders.others == 0U);
     co_await here.stop(only);
     BOOST_TEST(log.has("may be lost with this node"));

@@ -53,16 +53,16 @@ net::task<> add_hits(node* self, std::uint64_t hits, std::uint64_t* counted) {
 /// Runs a node that counts hits. Returns the total that it then has.
 std::uint64_t count_hits(const std::string& directory, std::uint64_t hits) {
     net::loop here;
-    node_options how;
-    how.id = 1;
-    how.cluster = "lab";
-    how.secret = "a secret of some length";
-    how.directory = directory;
-    how.durability.journal.segment_bytes = 65'536;
-    how.durability.snapshot_after_bytes = 65'536;
+    node_options options;
+    options.id = 1;
+    options.cluster = "lab";
+    options.secret = "a secret of some length";
+    options.directory = directory;
+    options.durability.journal.segment_bytes = 65'536;
+    options.durability.snapshot_after_bytes = 65'536;
     type_registry types;
     types.add<crdt::grow_counter>("counter");
-    node self(here, std::move(types), how);
+    node self(here, std::move(types), options);
     std::uint64_t counted = 0;
     here.run(net::when_any(self.run(), add_hits(&self, hits, &counted)));
     return counted;
@@ -289,10 +289,10 @@ BOOST_AUTO_TEST_CASE(a_directory_belongs_to_one_process) {
     const net::testing::temporary_folder here;
     const std::string folder = make_folder(here, "node");
     net::loop loop;
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
-    net::file lock = loop.run(net::file::open(folder + "/lock", how));
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
+    net::file lock = loop.run(net::file::open(folder + "/lock", options));
     BOOST_TEST(lock.try_lock());
     BOOST_CHECK_EXCEPTION(count_hits(folder, 1), std::system_error,
                           [](const auto& e) { return e.code() == errc::storage_in_use; });

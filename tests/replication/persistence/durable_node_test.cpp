@@ -22,11 +22,11 @@ namespace {
 using namespace std::chrono_literals;
 
 [[nodiscard]] node_options durable(std::uint64_t id, std::vector<std::string> peers = {}) {
-    node_options how = sim_lab::options(id, std::move(peers));
-    how.directory = "/";
-    how.durability.journal.segment_bytes = 16'384;
-    how.durability.snapshot_after_bytes = 65'536;
-    return how;
+    node_options options = sim_lab::options(id, std::move(peers));
+    options.directory = "/";
+    options.durability.journal.segment_bytes = 16'384;
+    options.durability.snapshot_after_bytes = 65'536;
+    return options;
 }
 
 void count(const sim_peer& peer, std::uint64_t amount = 1) {
@@ -197,9 +197,9 @@ BOOST_AUTO_TEST_CASE(restarts_on_a_full_disk_do_not_use_up_the_reserved_segment)
 
 BOOST_AUTO_TEST_CASE(a_slow_disk_is_noticed_before_changes_are_refused) {
     sim_lab here;
-    node_options how = durable(1);
-    how.durability.journal.backlog_bytes_max = 65'536;
-    const sim_peer& one = here.add(how);
+    node_options options = durable(1);
+    options.durability.journal.backlog_bytes_max = 65'536;
+    const sim_peer& one = here.add(options);
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
     net::sim::disk_plan slow;
     slow.operation = 2s;

@@ -53,12 +53,12 @@ struct lobby_log {
 struct presence_lab : sim_lab {
     /// Adds a node that dials the given ones.
     sim_peer& start(const std::vector<int>& dialled, const presence_options& limits = {}) {
-        node_options how = options(all.nodes().size() + 1);
-        how.presence = limits;
+        node_options settings = options(all.nodes().size() + 1);
+        settings.presence = limits;
         for (const int each : dialled) {
-            how.peers.push_back("10.0.0." + std::to_string(each) + ":7000");
+            settings.peers.push_back("10.0.0." + std::to_string(each) + ":7000");
         }
-        sim_peer& added = add(how);
+        sim_peer& added = add(settings);
         all.run_for(100ms);
         return added;
     }
@@ -113,8 +113,8 @@ BOOST_FIXTURE_TEST_CASE(the_entries_of_a_killed_node_are_hidden_everywhere_withi
         users.push_back(crowd(*each, 1000));
     }
     const auto expect_four_to_show = [&](std::size_t entries) {
-        for (std::size_t place = 0; place < 4; ++place) {
-            BOOST_TEST(lobby(*peers[place]).size() == entries);
+        for (std::size_t index = 0; index < 4; ++index) {
+            BOOST_TEST(lobby(*peers[index]).size() == entries);
         }
     };
     all.run_for(1s);
@@ -364,15 +364,15 @@ BOOST_FIXTURE_TEST_CASE(a_restarted_node_stays_idle_if_no_entry_is_left, line_of
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_without_support_for_presence_is_left_alone, line_of_three) {
-    one.how.admits_restrictive_nodes = true;
+    one.options.admits_restrictive_nodes = true;
     all.lose_power(one.machine());
     all.run_for(1s);
     all.start(one.machine());
     all.run_for(5s);
-    node_options how = options(4, {"10.0.0.1:7000"});
-    how.delta.frames.frame_bytes_max = 4096;
-    how.store.key_bytes_max = how.delta.frames.key_bytes_max = 64;
-    const sim_peer& plain = add(how);
+    node_options settings = options(4, {"10.0.0.1:7000"});
+    settings.delta.frames.frame_bytes_max = 4096;
+    settings.store.key_bytes_max = settings.delta.frames.key_bytes_max = 64;
+    const sim_peer& plain = add(settings);
     const user ann = lobby(one).join("Ann");
     all.run_for(20s);
     BOOST_TEST(lobby(plain).size() == 0U);

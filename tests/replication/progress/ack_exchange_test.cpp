@@ -12,7 +12,7 @@
 
 namespace phoenix::replication::testing {
 
-BOOST_AUTO_TEST_SUITE(report_exchange_test)
+BOOST_AUTO_TEST_SUITE(ack_exchange_test)
 
 namespace {
 
@@ -31,10 +31,10 @@ struct two_nodes {
 
     /// Makes `from` send the reports that are due, and delivers them to `to`. Returns how many there were.
     std::size_t deliver(part_lab& from, peer_link& to_peer, part_lab& to, peer_link& from_peer) {
-        from.reports.serve(now, to_peer);
+        from.acks.serve(now, to_peer);
         const auto frames = from.take(frame_kind::report);
         for (const codec::frame& each : frames) {
-            to.reports.receive(now, from_peer, codec::decode<codec::report>(each.payload(), {}));
+            to.acks.receive(now, from_peer, codec::decode<codec::report>(each.payload(), {}));
         }
         return frames.size();
     }
@@ -64,19 +64,19 @@ BOOST_AUTO_TEST_CASE(a_batch_is_acknowledged_by_a_report) {
     nodes.second.joined.vector.advance({1, 1}, 5);
     BOOST_TEST(nodes.deliver_second() == 0U);
     const net::monotonic_time due = nodes.now + 20ms;
-    nodes.second.reports.schedule(due);
-    BOOST_TEST((nodes.second.reports.next_due() == due));
+    nodes.second.acks.schedule(due);
+    BOOST_TEST((nodes.second.acks.next_due() == due));
     BOOST_TEST(nodes.deliver_second() == 0U);
     nodes.now = due;
     BOOST_TEST(nodes.deliver_second() == 1U);
-    BOOST_TEST(nodes.first.reports.holders(batches_of({1, 1}, 5)) == 1U);
-    BOOST_TEST(nodes.first.reports.holders(batches_of({1, 1}, 6)) == 0U);
+    BOOST_TEST(nodes.first.acks.holders(batches_of({1, 1}, 5)) == 1U);
+    BOOST_TEST(nodes.first.acks.holders(batches_of({1, 1}, 6)) == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_peer_that_is_asked_reports_all_batches_that_it_has) {
     two_nodes nodes;
     nodes.second.joined.vector.advance({2, 1}, 3);
-    nodes.first.reports.ask_all();
+    nodes.first.acks.ask_all();
     BOOST_TEST(!nodes.at_first.has_answered());
     nodes.deliver_first();
     BOOST_TEST(!nodes.at_first.has_answered());
@@ -87,7 +87,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_is_asked_reports_all_batches_that_it_has) {
 
 BOOST_AUTO_TEST_CASE(a_node_reports_at_once_that_it_is_stopping) {
     two_nodes nodes;
-    nodes.second.reports.set_phase(codec::node_phase::stopping);
+    nodes.second.acks.set_phase(codec::node_phase::stopping);
     nodes.deliver_second();
     BOOST_TEST((nodes.at_first.phase == codec::node_phase::stopping));
 }
@@ -95,10 +95,10 @@ BOOST_AUTO_TEST_CASE(a_node_reports_at_once_that_it_is_stopping) {
 BOOST_AUTO_TEST_CASE(a_report_is_relayed_to_nodes_that_are_not_linked_to_its_sender) {
     two_nodes nodes;
     peer_link& third = nodes.first.link(3);
-    nodes.first.reports.receive(nodes.now, third, {{{.about = {3, 1}, .has = {{{9, 1}, 7}}}}});
+    nodes.first.acks.receive(nodes.now, third, {{{.about = {3, 1}, .has = {{{9, 1}, 7}}}}});
     nodes.now += 20ms;
     nodes.exchange();
-    const known_peer* const known = nodes.second.reports.peers().find(3);
+    const known_peer* const known = nodes.second.acks.peers().find(3);
     BOOST_TEST_REQUIRE(known != nullptr);
     BOOST_TEST(known->has.at({9, 1}) == 7U);
 }
@@ -106,9 +106,9 @@ BOOST_AUTO_TEST_CASE(a_report_is_relayed_to_nodes_that_are_not_linked_to_its_sen
 BOOST_AUTO_TEST_CASE(a_report_that_fails_a_check_changes_nothing) {
     two_nodes nodes;
     const codec::report wrong{{{.about = {2, 1}, .has = {{{9, 1}, 7}}}}, {}, {}, 0, 1000};
-    BOOST_CHECK_THROW(nodes.first.reports.receive(nodes.now, nodes.at_first, wrong), std::system_error);
+    BOOST_CHECK_THROW(nodes.first.acks.receive(nodes.now, nodes.at_first, wrong), std::system_error);
     BOOST_TEST(nodes.at_first.has.at({9, 1}) == 0U);
-    BOOST_TEST(nodes.first.reports.holders(batches_of({9, 1}, 1)) == 0U);
+    BOOST_TEST(nodes.first.acks.holders(batches_of({9, 1}, 1)) == 0U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

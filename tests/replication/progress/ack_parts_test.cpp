@@ -1,4 +1,4 @@
-// Tests each component of `report_exchange` in isolation.
+// Tests each component of `ack_exchange` in isolation.
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/shard/progress/neighbourhood.hpp>
@@ -19,7 +19,7 @@
 
 namespace phoenix::replication::testing {
 
-BOOST_AUTO_TEST_SUITE(report_parts_test)
+BOOST_AUTO_TEST_SUITE(ack_parts_test)
 
 namespace {
 
@@ -44,14 +44,14 @@ struct lone_link {
 
 } // namespace
 
-// --- question_log: a node finds out whether a peer's reports are up to date.
+// --- probe_log: a node finds out whether a peer's reports are up to date.
 
 BOOST_AUTO_TEST_CASE(an_answer_settles_all_earlier_questions) {
-    question_log questions;
+    probe_log questions;
     const std::uint64_t first = questions.ask();
     const std::uint64_t second = questions.ask();
-    BOOST_TEST(questions.take_question() == second);
-    BOOST_TEST(questions.take_question() == 0U);
+    BOOST_TEST(questions.take_probe() == second);
+    BOOST_TEST(questions.take_probe() == 0U);
     BOOST_TEST(!questions.is_answered(first));
     BOOST_TEST(questions.receive_answer(second));
     BOOST_TEST(!questions.receive_answer(first));
@@ -59,23 +59,23 @@ BOOST_AUTO_TEST_CASE(an_answer_settles_all_earlier_questions) {
 }
 
 BOOST_AUTO_TEST_CASE(an_answer_to_a_question_that_was_not_sent_is_refused) {
-    question_log questions;
+    probe_log questions;
     const std::uint64_t question = questions.ask();
     BOOST_CHECK_THROW(questions.check_answer(question), std::system_error);
-    BOOST_TEST(questions.take_question() == question);
+    BOOST_TEST(questions.take_probe() == question);
     questions.check_answer(question);
 }
 
 BOOST_AUTO_TEST_CASE(a_question_of_the_peer_is_answered_once) {
-    question_log questions;
-    questions.receive_question(7);
+    probe_log questions;
+    questions.receive_probe(7);
     // The next report contains no question.
-    questions.receive_question(0);
+    questions.receive_probe(0);
     BOOST_TEST(questions.take_unanswered() == 7U);
     BOOST_TEST(!questions.has_unanswered());
 }
 
-// --- tracked_vector and vector_report
+// --- tracked_vector and vector_ack
 
 BOOST_AUTO_TEST_CASE(a_reader_visits_the_entries_that_changed_since_a_revision) {
     tracked_vector joined = vector_of(3);
@@ -96,7 +96,7 @@ BOOST_AUTO_TEST_CASE(a_reader_visits_the_entries_that_changed_since_a_revision) 
 
 BOOST_AUTO_TEST_CASE(an_entry_of_the_vector_is_reported_again_only_after_it_has_changed) {
     tracked_vector joined = vector_of(3);
-    vector_report report;
+    vector_ack report;
     BOOST_TEST(!report.is_complete(joined));
     BOOST_TEST(report.take_unreported(joined).size() == 3U);
     BOOST_TEST(report.is_complete(joined));
@@ -107,7 +107,7 @@ BOOST_AUTO_TEST_CASE(an_entry_of_the_vector_is_reported_again_only_after_it_has_
 
 BOOST_AUTO_TEST_CASE(the_whole_vector_is_repeated_page_by_page) {
     tracked_vector joined = vector_of(page_entries + 10);
-    vector_report report;
+    vector_ack report;
     (void)report.take_unreported(joined);
     joined.advance({1, 1}, 2);
     std::vector<codec::vector_entry> page = report.take_unreported(joined);
@@ -122,7 +122,7 @@ BOOST_AUTO_TEST_CASE(the_whole_vector_is_repeated_page_by_page) {
     }
 }
 
-// --- report_writer
+// --- ack_writer
 
 BOOST_AUTO_TEST_CASE(a_row_larger_than_a_frame_is_sent_in_pieces) {
     codec::limits limits;
@@ -131,8 +131,8 @@ BOOST_AUTO_TEST_CASE(a_row_larger_than_a_frame_is_sent_in_pieces) {
     codec::report head;
     head.asks = 4;
     lone_link link;
-    report_writer writer(head, limits, out, link.to.id);
-    codec::peer_report row{.about = {1, 1}, .joined_us = 99};
+    ack_writer writer(head, limits, out, link.to.id);
+    codec::peer_ack row{.about = {1, 1}, .joined_us = 99};
     for (std::uint64_t node = 1; node <= 20; ++node) {
         row.has.push_back({{node, 1}, 1});
     }
@@ -158,8 +158,8 @@ BOOST_AUTO_TEST_CASE(a_row_sent_in_pieces_has_all_neighbours_in_the_last_piece) 
     limits.vector_entries_max = 10;
     protocol_output out;
     lone_link link;
-    report_writer writer({}, limits, out, link.to.id);
-    codec::peer_report row{.about = {1, 1}, .tells_neighbours = true};
+    ack_writer writer({}, limits, out, link.to.id);
+    codec::peer_ack row{.about = {1, 1}, .tells_neighbours = true};
     for (std::uint64_t node = 1; node <= 20; ++node) {
         row.has.push_back({{node, 1}, 1});
         row.neighbours.push_back(node);
@@ -207,8 +207,8 @@ struct relay_lab {
         around.set_linked(linked);
     }
 
-    std::vector<codec::peer_report> rows() {
-        std::vector<codec::peer_report> added;
+    std::vector<codec::peer_ack> rows() {
+        std::vector<codec::peer_ack> added;
         to.add_rows(now, questions, added);
         return added;
     }
@@ -216,7 +216,7 @@ struct relay_lab {
     peer_table peers{1};
     neighbourhood around{peers};
     std::vector<crdt::replica_id> linked;
-    question_log questions;
+    probe_log questions;
     relay to{{2, 1}, peers, around};
 };
 
@@ -264,7 +264,7 @@ BOOST_AUTO_TEST_CASE(the_next_page_is_sent_once_the_peer_has_acknowledged_the_pr
     BOOST_TEST(first < 500U);
     BOOST_TEST(node.to.has_more());
     BOOST_TEST(node.rows().empty());
-    BOOST_TEST(node.questions.receive_answer(node.questions.take_question()));
+    BOOST_TEST(node.questions.receive_answer(node.questions.take_probe()));
     BOOST_TEST(node.rows().size() == 500 - first);
     BOOST_TEST(!node.to.has_more());
 }
@@ -274,15 +274,15 @@ BOOST_AUTO_TEST_CASE(rows_of_all_nodes_are_relayed_even_if_most_rows_change_betw
     for (std::uint64_t each = 10; each < 1510; ++each) {
         node.add_node(each);
     }
-    int reports = 0;
-    for (std::uint64_t number = 2; !node.to.has_sent_all() && reports < 20; ++number, ++reports) {
+    int acks = 0;
+    for (std::uint64_t number = 2; !node.to.has_sent_all() && acks < 20; ++number, ++acks) {
         (void)node.rows();
-        node.questions.receive_answer(node.questions.take_question());
+        node.questions.receive_answer(node.questions.take_probe());
         for (std::uint64_t each = 10; each < 1010; ++each) {
             node.peers.raise_vector({each, 1}, {9, 1}, number);
         }
     }
-    BOOST_TEST(reports < 20);
+    BOOST_TEST(acks < 20);
     BOOST_TEST(node.to.has_more());
 }
 

@@ -287,11 +287,11 @@ BOOST_AUTO_TEST_CASE(all_nodes_learn_which_changes_have_reached_every_node) {
     const std::uint64_t written = lives.bench().objects(0).wall_time();
     lives.pass(4s);
     for (std::size_t node = 0; node < 3; ++node) {
-        BOOST_TEST(lives.bench().machine(node).reports().settled_until() < written);
+        BOOST_TEST(lives.bench().machine(node).acks().stable_time() < written);
     }
     lives.bench().hold(0, 1, false);
     const auto is_settled = [&](std::size_t node) {
-        return lives.bench().machine(node).reports().settled_until() >= written;
+        return lives.bench().machine(node).acks().stable_time() >= written;
     };
     lives.run_until([&] { return is_settled(0) && is_settled(1) && is_settled(2); });
     BOOST_TEST(lives.bench().set(2, "basket").contains("tea"));

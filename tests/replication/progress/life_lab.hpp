@@ -27,8 +27,8 @@ namespace phoenix::replication::testing {
 class life_lab {
 public:
     /// At first, each node has all other nodes as configured peers. names() changes the peers of a node.
-    explicit life_lab(std::size_t nodes, const delta_options& how = {})
-        : lab_(nodes, how), lives_(nodes), names_(nodes) {
+    explicit life_lab(std::size_t nodes, const delta_options& options = {})
+        : lab_(nodes, options), lives_(nodes), names_(nodes) {
         for (std::size_t a = 0; a < nodes; ++a) {
             for (std::size_t b = 0; b < nodes; ++b) {
                 if (a != b) {
@@ -48,7 +48,7 @@ public:
     void start(std::size_t node) {
         lab_.restart(node);
         std::erase_if(links_, [&](const auto& each) { return each.first == node || each.second == node; });
-        lives_[node].emplace(lab_.machine(node).reports(), life_cycle_options());
+        lives_[node].emplace(lab_.machine(node).acks(), life_cycle_options());
         lab_.objects(node).set_wall_clock([this] { return clock_.at(now()); });
         lives_[node]->begin(now());
     }
@@ -69,7 +69,7 @@ public:
     void unlink(std::size_t a, std::size_t b) {
         if (links_.erase({std::min(a, b), std::max(a, b)}) > 0) {
             for (const std::size_t node : {a, b}) {
-                for (const auto& [id, link] : lab_.machine(node).reports().links()) {
+                for (const auto& [id, link] : lab_.machine(node).acks().links()) {
                     if (link.peer.node == lab_.replica(node == a ? b : a).node) {
                         lives_[node]->link_down(id);
                     }

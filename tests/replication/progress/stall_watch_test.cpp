@@ -22,7 +22,7 @@ struct loading_node : part_lab {
         peer.has_reported = true;
         peer.has_more = false;
         peer.phase = codec::node_phase::open;
-        peer.questions.receive_answer(peer.questions.take_question());
+        peer.questions.receive_answer(peer.questions.take_probe());
     }
 
     /// Calls `act` ten times a second until loading ends, for at most 100 s. Returns the number of seconds, rounded.
@@ -35,7 +35,7 @@ struct loading_node : part_lab {
         return std::chrono::round<std::chrono::seconds>(now - began).count();
     }
 
-    loading start{reports, {}, now};
+    loading start{acks, {}, now};
 };
 
 } // namespace
@@ -68,7 +68,7 @@ BOOST_AUTO_TEST_CASE(wire_unfinished_peer_blocks_start) {
 BOOST_FIXTURE_TEST_CASE(a_new_link_does_not_give_a_silent_peer_more_time, loading_node) {
     link(9);
     const std::int64_t seconds = seconds_to_load([&] {
-        reports.link_down(now, link_id{9});
+        acks.link_down(now, link_id{9});
         link(9);
     });
     BOOST_TEST(seconds == 10);

@@ -51,7 +51,7 @@ struct forging_lab : service_lab {
         const message made{status(from).self, status(to).self, term(status(to).term.value + terms_ahead),
                            std::move(body)};
         codec::raft_steps steps;
-        add_step(steps, group_id, status(to).members.founding, made);
+        add_step(steps, group_id, status(to).members.cluster_id, made);
         return forge(from, to, codec::encode(steps));
     }
 
@@ -350,7 +350,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     const std::uint64_t leader = here.leader();
     const std::uint64_t follower = leader % 3 + 1;
     here.await(follower, here.group(follower).backup("/saved"));
-    service_lab restored({.nodes = 1, .is_founded = false});
+    service_lab restored({.nodes = 1, .is_bootstrapped = false});
     restored.restart(1, disk_image{{"saved", here.copy_disk(follower).at("saved")}});
     restored.await(1, restored.group(1).found("/saved"));
     BOOST_TEST(restored.state(1).all() == texts{"tea"});
@@ -427,7 +427,7 @@ BOOST_AUTO_TEST_CASE(raft_volume_rolled_back) {
         }
         here.all.run_for(6s);
         BOOST_TEST(here.status(1).alarm == "");
-        service_lab apart({.nodes = 1, .is_founded = false, .seed = 2});
+        service_lab apart({.nodes = 1, .is_bootstrapped = false, .seed = 2});
         apart.restart(1, copy);
         apart.all.run_for(6s);
         apart.group(1).recover();

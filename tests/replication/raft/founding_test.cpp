@@ -21,10 +21,10 @@ namespace {
 using node_ids = std::vector<std::uint64_t>;
 
 /// The founders begin one second after the lab is constructed.
-[[nodiscard]] lab_options expecting(std::size_t founders, lab_options options = {}) {
-    options.is_founded = false;
-    options.adjust = [founders](service_options& service) {
-        service.bootstrap_expect = founders;
+[[nodiscard]] lab_options expecting(std::size_t initial_members, lab_options options = {}) {
+    options.is_bootstrapped = false;
+    options.adjust = [initial_members](service_options& service) {
+        service.bootstrap_expect = initial_members;
         service.bootstrap_delay = 2s;
         service.voters_max = 3;
     };
@@ -32,7 +32,7 @@ using node_ids = std::vector<std::uint64_t>;
 }
 
 [[nodiscard]] bool has_group(service_lab& here, std::uint64_t id) {
-    return here.status(id).members.founding != 0;
+    return here.status(id).members.cluster_id != 0;
 }
 
 [[nodiscard]] node_ids nodes_of(const std::vector<member>& members) {
@@ -93,7 +93,7 @@ BOOST_AUTO_TEST_CASE(raft_founded_twice) {
 
 BOOST_AUTO_TEST_CASE(if_all_nodes_found_a_group_at_once_one_succeeds) {
     for (net::nanoseconds gap = 0us; gap < 600us; gap += 75us) {
-        service_lab here({.is_founded = false});
+        service_lab here({.is_bootstrapped = false});
         std::array<std::optional<std::string>, 3> said;
         for (const std::uint64_t id : {3, 1, 2}) {
             here.begin(id, try_to_found(here.group(id)), &said.at(id - 1));
@@ -110,10 +110,10 @@ BOOST_AUTO_TEST_CASE(if_all_nodes_found_a_group_at_once_one_succeeds) {
 }
 
 BOOST_AUTO_TEST_CASE(founding_needs_the_word_of_a_member_that_is_no_peer_or_has_not_opened_the_group) {
-    service_lab here({.is_founded = false});
+    service_lab here({.is_bootstrapped = false});
     here.await(3, here.group(3).found());
     here.kill(3);
-    here.at(1).node_how.peers = {"10.0.0.2:7000"};
+    here.at(1).node_settings.peers = {"10.0.0.2:7000"};
     here.restart(1);
     BOOST_TEST(mentions(here.await(1, try_to_found(here.group(1))), "no link to node 3"));
 
@@ -127,8 +127,8 @@ BOOST_AUTO_TEST_CASE(founding_needs_the_word_of_a_member_that_is_no_peer_or_has_
 // --- By the nodes 1 to N.
 
 BOOST_AUTO_TEST_CASE(the_founders_found_every_group_and_the_voters_follow_the_members) {
-    for (const std::size_t founders : {1, 2, 3, 4}) {
-        service_lab here(expecting(founders, {.nodes = 4, .groups = 2}));
+    for (const std::size_t initial_members : {1, 2, 3, 4}) {
+        service_lab here(expecting(initial_members, {.nodes = 4, .groups = 2}));
         here.all.run_for(4s);
         here.write(4, "tea");
         BOOST_TEST(nodes_of(here.group(4, 1).status().members.voters) == (node_ids{1, 2, 3}));
@@ -147,23 +147,23 @@ BOOST_AUTO_TEST_CASE(the_founders_wait_for_each_other_and_for_equal_options_but_
     here.kill(4);
     here.all.run_for(5s);
     BOOST_TEST(here.at(1).has_said("found none to node 3"));
-    here.at(3).how.bootstrap_expect = 2;
+    here.at(3).options.bootstrap_expect = 2;
     here.restart(3);
     here.all.run_for(3s);
     BOOST_TEST(mentions(here.propose(1, "tea").reason, "found 2 on node 3"));
-    here.at(3).how.bootstrap_expect = 3;
+    here.at(3).options.bootstrap_expect = 3;
     here.restart(3);
     here.all.run_for(2s);
     here.write(1, "tea");
 }
 
 BOOST_AUTO_TEST_CASE(emptied_founders_found_no_second_group) {
-    for (const auto& [founders, emptied] :
+    for (const auto& [initial_members, emptied] :
          std::vector<std::pair<std::size_t, node_ids>>{{1, {1}}, {3, {1, 2}}, {3, {1, 2, 3}}}) {
-        service_lab here(expecting(founders, {.nodes = 4}));
+        service_lab here(expecting(initial_members, {.nodes = 4}));
         here.all.run_for(4s);
         here.write(4, "tea");
-        if (founders == 1) {
+        if (initial_members == 1) {
             here.all.isolate(here.machine(1));
         }
         empty_disks(here, emptied);
@@ -274,14 +274,14 @@ BOOST_AUTO_TEST_CASE(a_group_survives_if_each_node_is_emptied_as_soon_as_the_pre
 }
 
 BOOST_AUTO_TEST_CASE(a_node_does_not_wait_long_for_a_group_that_cannot_add_it) {
-    for (const bool is_founded : {false, true}) {
-        service_lab here({.is_founded = is_founded});
+    for (const bool is_bootstrapped : {false, true}) {
+        service_lab here({.is_bootstrapped = is_bootstrapped});
         empty_disks(here, {1, 2});
         here.await(1, here.at(1).running->self.caught_up());
         const auto waited =
             here.time_of([&] { here.await(1, here.at(1).running->service.until_rejoined()); });
-        BOOST_TEST((waited < (is_founded ? 5s : 1s)));
-        BOOST_TEST(here.at(1).has_said("no leader has made this node a member") == is_founded);
+        BOOST_TEST((waited < (is_bootstrapped ? 5s : 1s)));
+        BOOST_TEST(here.at(1).has_said("no leader has made this node a member") == is_bootstrapped);
     }
 }
 

@@ -31,8 +31,8 @@ configuration members(const std::vector<std::uint64_t>& voters, const std::vecto
     return made;
 }
 
-group_lab::group_lab(configuration first, const raft_options& how, std::uint64_t seed)
-    : first_(std::move(first)), options_(how), seed_(seed) {
+group_lab::group_lab(configuration first, const raft_options& options, std::uint64_t seed)
+    : first_(std::move(first)), options_(options), seed_(seed) {
     for (const member& each : first_.all()) {
         add(each.id.node).disk.snapshot.members = first_;
     }

@@ -59,7 +59,7 @@ struct lab_member {
 
 class group_lab {
 public:
-    group_lab(configuration first, const raft_options& how, std::uint64_t seed = 1);
+    group_lab(configuration first, const raft_options& options, std::uint64_t seed = 1);
 
     /// Adds a process that has no data yet. Call start() to run it.
     lab_member& add(std::uint64_t node);

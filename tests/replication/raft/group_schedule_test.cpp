@@ -70,15 +70,15 @@ private:
     }
 
     raft_options options() {
-        raft_options how;
-        how.trailing_entries = 5;
-        how.in_flight_messages_max = 4;
+        raft_options settings;
+        settings.trailing_entries = 5;
+        settings.in_flight_messages_max = 4;
         // Half of the groups send each entry in a message of its own.
-        how.append_bytes_max = below(2) == 0 ? 1 : 200;
-        how.in_flight_bytes_max = 800;
-        how.quiet_after = 300ms;
-        how.uses_leases = below(2) == 0;
-        return how;
+        settings.append_bytes_max = below(2) == 0 ? 1 : 200;
+        settings.in_flight_bytes_max = 800;
+        settings.quiet_after = 300ms;
+        settings.uses_leases = below(2) == 0;
+        return settings;
     }
 
     lab_member& any() {

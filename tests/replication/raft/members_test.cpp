@@ -27,7 +27,7 @@ namespace {
     const std::vector<group_event> events = here.status(2).events;
     const auto last =
         std::find_if(events.rbegin(), events.rend(), [](const group_event& each) { return each.cause; });
-    return to_text(*last->cause);
+    return to_string(*last->cause);
 }
 
 } // namespace
@@ -35,7 +35,7 @@ namespace {
 // --- Founding.
 
 BOOST_AUTO_TEST_CASE(a_group_can_be_founded_while_the_service_starts_but_only_once) {
-    service_lab here({.nodes = 2, .is_founded = false});
+    service_lab here({.nodes = 2, .is_bootstrapped = false});
     BOOST_TEST(mentions(here.propose(1, "tea").reason, "not founded yet"));
     here.kill(1);
     here.all.start(here.machine(1));
@@ -49,7 +49,7 @@ BOOST_AUTO_TEST_CASE(a_group_can_be_founded_while_the_service_starts_but_only_on
 }
 
 BOOST_AUTO_TEST_CASE(groups_that_were_founded_twice_never_mix) {
-    service_lab here({.nodes = 2, .is_founded = false});
+    service_lab here({.nodes = 2, .is_bootstrapped = false});
     for (const std::uint64_t id : {1, 2}) {
         here.await(id, here.group(id).force_found());
         BOOST_TEST(here.propose(id, std::to_string(id)).is_committed());
@@ -61,7 +61,7 @@ BOOST_AUTO_TEST_CASE(groups_that_were_founded_twice_never_mix) {
 }
 
 BOOST_AUTO_TEST_CASE(a_node_gives_up_its_group_for_the_preferred_one_and_keeps_its_other_groups) {
-    service_lab here({.nodes = 2, .is_founded = false, .groups = 2, .snapshot_after = 10});
+    service_lab here({.nodes = 2, .is_bootstrapped = false, .groups = 2, .snapshot_after = 10});
     here.found(1);
     BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("kept"))).is_committed());
     for (const std::uint64_t id : {1, 2}) {
@@ -71,7 +71,7 @@ BOOST_AUTO_TEST_CASE(a_node_gives_up_its_group_for_the_preferred_one_and_keeps_i
     here.written.clear();
     here.write(1, "tea");
 
-    here.group(2).prefer_founding(here.status(1).members.founding);
+    here.group(2).prefer_cluster_id(here.status(1).members.cluster_id);
     here.await(1, here.group(1).add_member(2));
     BOOST_TEST(here.has_converged());
     here.kill(1);
@@ -216,16 +216,16 @@ BOOST_AUTO_TEST_CASE(trap_rejoin_same_id) {
 BOOST_AUTO_TEST_CASE(all_members_learn_the_reason_for_a_change_of_leader) {
     service_lab here;
     here.await(1, here.group(1).transfer(3));
-    BOOST_TEST(last_cause(here) == to_text(election_cause::requested));
+    BOOST_TEST(last_cause(here) == to_string(election_cause::requested));
     here.await(1, here.group(1).add_member(1, member_kind::voter, 5));
     here.all.run_for(3s);
     BOOST_TEST(here.leader() == 1U);
-    BOOST_TEST(last_cause(here) == to_text(election_cause::priority));
+    BOOST_TEST(last_cause(here) == to_string(election_cause::priority));
     here.all.pause(here.machine(1), 2s);
-    BOOST_TEST(last_cause(here) == to_text(election_cause::leader_silent));
+    BOOST_TEST(last_cause(here) == to_string(election_cause::leader_silent));
     here.all.run_for(5s);
     here.kill(1);
-    BOOST_TEST(last_cause(here) == to_text(election_cause::connection_lost));
+    BOOST_TEST(last_cause(here) == to_string(election_cause::connection_lost));
     BOOST_TEST(here.at(2).has_said("because the connection to the previous leader was lost"));
     BOOST_TEST(here.at(2).has_said(R"("event":"raft_leader_elected","fields":{"node":2,"group":)"));
     BOOST_TEST(
@@ -240,7 +240,7 @@ BOOST_AUTO_TEST_CASE(a_leader_that_is_stopped_hands_over_without_a_pause) {
         here.all.stop(here.machine(1));
         BOOST_TEST((here.time_of([&] { here.write(2, "milk"); }) < 100ms));
         here.all.run_for(10ms);
-        BOOST_TEST(last_cause(here) == to_text(election_cause::leader_stopping));
+        BOOST_TEST(last_cause(here) == to_string(election_cause::leader_stopping));
     }
 }
 
@@ -250,7 +250,7 @@ BOOST_AUTO_TEST_CASE(a_leader_that_cannot_apply_commands_hands_over_and_is_no_lo
     here.state(1).is_broken = true;
     here.write(2, "milk");
     here.all.run_for(10ms);
-    BOOST_TEST(last_cause(here) == to_text(election_cause::leader_unfit));
+    BOOST_TEST(last_cause(here) == to_string(election_cause::leader_unfit));
     for (int round = 0; round < 200; ++round) {
         BOOST_TEST_REQUIRE((here.time_of([&] { here.write(2, "honey"); }) < 50ms));
         here.all.run_for(100ms);
@@ -263,7 +263,7 @@ BOOST_AUTO_TEST_CASE(trap_stalled_disk_leader) {
     here.write(2, "milk");
     BOOST_TEST(
         here.all.run_until([&] { return here.status(2).is_leader() || here.status(3).is_leader(); }, 1500ms));
-    BOOST_TEST(last_cause(here) == to_text(election_cause::disk_stalled));
+    BOOST_TEST(last_cause(here) == to_string(election_cause::disk_stalled));
 }
 
 // --- Lost members.

@@ -174,7 +174,7 @@ BOOST_AUTO_TEST_CASE(any_node_can_be_restarted_while_a_member_is_added) {
 BOOST_AUTO_TEST_CASE(a_directory_can_be_used_under_another_node_id) {
     service_lab here({.snapshot_after = 20});
     here.write(1, "tea", 30);
-    here.at(3).node_how.id = 4;
+    here.at(3).node_settings.id = 4;
     here.restart(3);
     here.all.run_for(5s);
     BOOST_TEST(mentions(here.propose(3, "milk").reason, "not a member"));
@@ -189,7 +189,7 @@ BOOST_AUTO_TEST_CASE(a_start_under_a_wrong_node_id_can_be_undone) {
         service_lab here({.nodes = nodes});
         here.write(1, "tea", 3);
         for (const std::uint64_t id : {7, 1}) {
-            here.at(1).node_how.id = id;
+            here.at(1).node_settings.id = id;
             here.restart(1);
             here.all.run_for(6s);
         }
@@ -252,7 +252,7 @@ BOOST_AUTO_TEST_CASE(commands_that_wait_for_a_busy_link_are_not_sent_again) {
 }
 
 BOOST_AUTO_TEST_CASE(a_group_with_distant_members_elects_a_leader) {
-    service_lab here({.is_founded = false, .latency = 75ms});
+    service_lab here({.is_bootstrapped = false, .latency = 75ms});
     here.all.run_for(3s);
     here.found();
     here.write(2, "tea", 5);
@@ -285,8 +285,8 @@ BOOST_AUTO_TEST_CASE(a_member_needed_for_the_majority_gets_a_snapshot_over_a_slo
 BOOST_AUTO_TEST_CASE(one_snapshot_is_enough_for_a_member_to_catch_up_under_steady_writes) {
     service_lab here({.snapshot_after = 20,
                       .adjust =
-                          [](service_options& how) {
-                              how.group.append_bytes_max = how.group.in_flight_bytes_max = 50'000;
+                          [](service_options& options) {
+                              options.group.append_bytes_max = options.group.in_flight_bytes_max = 50'000;
                           },
                       .bytes_per_second = 1'500'000});
     const std::string text = noise(10'000);

@@ -62,10 +62,10 @@ private:
         for (const read_outcome& each : std::exchange(lab_->reads, {})) {
             print("read " + number(each.id) +
                   (each.index != log_index() ? ": ready at " + number(each.index.value)
-                                             : " refused: " + std::string(to_text(each.why))));
+                                             : " refused: " + std::string(to_string(each.why))));
         }
         for (const proposal_refused& each : std::exchange(lab_->refused, {})) {
-            print("proposal " + number(each.id) + " refused: " + std::string(to_text(each.why)));
+            print("proposal " + number(each.id) + " refused: " + std::string(to_string(each.why)));
         }
         for (const member_id& each : std::exchange(lab_->unreliable, {})) {
             print("node " + number(each.node) + " has lost durable entries");
@@ -370,7 +370,7 @@ private:
          [this](const words& /*given*/) {
              for (const pending_snapshot& each : std::exchange(lab_->snapshots, {})) {
                  print(number(each.from.node) + "->" + number(each.task.to.node) + " snapshot " +
-                       place(each.point.index, each.point.term));
+                       index(each.point.index, each.point.term));
                  lab_->deliver(each);
              }
          }},

@@ -10,21 +10,21 @@ namespace {
 
 struct body_text {
     std::string operator()(const append_request& body) const {
-        return "append after " + place(body.previous, body.previous_term) + " entries " +
+        return "append after " + index(body.previous, body.previous_term) + " entries " +
                number(body.entries.size()) + " commit " + number(body.committed.value) +
                (body.round != 0 ? " round " + number(body.round) : "") + (body.is_last ? " last" : "");
     }
 
     std::string operator()(const append_reply& body) const {
         return body.is_refused
-                   ? "refused after " + number(body.index.value) + " hint " + place(body.hint, body.hint_term)
+                   ? "refused after " + number(body.index.value) + " hint " + index(body.hint, body.hint_term)
                    : "accepted " + number(body.index.value) +
                          (body.round != 0 ? " round " + number(body.round) : "");
     }
 
     std::string operator()(const vote_request& body) const {
         return std::string(body.is_pre_vote ? "pre-vote?" : "vote?") + " last " +
-               place(body.last, body.last_term) + (body.is_transfer ? " transfer" : "");
+               index(body.last, body.last_term) + (body.is_transfer ? " transfer" : "");
     }
 
     std::string operator()(const vote_reply& body) const {
@@ -41,7 +41,7 @@ struct body_text {
     std::string operator()(const proposal& body) const { return "proposal " + number(body.id); }
 
     std::string operator()(const proposal_refused& body) const {
-        return "proposal " + number(body.id) + " refused: " + std::string(to_text(body.why));
+        return "proposal " + number(body.id) + " refused: " + std::string(to_string(body.why));
     }
 
     std::string operator()(const read_request& body) const { return "read " + number(body.id); }
@@ -70,7 +70,7 @@ struct body_text {
 
 } // namespace
 
-std::string place(log_index index, term in) {
+std::string position(log_index index, term in) {
     return number(index.value) + "/" + number(in.value);
 }
 
@@ -84,7 +84,7 @@ std::string role_text(const lab_member& of) {
         return name_of(of.id) + " down";
     }
     const member_id& leader = of.core->leader();
-    return name_of(of.id) + " " + std::string(to_text(of.core->role())) + " t" +
+    return name_of(of.id) + " " + std::string(to_string(of.core->role())) + " t" +
            number(of.core->vote().term.value) + (leader && leader != of.id ? " of " + name_of(leader) : "");
 }
 
@@ -93,15 +93,15 @@ std::string status_text(const lab_member& of) {
         return role_text(of);
     }
     const entry_log& log = of.core->log();
-    std::string text = name_of(of.id) + " " + std::string(to_text(of.core->role())) + " t" +
+    std::string text = name_of(of.id) + " " + std::string(to_string(of.core->role())) + " t" +
                        number(of.core->vote().term.value) + " voted " + name_of(of.core->vote().voted_for) +
                        " leader " + name_of(of.core->leader()) + " log " +
-                       place(log.last(), log.last_term()) + " durable " + number(log.durable().value) +
+                       index(log.last(), log.last_term()) + " durable " + number(log.durable().value) +
                        " commit " + number(log.committed().value) + " applied " + number(of.applied.value) +
                        " " + members_text(log.members());
     if (of.core->leading() != nullptr) {
         for (const replica_progress& each : of.core->leading()->peers()) {
-            text += "\n  " + name_of(each.id) + " " + std::string(to_text(each.state())) + " matched " +
+            text += "\n  " + name_of(each.id) + " " + std::string(to_string(each.state())) + " matched " +
                     number(each.matched().value) + " next " + number(each.next().value);
         }
     }
@@ -113,7 +113,7 @@ std::string disk_text(const lab_member& of) {
     const log_index last(disk.snapshot.index.value + disk.entries.size());
     return name_of(of.id) + " disk t" + number(disk.vote.term.value) + " voted " +
            name_of(disk.vote.voted_for) + " log " +
-           place(last, disk.entries.empty() ? disk.snapshot.term : disk.entries.back().term);
+           index(last, disk.entries.empty() ? disk.snapshot.term : disk.entries.back().term);
 }
 
 std::string entry_text(const entry_log& log, log_index at) {
@@ -121,11 +121,11 @@ std::string entry_text(const entry_log& log, log_index at) {
     const std::span<const std::byte> data = found.data.bytes();
     std::string text(reinterpret_cast<const char*>(data.data()), data.size());
     if (found.kind == entry_kind::no_op) {
-        text = "(no-op: " + std::string(to_text(static_cast<election_cause>(data.front()))) + ")";
+        text = "(no-op: " + std::string(to_string(static_cast<election_cause>(data.front()))) + ")";
     } else if (found.kind == entry_kind::configuration) {
         text = "(" + members_text(log.members_at(at)) + ")";
     }
-    return place(at, found.term) + " " + text;
+    return index(at, found.term) + " " + text;
 }
 
 } // namespace phoenix::replication::raft::testing

@@ -37,11 +37,11 @@ namespace {
     for (const std::string& name : names) {
         co_await net::remove_file("/" + name);
     }
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
     for (const auto& [name, content] : image) {
-        net::file made = co_await net::file::open("/" + name, how);
+        net::file made = co_await net::file::open("/" + name, options);
         co_await made.write_at(0, content);
         co_await made.sync_data();
     }
@@ -65,10 +65,10 @@ namespace {
     co_await net::with_scope(&serve_groups, &own);
 }
 
-[[nodiscard]] net::sim::plan plan_of(const lab_options& how) {
+[[nodiscard]] net::sim::plan plan_of(const lab_options& options) {
     net::sim::plan made;
-    made.latency = how.latency;
-    made.bytes_per_second = how.bytes_per_second;
+    made.latency = options.latency;
+    made.bytes_per_second = options.bytes_per_second;
     return made;
 }
 
@@ -136,7 +136,7 @@ void text_list::restore_part(crdt::byte_reader& in) {
 
 texts text_list::all() const {
     texts found;
-    for (const auto& [place, each] : list) {
+    for (const auto& [index, each] : list) {
         found.push_back(each);
     }
     return found;
@@ -145,7 +145,7 @@ texts text_list::all() const {
 // --- Nodes.
 
 lab_node::process::process(net::loop& here, const lab_node& of)
-    : states(of.groups), service(here, of.node_how.id, of.how), self(here, {}, of.node_how) {
+    : states(of.groups), service(here, of.node_settings.id, of.options), self(here, {}, of.node_settings) {
     for (text_list& each : states) {
         groups.push_back(service.open("texts" + std::to_string(groups.size()), each));
     }
@@ -157,24 +157,24 @@ bool lab_node::has_said(std::string_view text) const {
     return std::ranges::any_of(said, [&](const std::string& each) { return mentions(each, text); });
 }
 
-service_lab::service_lab(const lab_options& how) : all(how.seed, plan_of(how)) {
+service_lab::service_lab(const lab_options& options) : all(options.seed, plan_of(options)) {
     texts addresses;
-    for (std::uint64_t id = 1; id <= how.nodes; ++id) {
+    for (std::uint64_t id = 1; id <= options.nodes; ++id) {
         addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
     }
-    for (std::uint64_t id = 1; id <= how.nodes; ++id) {
+    for (std::uint64_t id = 1; id <= options.nodes; ++id) {
         lab_node& added = nodes_.emplace_back();
-        added.node_how = replication::testing::sim_lab::options(id, addresses);
-        added.node_how.session.silence_max = 20s;
-        added.groups = how.groups;
-        added.how.directory = how.has_disks ? "/" : "";
-        added.how.log.journal.segment_bytes = 65'536;
-        if (how.snapshot_after != 0) {
-            added.how.snapshot_after_entries = how.snapshot_after;
-            added.how.group.trailing_entries = 5;
+        added.node_settings = replication::testing::sim_lab::options(id, addresses);
+        added.node_settings.session.silence_max = 20s;
+        added.groups = options.groups;
+        added.options.directory = options.has_disks ? "/" : "";
+        added.options.log.journal.segment_bytes = 65'536;
+        if (options.snapshot_after != 0) {
+            added.options.snapshot_after_entries = options.snapshot_after;
+            added.options.group.trailing_entries = 5;
         }
-        if (how.adjust) {
-            how.adjust(added.how);
+        if (options.adjust) {
+            options.adjust(added.options);
         }
         net::loop_options logged;
         logged.log.sink = [&added](const net::log_record& each) {
@@ -184,7 +184,7 @@ service_lab::service_lab(const lab_options& how) : all(how.seed, plan_of(how)) {
             [&added](net::sim::node& machine) { return run_process(&machine, &added); }, logged);
     }
     all.run_for(1s);
-    if (how.is_founded) {
+    if (options.is_bootstrapped) {
         found();
     }
 }
@@ -259,7 +259,7 @@ std::uint64_t service_lab::leader() {
         const auto found = std::ranges::find_if(nodes_, [](const lab_node& each) {
             return each.is_running() && each.running->groups.front().core()->leading() != nullptr;
         });
-        return found != nodes_.end() ? found->node_how.id : 0;
+        return found != nodes_.end() ? found->node_settings.id : 0;
     };
     static_cast<void>(all.run_until([&] { return find() != 0; }, 5s));
     return find();

@@ -78,7 +78,7 @@ struct lab_options {
     std::uint64_t nodes = 3;
     bool has_disks = true;
     /// If true, the first group is founded on node 1, with all nodes as voters.
-    bool is_founded = true;
+    bool is_bootstrapped = true;
     std::size_t groups = 1;
     /// If not 0, groups save a snapshot after this many entries, and keep only the 5 entries that precede it.
     std::uint64_t snapshot_after = 0;
@@ -109,8 +109,8 @@ struct lab_node {
 
     net::sim::node* machine = nullptr;
     process* running = nullptr;
-    service_options how;
-    node_options node_how;
+    service_options options;
+    node_options node_settings;
     std::size_t groups = 1;
     /// If set, it replaces the content of the disk at the next start.
     std::optional<disk_image> next_disk;
@@ -120,7 +120,7 @@ struct lab_node {
 
 class service_lab {
 public:
-    explicit service_lab(const lab_options& how = {});
+    explicit service_lab(const lab_options& options = {});
 
     [[nodiscard]] lab_node& at(std::uint64_t id) { return nodes_.at(id - 1); }
 

@@ -17,9 +17,9 @@ BOOST_AUTO_TEST_SUITE(raft_storage)
 
 namespace {
 
-void frequent_checkpoints(service_options& how) {
-    how.log.journal.segment_bytes = 8192;
-    how.log.checkpoint_after_bytes = 16'384;
+void frequent_checkpoints(service_options& options) {
+    options.log.journal.segment_bytes = 8192;
+    options.log.checkpoint_after_bytes = 16'384;
 }
 
 void without_compression(service_options& options) {
@@ -201,7 +201,7 @@ BOOST_AUTO_TEST_CASE(a_member_whose_state_differs_joins_again) {
 // --- Checkpoints.
 
 BOOST_AUTO_TEST_CASE(a_node_without_groups_takes_no_space_for_a_log) {
-    service_lab here({.nodes = 1, .is_founded = false});
+    service_lab here({.nodes = 1, .is_bootstrapped = false});
     BOOST_TEST(files_in(here.copy_disk(1), "") == (texts{"disk", "lock"}));
 }
 

@@ -31,7 +31,7 @@ using namespace std::chrono_literals;
 /// Nodes that are all linked to each other.
 class repair_lab {
 public:
-    explicit repair_lab(std::size_t nodes, const repair_options& how = {},
+    explicit repair_lab(std::size_t nodes, const repair_options& settings = {},
                         std::size_t batches_kept = delta_options().buffer_batches_max) {
         std::vector<std::string> addresses;
         for (std::size_t id = 1; id <= nodes; ++id) {
@@ -39,7 +39,7 @@ public:
         }
         for (std::size_t id = 1; id <= nodes; ++id) {
             node_options options = sim_lab::options(id, addresses);
-            options.repair = how;
+            options.repair = settings;
             options.delta.buffer_batches_max = batches_kept;
             peers_.push_back(&here_.add(options));
         }
@@ -114,8 +114,8 @@ BOOST_AUTO_TEST_CASE(equal_nodes_find_out_that_they_are_equal) {
 
 BOOST_AUTO_TEST_CASE(a_node_without_peers_does_not_wait_busily_for_one) {
     object_store objects(lab_types(), {1, 1});
-    const delta_machine machine(objects);
-    anti_entropy repair(objects, machine.reports(), {}, {}, {});
+    const replicator machine(objects);
+    anti_entropy repair(objects, machine.acks(), {}, {}, {});
     repair.repair_now();
     protocol_output out;
     const net::monotonic_time now{1s};
@@ -219,9 +219,9 @@ BOOST_AUTO_TEST_CASE(a_peer_has_no_vote_in_a_comparison_unless_it_took_part) {
 }
 
 BOOST_AUTO_TEST_CASE(rounds_are_skipped_after_a_slow_one) {
-    repair_options how;
-    how.interval = 1s;
-    repair_lab here(2, how);
+    repair_options options;
+    options.interval = 1s;
+    repair_lab here(2, options);
     constexpr int objects = 200;
     for (int i = 0; i < objects; ++i) {
         repair_lab::add(here[0], std::to_string(i), std::string(60'000, 'x'));
@@ -417,7 +417,7 @@ BOOST_AUTO_TEST_CASE(a_damaged_key_does_not_spread_and_the_original_is_restored)
 
 BOOST_AUTO_TEST_CASE(a_peer_can_request_a_memory_check_after_hashing_has_begun) {
     lab bench(2);
-    anti_entropy repair(bench.objects(0), bench.machine(0).reports(), {}, {}, {});
+    anti_entropy repair(bench.objects(0), bench.machine(0).acks(), {}, {}, {});
     repair.link_up(bench.now(), link_id{1}, {.replica = bench.replica(1)});
     repair.receive(bench.now(), link_id{1}, codec::encode(codec::state_digest{.round = 1}));
     repair.receive(bench.now(), link_id{1},

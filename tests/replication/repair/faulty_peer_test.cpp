@@ -78,11 +78,11 @@ BOOST_AUTO_TEST_CASE(a_node_survives_random_repair_messages_and_keeps_its_object
     using names = crdt::or_set<std::string>;
     babbler faulty(net::testing::random_seed());
     sim_lab here;
-    node_options how = sim_lab::options(1, {"10.0.0.1:7000", "10.0.0.2:7000"});
-    how.repair.interval = 2s;
-    const sim_peer& victim = here.add(how);
-    how.id = 2;
-    sim_peer& sender = here.add(how);
+    node_options options = sim_lab::options(1, {"10.0.0.1:7000", "10.0.0.2:7000"});
+    options.repair.interval = 2s;
+    const sim_peer& victim = here.add(options);
+    options.id = 2;
+    sim_peer& sender = here.add(options);
     sender.own_protocol = &faulty;
     here.all.run_for(1ms);
     victim->open<names>("basket").edit([](auto set) { set.add("tea"); });

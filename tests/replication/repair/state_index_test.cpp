@@ -45,10 +45,10 @@ state_index::totals totals_of(object_store& objects) {
 
 /// Joins all objects of `from` into `to`, in reverse order.
 void copy(const object_store& from, object_store& to) {
-    for (std::size_t place = from.places(); place-- > 0;) {
+    for (std::size_t index = from.indices(); index-- > 0;) {
         crdt::byte_writer state;
-        from.at(place).write_state(state);
-        (void)to.join_state(from.at(place).type().id(), from.at(place).key(), state.bytes());
+        from.at(index).write_state(state);
+        (void)to.join_state(from.at(index).type().id(), from.at(index).key(), state.bytes());
     }
 }
 
@@ -164,9 +164,9 @@ BOOST_AUTO_TEST_CASE(sketches_find_the_objects_in_which_two_stores_differ) {
     const auto all = differences_in({});
     BOOST_TEST_REQUIRE(all.size() == 2U);
     for (const key_sketch::difference& each : all) {
-        const std::size_t place = ours.find(each.name).value();
-        const bool is_missing = mine.at(place).key() == "missing";
-        BOOST_TEST((is_missing || mine.at(place).key() == "17"));
+        const std::size_t index = ours.find(each.name).value();
+        const bool is_missing = mine.at(index).key() == "missing";
+        BOOST_TEST((is_missing || mine.at(index).key() == "17"));
         BOOST_TEST(others.find(each.name).has_value() == !is_missing);
         // A range covers all names with one prefix, of any length. Its sketch shows only differences in that range.
         for (unsigned bits = 1; bits <= field_element::bits; bits += 4) {

@@ -227,9 +227,9 @@ net::task<> read_first_segment(std::vector<std::byte>* content) {
 }
 
 net::task<> write_first_segment(std::uint64_t at, std::span<const std::byte> data) {
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    net::file to = co_await net::file::open("/segment-1", how);
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    net::file to = co_await net::file::open("/segment-1", options);
     co_await to.write_at(at, data);
 }
 

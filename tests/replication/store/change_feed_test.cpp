@@ -66,7 +66,7 @@ private:
     std::map<std::string, std::uint64_t> highest_;
 };
 
-static_assert(crdt::delta_crdt<bids> && !crdt::news_crdt<bids>);
+static_assert(crdt::delta_crdt<bids> && !crdt::delta_reporting_crdt<bids>);
 
 struct bench {
     bench() {

@@ -57,8 +57,8 @@ BOOST_AUTO_TEST_CASE(an_object_is_repaired_by_the_delta_for_its_digest) {
     crdt::byte_writer state;
     mine.at(0).write_state(state);
     const std::uint64_t type = mine.at(0).type().id();
-    const auto place = theirs.join(type, "a", state.bytes());
-    BOOST_TEST_REQUIRE(place.has_value());
+    const auto index = theirs.join(type, "a", state.bytes());
+    BOOST_TEST_REQUIRE(index.has_value());
     mine.edit<number_set>("a", [](auto&& set) {
         set.remove(7);
         set.add(1000);
@@ -66,7 +66,7 @@ BOOST_AUTO_TEST_CASE(an_object_is_repaired_by_the_delta_for_its_digest) {
     theirs.edit<number_set>("a", [](auto&& set) { set.add(1001); });
     crdt::byte_writer digest;
     crdt::byte_writer delta;
-    BOOST_TEST(theirs.at(*place).write_digest(77, digest));
+    BOOST_TEST(theirs.at(*index).write_digest(77, digest));
     BOOST_TEST(mine.at(0).write_delta_since(digest.bytes(), delta));
     BOOST_TEST(digest.size() + delta.size() < 50U);
     theirs.join(type, "a", delta.bytes());

@@ -69,9 +69,9 @@ std::error_code refusal_of(Call&& call) {
 struct listener final : change_observer {
     explicit listener(const object_store& of) : objects(of) {}
 
-    void changed_here(const stored_object& object) noexcept override { note("here", object); }
+    void changed_locally(const stored_object& object) noexcept override { note("here", object); }
 
-    void changed_elsewhere(const stored_object& object) noexcept override { note("elsewhere", object); }
+    void changed_remotely(const stored_object& object) noexcept override { note("elsewhere", object); }
 
     void note(const char* where, const stored_object& object) {
         told.push_back(std::string(where) + " " + std::string(object.key()) + " " +
@@ -277,11 +277,11 @@ BOOST_AUTO_TEST_CASE(restoring_an_object_replaces_its_state_and_notifies_observe
 
 BOOST_AUTO_TEST_CASE(publishing_makes_the_whole_state_pending) {
     object_store objects(types(), self);
-    const std::size_t place = *objects.join(sets().id(), "basket", set_of({"tea", "milk"}));
+    const std::size_t index = *objects.join(sets().id(), "basket", set_of({"tea", "milk"}));
     const std::uint64_t before = objects.changes();
     BOOST_TEST(objects.pending() == 0U);
-    objects.publish(place, objects.at(place));
-    objects.publish(place, objects.at(place));
+    objects.publish(index, objects.at(index));
+    objects.publish(index, objects.at(index));
     BOOST_TEST(objects.pending() == 1U);
     BOOST_TEST(objects.changes() > before);
     BOOST_TEST((crdt::decode<text_set>(pending_of(objects, "basket")) == objects.read<text_set>("basket")));
@@ -325,7 +325,7 @@ BOOST_AUTO_TEST_CASE(objects_that_changed_after_a_given_change_are_found) {
     const std::uint64_t since = objects.changes();
     BOOST_TEST(objects.table().find_changed(0, 0) == 0U);
     BOOST_TEST(objects.table().find_changed(7, 0) == 7U);
-    BOOST_TEST(objects.table().find_changed(0, since) >= objects.places());
+    BOOST_TEST(objects.table().find_changed(0, since) >= objects.indices());
     add(objects, "130", "milk");
     objects.join(sets().id(), "131", set_of({"milk"}));
     add(objects, "299", "milk");
@@ -333,17 +333,17 @@ BOOST_AUTO_TEST_CASE(objects_that_changed_after_a_given_change_are_found) {
     BOOST_TEST(objects.table().find_changed(131, since) == 131U);
     BOOST_TEST(objects.table().find_changed(132, since) == 299U);
     BOOST_TEST(objects.table().find_changed(0, since + 2) == 299U);
-    BOOST_TEST(objects.table().find_changed(300, since) >= objects.places());
+    BOOST_TEST(objects.table().find_changed(300, since) >= objects.indices());
 }
 
 BOOST_AUTO_TEST_CASE(relocating_an_object_keeps_its_place_and_state_and_does_not_count_as_a_change) {
     object_store objects(types(), self);
-    const std::size_t place = *objects.join(sets().id(), "basket", set_of({"tea", "rum"}));
-    const stored_object* const before = &objects.at(place);
-    const auto old = objects.relocate(place);
-    BOOST_TEST((old.get() == before && objects.find_object(sets(), "basket") == &objects.at(place)));
-    BOOST_TEST((&objects.at(place) != before && objects.at(place).place() == place));
-    BOOST_TEST(objects.at(place).changed() == objects.changes());
+    const std::size_t index = *objects.join(sets().id(), "basket", set_of({"tea", "rum"}));
+    const stored_object* const before = &objects.at(index);
+    const auto old = objects.relocate(index);
+    BOOST_TEST((old.get() == before && objects.find_object(sets(), "basket") == &objects.at(index)));
+    BOOST_TEST((&objects.at(index) != before && objects.at(index).index() == index));
+    BOOST_TEST(objects.at(index).changed() == objects.changes());
     BOOST_TEST(objects.pending() == 0U);
     objects.join(sets().id(), "basket", set_of({"tea"}));
     BOOST_TEST(objects.read<text_set>("basket").size() == 2U);

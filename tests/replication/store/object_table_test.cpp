@@ -18,21 +18,21 @@ BOOST_AUTO_TEST_CASE(places_are_reused_lowest_first_and_searches_skip_the_free_o
         all.set_changed(all.find_or_create(type, std::to_string(i)).object, i + 1);
     }
     all.set_removed(all.at(200), true);
-    for (std::size_t place = 0; place < 300; ++place) {
-        if (place != 200 && place != 250) {
-            all.erase(all.at(place));
+    for (std::size_t index = 0; index < 300; ++index) {
+        if (index != 200 && index != 250) {
+            all.erase(all.at(index));
         }
     }
     all.shrink();
-    BOOST_TEST(all.places() == 251U);
+    BOOST_TEST(all.indices() == 251U);
     BOOST_TEST(all.find(type, "7") == nullptr);
     BOOST_TEST(all.find(type, "250") == all.find_at(250));
     BOOST_TEST(all.find_present(0) == 250U);
     BOOST_TEST(all.find_removed(0) == 200U);
-    BOOST_TEST(all.find_removed(201) == no_place);
+    BOOST_TEST(all.find_removed(201) == no_index);
     BOOST_TEST(all.find_changed(0, 201) == 250U);
     BOOST_TEST(all.removed_bytes() == type.object_bytes() + 3);
-    BOOST_TEST(all.find_or_create(type, "new").object.place() == 0U);
+    BOOST_TEST(all.find_or_create(type, "new").object.index() == 0U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

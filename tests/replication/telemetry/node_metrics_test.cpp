@@ -48,9 +48,9 @@ struct two_nodes {
         return scrape(*one).reason() == reason;
     }
 
-    [[nodiscard]] static node_options uncompressed(node_options how) {
-        how.session.compression = link_compression::none;
-        return how;
+    [[nodiscard]] static node_options uncompressed(node_options options) {
+        options.session.compression = link_compression::none;
+        return options;
     }
 
     sim_lab lab;
@@ -91,7 +91,7 @@ class greeting_protocol final : public protocol, public telemetry::metric_source
 } // namespace
 
 BOOST_FIXTURE_TEST_CASE(a_healthy_link_shows_the_reasons_awaiting_ack_and_pacing_and_then_idle, two_nodes) {
-    one.how.delta.batch_interval_min = 4ms;
+    one.options.delta.batch_interval_min = 4ms;
     link();
     write(1);
     lab.all.run_for(100us);
@@ -139,7 +139,7 @@ BOOST_FIXTURE_TEST_CASE(a_node_that_is_cut_off_is_silent_and_then_times_out, two
 }
 
 BOOST_FIXTURE_TEST_CASE(the_age_of_a_backlog_keeps_growing_after_its_batches_were_evicted, two_nodes) {
-    one.how.delta.buffer_batches_max = 16;
+    one.options.delta.buffer_batches_max = 16;
     link();
     write(1);
     lab.all.run_for(1s);
@@ -181,15 +181,15 @@ BOOST_FIXTURE_TEST_CASE(each_way_of_losing_a_link_has_its_own_reason, two_nodes)
     BOOST_TEST(reaches("idle"));
     lab.all.kill(two.machine());
     BOOST_TEST(reaches("connection_lost"));
-    two.how.secret = "another secret of some length";
+    two.options.secret = "another secret of some length";
     lab.all.start(two.machine());
     BOOST_TEST(reaches("refused"));
     BOOST_TEST(scrape(*one).value("phoenix_refused_nodes") == 1);
 }
 
 BOOST_FIXTURE_TEST_CASE(an_overloaded_peer_fills_the_window, two_nodes) {
-    one.how.delta.frames.frame_bytes_max = 128 * 1024;
-    one.how.delta.window_bytes = 128 * 1024;
+    one.options.delta.frames.frame_bytes_max = 128 * 1024;
+    one.options.delta.window_bytes = 128 * 1024;
     link();
     lab.all.pause(two.machine(), 1s);
     for (int batch = 0; batch < 20; ++batch) {
@@ -218,9 +218,9 @@ BOOST_FIXTURE_TEST_CASE(an_overloaded_network_fills_the_socket, two_nodes) {
 }
 
 BOOST_FIXTURE_TEST_CASE(an_overloaded_disk_is_reported_by_its_node, two_nodes) {
-    one.how.directory = "/";
-    one.how.durability.journal.segment_bytes = 65'536;
-    one.how.durability.journal.backlog_bytes_max = 1024 * 1024;
+    one.options.directory = "/";
+    one.options.durability.journal.segment_bytes = 65'536;
+    one.options.durability.journal.backlog_bytes_max = 1024 * 1024;
     link();
     BOOST_TEST(scrape(*one).value("phoenix_disk_behind") == 0);
     lab.all.stall_disk(one.machine(), 5s);
@@ -233,8 +233,8 @@ BOOST_FIXTURE_TEST_CASE(an_overloaded_disk_is_reported_by_its_node, two_nodes) {
 }
 
 BOOST_FIXTURE_TEST_CASE(both_sides_of_a_transfer_show_its_progress, two_nodes) {
-    one.how.delta.buffer_batches_max = 1;
-    one.how.delta.transfer_window_bytes = 8192;
+    one.options.delta.buffer_batches_max = 1;
+    one.options.delta.transfer_window_bytes = 8192;
     link();
     lab.all.kill(two.machine());
     write(200, 10'000);
@@ -275,15 +275,15 @@ BOOST_FIXTURE_TEST_CASE(a_batch_of_a_third_node_waits_for_the_forward_delay, two
 }
 
 BOOST_FIXTURE_TEST_CASE(a_change_too_large_for_a_member_is_given_as_the_reason, two_nodes) {
-    one.how.admits_restrictive_nodes = true;
-    two.how.delta.frames.object_bytes_max = two.how.delta.frames.frame_bytes_max;
+    one.options.admits_restrictive_nodes = true;
+    two.options.delta.frames.object_bytes_max = two.options.delta.frames.frame_bytes_max;
     link();
-    write(1, two.how.delta.frames.object_bytes_max + 1);
+    write(1, two.options.delta.frames.object_bytes_max + 1);
     BOOST_TEST(reaches("change_too_large"));
 }
 
 BOOST_FIXTURE_TEST_CASE(counters_of_a_link_continue_after_a_reconnection_and_a_restart, two_nodes) {
-    one.how.session.compression = link_compression::zlib;
+    one.options.session.compression = link_compression::zlib;
     link();
     write(100);
     lab.all.run_for(1s);
@@ -306,7 +306,7 @@ BOOST_FIXTURE_TEST_CASE(counters_of_a_link_continue_after_a_reconnection_and_a_r
 
 BOOST_FIXTURE_TEST_CASE(two_processes_with_one_id_share_their_series, two_nodes) {
     link();
-    lab.add(two.how);
+    lab.add(two.options);
     lab.all.run_for(2s);
     BOOST_TEST_REQUIRE(one.links() == 2U);
     static_cast<void>(scrape(*one)); // a duplicate would be counted in the next scrape
@@ -322,7 +322,7 @@ BOOST_FIXTURE_TEST_CASE(absent_nodes_have_a_limited_number_of_series, two_nodes)
         lab.all.start(guest.machine());
         lab.all.run_for(100ms);
         lab.all.kill(guest.machine());
-        ++guest.how.id;
+        ++guest.options.id;
     }
     // Node 2 has the oldest incarnation, but its link is the last to end.
     lab.all.kill(two.machine());

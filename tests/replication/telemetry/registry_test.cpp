@@ -20,7 +20,7 @@ namespace {
 [[nodiscard]] std::string scrape(registry& metrics) {
     std::vector<metric_family> all = metrics.collect();
     std::erase_if(all, [](const metric_family& each) { return each.name.starts_with("phoenix_"); });
-    return to_text(all);
+    return to_string(all);
 }
 
 } // namespace
@@ -126,7 +126,7 @@ BOOST_AUTO_TEST_CASE(a_faulty_collector_does_not_spoil_the_scrape) {
     BOOST_TEST_REQUIRE(failures.size() == 2U);
     BOOST_TEST(failures[0].ends_with("spilt"));
     BOOST_TEST(failures[1].find("tea") != std::string::npos);
-    BOOST_TEST(to_text(metrics.collect()).find("\nphoenix_collector_failures_total 3\n") !=
+    BOOST_TEST(to_string(metrics.collect()).find("\nphoenix_collector_failures_total 3\n") !=
                std::string::npos);
 }
 

@@ -46,14 +46,14 @@ public:
                             const std::function<void(node_options&)>& adjust = {}, std::uint64_t seed = 1)
         : lab_(seed) {
         for (std::uint64_t id = 1; id <= nodes; ++id) {
-            node_options how = sim_lab::options(id);
+            node_options options = sim_lab::options(id);
             for (std::uint64_t other = links == shape::line && id > 1 ? id - 1 : 1; other < id; ++other) {
-                how.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+                options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
             }
             if (adjust) {
-                adjust(how);
+                adjust(options);
             }
-            peers_.push_back(&lab_.add(how));
+            peers_.push_back(&lab_.add(options));
         }
         run_for(5s);
         for (std::uint64_t id = 1; id <= nodes; ++id) {
@@ -109,9 +109,9 @@ private:
         BOOST_TEST((!span.has_ended || span.unacknowledged.empty()));
         span.times.push_back(event.time);
         span.batch = event.batch;
-        span.steps.append(is_new ? "" : ", ").append(to_text(event.step));
+        span.steps.append(is_new ? "" : ", ").append(to_string(event.step));
         span.steps += event.peer != 0 ? " " + std::to_string(event.peer) : "";
-        span.steps += event.outcome != trace_outcome::ok ? " " + std::string(to_text(event.outcome)) : "";
+        span.steps += event.outcome != trace_outcome::ok ? " " + std::string(to_string(event.outcome)) : "";
     }
 
     std::map<std::uint64_t, std::map<std::uint64_t, seen_span>> spans_;
@@ -188,7 +188,7 @@ BOOST_AUTO_TEST_CASE(a_write_in_several_batches_counts_as_joined_once_its_last_b
 
 BOOST_AUTO_TEST_CASE(a_peer_without_tracing_acknowledges_writes_but_does_not_forward_their_contexts) {
     traced_cluster all(3, traced_cluster::shape::line,
-                       [](node_options& how) { how.tracing.writes_max = how.id == 2 ? 0 : 8; });
+                       [](node_options& options) { options.tracing.writes_max = options.id == 2 ? 0 : 8; });
     all.add_traced(1, 1);
     all.add_traced(2, 2);
     all.run_for(1s);
@@ -218,7 +218,7 @@ BOOST_AUTO_TEST_CASE(a_cut_link_ends_the_span_and_the_context_is_sent_once_the_l
 
 BOOST_AUTO_TEST_CASE(a_transfer_ends_the_span_and_is_logged) {
     traced_cluster all(2, traced_cluster::shape::line,
-                       [](node_options& how) { how.delta.buffer_batches_max = 2; });
+                       [](node_options& options) { options.delta.buffer_batches_max = 2; });
     all.add_traced(1, 1);
     for (const char* const name : {"evicts", "the", "traced", "batch"}) {
         static_cast<void>(all.at(1)->mark());
@@ -236,7 +236,7 @@ BOOST_AUTO_TEST_CASE(a_transfer_ends_the_span_and_is_logged) {
 
 BOOST_AUTO_TEST_CASE(a_write_that_is_too_large_ends_its_own_span_only) {
     traced_cluster all(2, traced_cluster::shape::line,
-                       [](node_options& how) { how.delta.frames.object_bytes_max = 4096; });
+                       [](node_options& options) { options.delta.frames.object_bytes_max = 4096; });
     all.at(1)->traced(context_of(1), [&] { all.add(1, std::string(5000, 'x'), "large"); });
     all.add_traced(1, 2);
     all.run_for(1s);
@@ -247,7 +247,7 @@ BOOST_AUTO_TEST_CASE(a_write_that_is_too_large_ends_its_own_span_only) {
 }
 
 BOOST_AUTO_TEST_CASE(spans_beyond_the_limit_end_at_once_and_finished_spans_make_room_for_new_ones) {
-    traced_cluster all(2, traced_cluster::shape::line, [](node_options& how) { how.tracing.writes_max = 2; });
+    traced_cluster all(2, traced_cluster::shape::line, [](node_options& options) { options.tracing.writes_max = 2; });
     for (const std::uint64_t write : {1U, 2U, 3U}) {
         all.add_traced(1, write);
     }
@@ -266,7 +266,7 @@ BOOST_AUTO_TEST_CASE(spans_beyond_the_limit_end_at_once_and_finished_spans_make_
 
 BOOST_AUTO_TEST_CASE(a_span_times_out_on_time_even_if_the_wall_clock_is_set_back) {
     traced_cluster all(2, traced_cluster::shape::line,
-                       [](node_options& how) { how.tracing.timeout = 333ms; });
+                       [](node_options& options) { options.tracing.timeout = 333ms; });
     all.world().clog(all.at(2).machine(), all.at(1).machine());
     all.add_traced(1, 1);
     all.world().jump_clock(all.at(1).machine(), -1h);
@@ -278,7 +278,7 @@ BOOST_AUTO_TEST_CASE(a_span_times_out_on_time_even_if_the_wall_clock_is_set_back
 
 BOOST_AUTO_TEST_CASE(the_end_of_a_node_ends_its_spans) {
     traced_cluster all(2, traced_cluster::shape::line,
-                       [](node_options& how) { how.life.handover_max = 10ms; });
+                       [](node_options& options) { options.life.handover_max = 10ms; });
     all.world().clog(all.at(2).machine(), all.at(1).machine());
     all.add_traced(1, 1);
     all.world().stop(all.at(1).machine());
@@ -293,9 +293,9 @@ BOOST_AUTO_TEST_CASE(a_node_that_never_ran_ends_its_spans_when_it_is_destroyed) 
         net::loop loop;
         type_registry types;
         types.add<crdt::grow_counter>("counter");
-        node_options how = sim_lab::options(1);
-        how.listen = {};
-        node self(loop, types, how);
+        node_options options = sim_lab::options(1);
+        options.listen = {};
+        node self(loop, types, options);
         hook = self.on_trace([&](const trace_event& event) { ends.push_back(event.outcome); });
         self.traced(context_of(1), [&] {
             self.open<crdt::grow_counter>("hits").edit([](auto counter) { counter.increment(); });
@@ -350,9 +350,9 @@ BOOST_AUTO_TEST_CASE(a_hook_may_throw_and_may_make_traced_writes) {
 BOOST_AUTO_TEST_CASE(every_span_ends_whatever_happens_to_the_links) {
     for (const std::uint64_t seed : {1U, 2U, 3U}) {
         BOOST_TEST_INFO_SCOPE("seed " << seed);
-        const auto narrow = [](node_options& how) {
-            how.tracing = {16, 3s};
-            how.delta.buffer_batches_max = 8;
+        const auto narrow = [](node_options& options) {
+            options.tracing = {16, 3s};
+            options.delta.buffer_batches_max = 8;
         };
         traced_cluster all(3, traced_cluster::shape::mesh, narrow, seed);
         std::mt19937_64 random(seed);
@@ -389,7 +389,7 @@ BOOST_AUTO_TEST_CASE(every_span_ends_whatever_happens_to_the_links) {
 
 BOOST_AUTO_TEST_CASE(the_life_of_a_link_and_of_a_node_is_logged_with_fields) {
     traced_cluster all(3, traced_cluster::shape::line,
-                       [](node_options& how) { how.cluster = how.id == 3 ? "other" : "lab"; });
+                       [](node_options& options) { options.cluster = options.id == 3 ? "other" : "lab"; });
     all.world().stop(all.at(1).machine());
     all.run_for(1s);
     const sim_peer& two = all.at(2);

@@ -62,8 +62,8 @@ net::task<> load_recording(std::string path, std::vector<std::byte>* bytes) {
 /// Node 1 records, and node 2 dials it.
 struct recording_lab {
     recording_lab() {
-        one.how.recording.path = "/frames";
-        one.how.session.compression = two.how.session.compression = link_compression::none;
+        one.options.recording.path = "/frames";
+        one.options.session.compression = two.options.session.compression = link_compression::none;
     }
 
     void pass(net::nanoseconds time) { lab.all.run_for(time); }
@@ -131,7 +131,7 @@ BOOST_FIXTURE_TEST_CASE(a_recording_shows_the_handshake_and_the_changes, recordi
 }
 
 BOOST_FIXTURE_TEST_CASE(frames_are_recorded_without_their_compression, recording_lab) {
-    one.how.session.compression = two.how.session.compression = link_compression::zlib;
+    one.options.session.compression = two.options.session.compression = link_compression::zlib;
     pass(1s);
     for (const char* word : {"tea", "milk", "salt", "rice"}) {
         add("basket", word);
@@ -142,7 +142,7 @@ BOOST_FIXTURE_TEST_CASE(frames_are_recorded_without_their_compression, recording
 }
 
 BOOST_FIXTURE_TEST_CASE(a_refused_peer_is_recorded, recording_lab) {
-    two.how.cluster = "elsewhere";
+    two.options.cluster = "elsewhere";
     pass(100ms);
     const std::string output = text({.peers = {2}});
     BOOST_TEST(shows(output, "peer=2 10.0.0.2:"));
@@ -153,8 +153,8 @@ BOOST_FIXTURE_TEST_CASE(a_refused_peer_is_recorded, recording_lab) {
 BOOST_AUTO_TEST_CASE(a_recording_with_a_repair_is_the_same_for_any_secret) {
     const auto record = [](char secret, bool includes_hashes) {
         recording_lab here;
-        here.one.how.secret = here.two.how.secret = std::string(32, secret);
-        here.one.how.recording.includes_hashes = includes_hashes;
+        here.one.options.secret = here.two.options.secret = std::string(32, secret);
+        here.one.options.recording.includes_hashes = includes_hashes;
         here.pass(1s);
         here.add("basket", "tea");
         here.pass(1s);
@@ -169,7 +169,7 @@ BOOST_AUTO_TEST_CASE(a_recording_with_a_repair_is_the_same_for_any_secret) {
 }
 
 BOOST_FIXTURE_TEST_CASE(files_are_bounded_and_the_previous_run_is_kept, recording_lab) {
-    one.how.recording.file_bytes_max = 64UL * 1024;
+    one.options.recording.file_bytes_max = 64UL * 1024;
     const auto fill = [this](const std::string& key) {
         for (char letter = 'a'; letter <= 'z'; ++letter) {
             add(key, std::string(6000, letter));
@@ -180,7 +180,7 @@ BOOST_FIXTURE_TEST_CASE(files_are_bounded_and_the_previous_run_is_kept, recordin
     restart();
     fill("second run");
     for (const std::string ending : {"", ".1", ".previous", ".previous.1"}) {
-        BOOST_TEST(bytes("/frames" + ending).size() <= one.how.recording.file_bytes_max);
+        BOOST_TEST(bytes("/frames" + ending).size() <= one.options.recording.file_bytes_max);
     }
     BOOST_TEST(shows(text({}, "/frames.1"), "second run"));
     BOOST_TEST(shows(text({}, "/frames.previous.1"), "first run"));
@@ -188,7 +188,7 @@ BOOST_FIXTURE_TEST_CASE(files_are_bounded_and_the_previous_run_is_kept, recordin
 }
 
 BOOST_FIXTURE_TEST_CASE(a_stalled_disk_costs_frames_but_does_not_delay_the_node, recording_lab) {
-    one.how.recording.buffer_bytes_max = 8192;
+    one.options.recording.buffer_bytes_max = 8192;
     pass(1s);
     lab.all.stall_disk(one.machine(), 2s);
     for (char letter = 'a'; letter <= 'z'; ++letter) {
@@ -217,7 +217,7 @@ BOOST_FIXTURE_TEST_CASE(a_recording_resumes_after_a_full_disk, recording_lab) {
 }
 
 BOOST_FIXTURE_TEST_CASE(a_node_stops_although_it_cannot_record, recording_lab) {
-    one.how.recording.path = "/missing/frames";
+    one.options.recording.path = "/missing/frames";
     pass(1s);
     BOOST_TEST(one.has_event("recording_failed"));
     restart();
@@ -236,7 +236,7 @@ BOOST_FIXTURE_TEST_CASE(a_killed_node_leaves_its_recording, recording_lab) {
 BOOST_AUTO_TEST_CASE(all_kinds_but_the_compressed_ones_have_tables) {
     for (int number = 0; number < 256; ++number) {
         const auto kind = static_cast<frame_kind>(number);
-        BOOST_TEST(codec::has_table(kind) == (!codec::to_text(kind).empty() && !codec::is_compressed(kind)),
+        BOOST_TEST(codec::has_table(kind) == (!codec::to_string(kind).empty() && !codec::is_compressed(kind)),
                    "kind " << number);
     }
     BOOST_TEST(set_printer().print(codec::frame::of(frame_kind{200}, codec::lane::bulk, raw("ab"))) ==
@@ -312,9 +312,9 @@ BOOST_AUTO_TEST_CASE(deadlines_and_operations_of_an_expiring_type_are_decoded) {
 BOOST_AUTO_TEST_CASE(the_deltas_of_a_folding_counter_are_explained) {
     crdt::folding_counter count;
     static_cast<void>(count.increment({1, 2}, 3));
-    BOOST_TEST(crdt::to_text(crdt::explain(count.increment({1, 2}, 4))) ==
+    BOOST_TEST(crdt::to_string(crdt::explain(count.increment({1, 2}, 4))) ==
                "stands 4 by 1.2:7 (increments)\n");
-    BOOST_TEST(crdt::to_text(crdt::explain(count.remove_all({1, 2}))) ==
+    BOOST_TEST(crdt::to_string(crdt::explain(count.remove_all({1, 2}))) ==
                "gone: 1.2:7 (increments up to this one)\n");
 }
 

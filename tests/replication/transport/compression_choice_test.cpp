@@ -12,7 +12,7 @@
 
 namespace phoenix::replication {
 
-BOOST_AUTO_TEST_SUITE(packing_choice_test)
+BOOST_AUTO_TEST_SUITE(compression_choice_test)
 
 namespace {
 
@@ -29,7 +29,7 @@ struct connection {
     double packing = 0;
     double ratio = 4;
 
-    packing_choice choice{link_compression::automatic, codec::supported_compressions(), 64 * 1024};
+    compression_choice choice{link_compression::automatic, codec::supported_compressions(), 64 * 1024};
     net::monotonic_time now{1h};
     double raw = 0;
     transport_progress progress = {};
@@ -43,15 +43,15 @@ struct connection {
         }
     }
 
-    [[nodiscard]] bool is_packing() const noexcept { return choice.method() != codec::compression::none; }
+    [[nodiscard]] bool is_compressing() const noexcept { return choice.method() != codec::compression::none; }
 
 private:
     void pass_step() {
         const double seconds = std::chrono::duration<double>(step).count();
-        const double shrinks = is_packing() ? ratio : 1;
-        const double made = is_packing() ? packing : plain;
+        const double shrinks = is_compressing() ? ratio : 1;
+        const double made = is_compressing() ? packing : plain;
         const double sent = std::min(made / shrinks, network) * seconds;
-        packed_time += is_packing() ? step : 0ms;
+        packed_time += is_compressing() ? step : 0ms;
         raw += sent * shrinks;
         progress.delivered_bytes += static_cast<std::uint64_t>(sent);
         progress.waiting_bytes = made / shrinks > network ? 100'000 : 0;
@@ -85,7 +85,7 @@ private:
 BOOST_AUTO_TEST_CASE(a_slow_network_gets_compressed_frames_within_a_tenth_of_a_second) {
     connection slow{.network = 12 * mb, .plain = 300 * mb, .packing = 200 * mb};
     slow.run_for(100ms);
-    BOOST_TEST(slow.is_packing());
+    BOOST_TEST(slow.is_compressing());
     slow.run_for(900ms);
     BOOST_TEST(slow.raw > 40 * mb);
     // From now on, all frames are compressed.
@@ -111,39 +111,39 @@ BOOST_AUTO_TEST_CASE(methods_that_bring_no_gain_cost_less_than_two_percent) {
 BOOST_AUTO_TEST_CASE(compression_ends_when_the_network_is_no_longer_busy) {
     connection link{.network = 12 * mb, .plain = 300 * mb, .packing = 200 * mb};
     link.run_for(1s);
-    BOOST_TEST(link.is_packing());
+    BOOST_TEST(link.is_compressing());
     link.plain = link.packing = 1 * mb;
     link.run_for(1s);
-    BOOST_TEST(!link.is_packing());
+    BOOST_TEST(!link.is_compressing());
     // Compression also ends after a pause.
     link.plain = link.packing = 300 * mb;
     link.run_for(1s);
-    BOOST_TEST(link.is_packing());
+    BOOST_TEST(link.is_compressing());
     link.now += 10s;
     link.run_for(step);
-    BOOST_TEST(!link.is_packing());
+    BOOST_TEST(!link.is_compressing());
 }
 
 BOOST_AUTO_TEST_CASE(a_network_that_becomes_faster_is_measured_again) {
     connection link{.network = 12 * mb, .plain = 300 * mb, .packing = 200 * mb};
     link.run_for(1s);
-    BOOST_TEST(link.is_packing());
+    BOOST_TEST(link.is_compressing());
     link.network = 1200 * mb;
     link.run_for(3s);
-    BOOST_TEST(!link.is_packing());
+    BOOST_TEST(!link.is_compressing());
 }
 
 BOOST_AUTO_TEST_CASE(a_network_with_slow_writes_is_not_mistaken_for_an_idle_one) {
     connection link{.network = 0.5 * mb, .plain = 300 * mb, .packing = 200 * mb};
     link.observed_every = 700ms;
     link.run_for(5s);
-    BOOST_TEST(link.is_packing());
+    BOOST_TEST(link.is_compressing());
 }
 
 BOOST_AUTO_TEST_CASE(a_forced_method_is_used_if_the_peer_has_it) {
     const std::uint32_t zlib_alone = 1U << static_cast<unsigned>(codec::compression::zlib);
-    const auto method_of = [](link_compression how, std::uint32_t methods) {
-        return packing_choice(how, methods, 64 * 1024).method();
+    const auto method_of = [](link_compression method, std::uint32_t methods) {
+        return compression_choice(method, methods, 64 * 1024).method();
     };
     BOOST_TEST((method_of(link_compression::zlib, zlib_alone) == codec::compression::zlib));
     BOOST_TEST((method_of(link_compression::snappy, ~0U) == codec::compression::snappy));
@@ -153,10 +153,10 @@ BOOST_AUTO_TEST_CASE(a_forced_method_is_used_if_the_peer_has_it) {
 
 BOOST_AUTO_TEST_CASE(snappy_is_never_chosen_automatically) {
     connection slow{.network = 12 * mb, .plain = 300 * mb, .packing = 200 * mb};
-    slow.choice = packing_choice(link_compression::automatic,
+    slow.choice = compression_choice(link_compression::automatic,
                                  1U << static_cast<unsigned>(codec::compression::snappy), 64 * 1024);
     slow.run_for(5s);
-    BOOST_TEST(!slow.is_packing());
+    BOOST_TEST(!slow.is_compressing());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -19,15 +19,15 @@
 
 namespace phoenix::replication::testing {
 
-BOOST_AUTO_TEST_SUITE(packing_test)
+BOOST_AUTO_TEST_SUITE(frame_compression_test)
 
 namespace {
 
 using namespace std::chrono_literals;
 
-[[nodiscard]] session_options packing_with(link_compression how) {
+[[nodiscard]] session_options packing_with(link_compression method) {
     session_options made;
-    made.compression = how;
+    made.compression = method;
     return made;
 }
 
@@ -56,7 +56,7 @@ net::task<std::string> next_texts(lone_session& one, int count) {
 net::task<> compress(net::loop& here) {
     for (const link_compression method : forced_methods()) {
         lone_session one(here, packing_with(method), 1 << 20, codec::supported_compressions());
-        one.peer().accept_packed(session_options().packing_window_bytes);
+        one.peer().accept_compressed(session_options().compression_window_bytes);
         one->send(bulk("1"));
         one->send(bulk(std::string(300'000, 'x')));
         one->send(bulk("2"));
@@ -87,7 +87,7 @@ net::task<> send_plain(net::loop& here) {
 /// The transport is full, so the rest of a large frame waits.
 net::task<> overtake_rest(net::loop& here) {
     lone_session one(here, packing_with(link_compression::snappy), 100, codec::supported_compressions());
-    one.peer().accept_packed(session_options().packing_window_bytes);
+    one.peer().accept_compressed(session_options().compression_window_bytes);
     one->send(bulk(std::string(1'000'000, 'x')));
     one->send(bulk("next"));
     co_await net::sleep_for(1ms);
@@ -99,7 +99,7 @@ net::task<> overtake_rest(net::loop& here) {
 
 net::task<> keep_control_order(net::loop& here) {
     lone_session one(here, packing_with(link_compression::zlib), 1 << 20, codec::supported_compressions());
-    one.peer().accept_packed(session_options().packing_window_bytes);
+    one.peer().accept_compressed(session_options().compression_window_bytes);
     one->send(control(std::string(100'000, 'x')));
     one->send(control("next"));
     const std::string texts = co_await next_texts(one, 2);
@@ -114,7 +114,7 @@ net::task<> negotiate_short_forms(net::loop& here) {
             one->send(codec::encode(codec::report{}));
             const codec::frame sent = co_await one.next_sent();
             const bool is_agreed = own != link_compression::none && peers == codec::short_forms_bit;
-            BOOST_TEST(codec::to_text(sent.kind()) == (is_agreed ? "compact_report" : "report"));
+            BOOST_TEST(codec::to_string(sent.kind()) == (is_agreed ? "compact_ack" : "report"));
             co_await one.stop();
         }
     }
@@ -134,7 +134,7 @@ net::task<> expect_bye(net::loop& here, link_compression own, codec::frame wrong
 }
 
 net::task<> refuse_compressed(net::loop& here) {
-    frame_packer packer(codec::packing_window_min, 4096);
+    frame_compressor packer(codec::compression_window_min, 4096);
     packer.add(control("a text that repeats"));
     const codec::frame first = packer.pack(codec::compression::zlib);
     packer.add(control("a text that repeats"));
@@ -148,7 +148,7 @@ net::task<> refuse_compressed(net::loop& here) {
 
 net::task<> say_goodbye(net::loop& here) {
     lone_session one(here, packing_with(link_compression::zlib), 100, codec::supported_compressions());
-    one.peer().accept_packed(session_options().packing_window_bytes);
+    one.peer().accept_compressed(session_options().compression_window_bytes);
     one->send(bulk(std::string(1'000'000, 'x')));
     co_await net::sleep_for(1ms);
     one->end(session_closed(close_reason::leaving, "enough"));
@@ -162,7 +162,7 @@ net::task<> say_goodbye(net::loop& here) {
 
 net::task<> receive_packed(net::loop& here) {
     lone_session one(here);
-    frame_packer packer(codec::packing_window_min, 4096);
+    frame_compressor packer(codec::compression_window_min, 4096);
     packer.add(control("a"));
     packer.add(bulk(std::string(10'000, 'b')));
     while (!packer.empty()) {
@@ -179,7 +179,7 @@ net::task<> pack_too_early(net::loop& /*here*/) {
     auto [near, far] = memory_transport::connect(1 << 20);
     frame_stream sender(std::move(near), codec::limits());
     frame_stream stranger(std::move(far), codec::limits());
-    frame_packer packer(codec::packing_window_min, 4096);
+    frame_compressor packer(codec::compression_window_min, 4096);
     packer.add(control("a"));
     const codec::frame packed = packer.pack(codec::compression::zlib);
     co_await sender.write(packed);

@@ -21,12 +21,12 @@ BOOST_AUTO_TEST_SUITE(handshake_test)
 namespace {
 
 handshake_options options_of(std::uint64_t node) {
-    handshake_options how;
-    how.self = {node, 1000 + node};
-    how.cluster = "tea house";
-    how.secret = "a secret of some length";
-    how.types = {{"counter", 1}, {"set", 2}};
-    return how;
+    handshake_options options;
+    options.self = {node, 1000 + node};
+    options.cluster = "tea house";
+    options.secret = "a secret of some length";
+    options.types = {{"counter", 1}, {"set", 2}};
+    return options;
 }
 
 handshake::moment moment_of(std::uint8_t seed, std::uint64_t time_us = 1'000'000'000) {
@@ -181,9 +181,9 @@ BOOST_AUTO_TEST_CASE(trap_secret_change_splits_cluster_every_step_links_with_the
     for (std::size_t step = 0; step + 1 < steps.size(); ++step) {
         for (const auto& [dialers, acceptors] : {std::pair(step, step + 1), std::pair(step + 1, step)}) {
             meeting both;
-            const auto give = [](handshake_options& how, const secrets& all) {
-                how.secret = all.front();
-                how.secret_fallbacks.assign(all.begin() + 1, all.end());
+            const auto give = [](handshake_options& options, const secrets& all) {
+                options.secret = all.front();
+                options.secret_fallbacks.assign(all.begin() + 1, all.end());
             };
             give(both.dialer_options, steps[dialers]);
             give(both.acceptor_options, steps[acceptors]);
@@ -213,12 +213,12 @@ BOOST_AUTO_TEST_CASE(a_dialer_can_offer_a_fallback_secret_after_its_first_secret
 
 BOOST_AUTO_TEST_CASE(an_acceptor_must_prove_that_it_knows_the_offered_secret) {
     // The dialer offers its main secret, so it must refuse a proof that was made with its leaked fallback secret.
-    handshake_options how = options_of(1);
-    how.secret_fallbacks = {"a secret that has leaked"};
+    handshake_options options = options_of(1);
+    options.secret_fallbacks = {"a secret that has leaked"};
     handshake_options theirs = options_of(2);
     theirs.secret = "a secret that has leaked";
-    theirs.secret_fallbacks = {how.secret};
-    handshake dialer(handshake::side::dialer, how, moment_of(1), nothing_known);
+    theirs.secret_fallbacks = {options.secret};
+    handshake dialer(handshake::side::dialer, options, moment_of(1), nothing_known);
     handshake acceptor(handshake::side::acceptor, theirs, moment_of(2), nothing_known);
     const auto offered = dialer.receive(acceptor.hello());
     (void)acceptor.receive(dialer.hello());
@@ -229,7 +229,7 @@ BOOST_AUTO_TEST_CASE(an_acceptor_must_prove_that_it_knows_the_offered_secret) {
     BOOST_TEST(dialer.is_authenticated());
 
     // The same hellos, with a proof that was made with the leaked secret.
-    handshake once_more(handshake::side::dialer, how, moment_of(1), nothing_known);
+    handshake once_more(handshake::side::dialer, options, moment_of(1), nothing_known);
     (void)once_more.receive(acceptor.hello());
     const digest256 both = sha256({sha256({dialer.hello().payload()}), sha256({acceptor.hello().payload()})});
     const codec::proof forged{hmac_sha256(theirs.secret, std::string_view("phoenix acceptor\0", 17), both)};
@@ -237,9 +237,9 @@ BOOST_AUTO_TEST_CASE(an_acceptor_must_prove_that_it_knows_the_offered_secret) {
 }
 
 BOOST_AUTO_TEST_CASE(a_dialer_refuses_its_own_proof_if_the_acceptor_sends_it_back) {
-    const handshake_options how = options_of(1);
+    const handshake_options options = options_of(1);
     const handshake_options theirs = options_of(2);
-    handshake dialer(handshake::side::dialer, how, moment_of(1), nothing_known);
+    handshake dialer(handshake::side::dialer, options, moment_of(1), nothing_known);
     const handshake acceptor(handshake::side::acceptor, theirs, moment_of(2), nothing_known);
     const auto proof = dialer.receive(acceptor.hello());
     BOOST_TEST_REQUIRE(proof.size() == 1U);
@@ -249,9 +249,9 @@ BOOST_AUTO_TEST_CASE(a_dialer_refuses_its_own_proof_if_the_acceptor_sends_it_bac
 }
 
 BOOST_AUTO_TEST_CASE(a_replayed_handshake_proves_nothing) {
-    const handshake_options how = options_of(1);
+    const handshake_options options = options_of(1);
     const handshake_options theirs = options_of(2);
-    handshake dialer(handshake::side::dialer, how, moment_of(1), nothing_known);
+    handshake dialer(handshake::side::dialer, options, moment_of(1), nothing_known);
     handshake acceptor(handshake::side::acceptor, theirs, moment_of(2), nothing_known);
     const auto proof = dialer.receive(acceptor.hello());
     BOOST_TEST_REQUIRE(proof.size() == 1U);
@@ -265,19 +265,19 @@ BOOST_AUTO_TEST_CASE(a_replayed_handshake_proves_nothing) {
 }
 
 BOOST_AUTO_TEST_CASE(a_node_refuses_its_own_hello_if_the_peer_sends_it_back) {
-    const handshake_options how = options_of(1);
-    handshake dialer(handshake::side::dialer, how, moment_of(1), nothing_known);
+    const handshake_options options = options_of(1);
+    handshake dialer(handshake::side::dialer, options, moment_of(1), nothing_known);
     BOOST_TEST((why_refused(dialer, dialer.hello()) == close_reason::wrong_proof));
 }
 
 BOOST_AUTO_TEST_CASE(a_peer_without_an_id_or_an_incarnation_is_refused) {
-    const handshake_options how = options_of(2);
+    const handshake_options options = options_of(2);
     for (const codec::identity nameless : {codec::identity{0, 1}, codec::identity{1, 0}}) {
         codec::hello wrong;
-        wrong.cluster = how.cluster;
+        wrong.cluster = options.cluster;
         wrong.self = nameless;
         wrong.nonce.fill(std::byte{1});
-        handshake acceptor(handshake::side::acceptor, how, moment_of(2), nothing_known);
+        handshake acceptor(handshake::side::acceptor, options, moment_of(2), nothing_known);
         BOOST_TEST((why_refused(acceptor, codec::encode(wrong)) == close_reason::protocol_violation));
     }
 }
@@ -291,17 +291,17 @@ BOOST_AUTO_TEST_CASE(a_peer_with_the_same_id_is_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(unknown_versions_are_refused) {
-    const handshake_options how = options_of(2);
+    const handshake_options options = options_of(2);
     codec::hello future;
     future.wire_min = codec::wire_version_max + 1;
     future.wire_max = 7;
-    future.cluster = how.cluster;
+    future.cluster = options.cluster;
     future.self = {1, 1};
-    handshake first(handshake::side::acceptor, how, moment_of(2), nothing_known);
+    handshake first(handshake::side::acceptor, options, moment_of(2), nothing_known);
     BOOST_TEST((why_refused(first, codec::encode(future)) == close_reason::wire_version));
     // A peer is accepted if it also supports a version that this node knows.
     future.wire_min = 1;
-    handshake second(handshake::side::acceptor, how, moment_of(2), nothing_known);
+    handshake second(handshake::side::acceptor, options, moment_of(2), nothing_known);
     BOOST_TEST(second.receive(codec::encode(future)).empty());
 }
 
@@ -327,17 +327,17 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
     };
     both.run();
     BOOST_TEST_REQUIRE(both.acceptor_end.has_value());
-    BOOST_TEST((both.acceptor_end->why == close_reason::overtaken));
+    BOOST_TEST((both.acceptor_end->why == close_reason::fenced));
     BOOST_TEST_REQUIRE(both.dialer_end.has_value());
-    BOOST_TEST((both.dialer_end->why == close_reason::overtaken));
+    BOOST_TEST((both.dialer_end->why == close_reason::fenced));
     BOOST_TEST(both.dialer_end->highest == 5000U);
 }
 
 BOOST_AUTO_TEST_CASE(an_incarnation_reported_by_a_stranger_is_ignored) {
-    const handshake_options how = options_of(1);
-    handshake dialer(handshake::side::dialer, how, moment_of(1), nothing_known);
+    const handshake_options options = options_of(1);
+    handshake dialer(handshake::side::dialer, options, moment_of(1), nothing_known);
     const codec::frame bye =
-        codec::encode(codec::bye{static_cast<std::uint16_t>(close_reason::overtaken), "go away", 1'000'000});
+        codec::encode(codec::bye{static_cast<std::uint16_t>(close_reason::fenced), "go away", 1'000'000});
     try {
         (void)dialer.receive(bye);
         BOOST_FAIL("expected the bye to end the handshake");
@@ -390,31 +390,31 @@ BOOST_AUTO_TEST_CASE(trap_upgrade_splits_cluster) {
     both.run();
     BOOST_TEST_REQUIRE(both.acceptors_peer.has_value());
     BOOST_TEST_REQUIRE(both.dialers_peer.has_value());
-    BOOST_TEST((both.acceptors_peer->abilities.types == std::vector<std::uint64_t>{1, 7}));
-    BOOST_TEST(both.acceptors_peer->abilities.object_bytes_max == 4096U);
-    BOOST_TEST((both.dialers_peer->abilities.types == std::vector<std::uint64_t>{1, 2}));
+    BOOST_TEST((both.acceptors_peer->capabilities.types == std::vector<std::uint64_t>{1, 7}));
+    BOOST_TEST(both.acceptors_peer->capabilities.object_bytes_max == 4096U);
+    BOOST_TEST((both.dialers_peer->capabilities.types == std::vector<std::uint64_t>{1, 2}));
 }
 
 BOOST_AUTO_TEST_CASE(frames_out_of_turn_are_refused) {
-    const handshake_options how = options_of(2);
+    const handshake_options options = options_of(2);
     const handshake_options theirs = options_of(1);
     const handshake dialer(handshake::side::dialer, theirs, moment_of(1), nothing_known);
-    handshake hasty(handshake::side::acceptor, how, moment_of(2), nothing_known);
+    handshake hasty(handshake::side::acceptor, options, moment_of(2), nothing_known);
     BOOST_TEST((why_refused(hasty, codec::encode(codec::proof())) == close_reason::protocol_violation));
-    handshake twice(handshake::side::acceptor, how, moment_of(2), nothing_known);
+    handshake twice(handshake::side::acceptor, options, moment_of(2), nothing_known);
     (void)twice.receive(dialer.hello());
     BOOST_TEST((why_refused(twice, dialer.hello()) == close_reason::protocol_violation));
-    handshake unproven(handshake::side::acceptor, how, moment_of(2), nothing_known);
+    handshake unproven(handshake::side::acceptor, options, moment_of(2), nothing_known);
     (void)unproven.receive(dialer.hello());
     BOOST_TEST((why_refused(unproven, codec::encode(codec::welcome())) == close_reason::protocol_violation));
-    handshake busy(handshake::side::acceptor, how, moment_of(2), nothing_known);
+    handshake busy(handshake::side::acceptor, options, moment_of(2), nothing_known);
     BOOST_TEST((why_refused(busy, codec::encode(codec::ping{1})) == close_reason::protocol_violation));
 }
 
 BOOST_AUTO_TEST_CASE(a_proof_with_a_single_wrong_bit_is_refused) {
-    const handshake_options how = options_of(1);
+    const handshake_options options = options_of(1);
     const handshake_options theirs = options_of(2);
-    handshake dialer(handshake::side::dialer, how, moment_of(1), nothing_known);
+    handshake dialer(handshake::side::dialer, options, moment_of(1), nothing_known);
     const handshake acceptor(handshake::side::acceptor, theirs, moment_of(2), nothing_known);
     const auto proof = dialer.receive(acceptor.hello());
     BOOST_TEST_REQUIRE(proof.size() == 1U);
@@ -430,25 +430,25 @@ BOOST_AUTO_TEST_CASE(a_proof_with_a_single_wrong_bit_is_refused) {
 
 BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option) {
     const auto refuses = [](auto change, const std::string& field) {
-        handshake_options how = options_of(1);
-        change(how);
+        handshake_options options = options_of(1);
+        change(options);
         try {
-            how.validate();
+            options.validate();
         } catch (const std::system_error& e) {
             return e.code() == errc::invalid_options &&
                    std::string(e.what()).find(field) != std::string::npos;
         }
         return false;
     };
-    BOOST_TEST(refuses([](auto& how) { how.self.node = 0; }, "self.node"));
-    BOOST_TEST(refuses([](auto& how) { how.self.incarnation = 0; }, "self.incarnation"));
-    BOOST_TEST(refuses([](auto& how) { how.cluster.clear(); }, "cluster"));
-    BOOST_TEST(refuses([](auto& how) { how.secret = "short"; }, "secret"));
-    BOOST_TEST(refuses([](auto& how) { how.secret_fallbacks = {"short"}; }, "secret_fallbacks"));
-    BOOST_TEST(refuses([](auto& how) { how.secret_fallbacks.assign(16, how.secret); }, "secret_fallbacks"));
-    BOOST_TEST(refuses([](auto& how) { how.window_bytes = 1; }, "window_bytes"));
-    BOOST_TEST(refuses([](auto& how) { how.types = {{"b", 1}, {"a", 1}}; }, "types"));
-    BOOST_TEST(refuses([](auto& how) { how.types = {{"a", 1}, {"a", 2}}; }, "types"));
+    BOOST_TEST(refuses([](auto& options) { options.self.node = 0; }, "self.node"));
+    BOOST_TEST(refuses([](auto& options) { options.self.incarnation = 0; }, "self.incarnation"));
+    BOOST_TEST(refuses([](auto& options) { options.cluster.clear(); }, "cluster"));
+    BOOST_TEST(refuses([](auto& options) { options.secret = "short"; }, "secret"));
+    BOOST_TEST(refuses([](auto& options) { options.secret_fallbacks = {"short"}; }, "secret_fallbacks"));
+    BOOST_TEST(refuses([](auto& options) { options.secret_fallbacks.assign(16, options.secret); }, "secret_fallbacks"));
+    BOOST_TEST(refuses([](auto& options) { options.window_bytes = 1; }, "window_bytes"));
+    BOOST_TEST(refuses([](auto& options) { options.types = {{"b", 1}, {"a", 1}}; }, "types"));
+    BOOST_TEST(refuses([](auto& options) { options.types = {{"a", 1}, {"a", 2}}; }, "types"));
     options_of(1).validate();
 }
 

@@ -22,18 +22,18 @@
 
 namespace phoenix::replication::testing {
 
-BOOST_AUTO_TEST_SUITE(greeter_test)
+BOOST_AUTO_TEST_SUITE(handshaker_test)
 
 namespace {
 
 using namespace std::chrono_literals;
 
 struct lone_node final : cluster_view {
-    lone_node(net::loop& owner, std::uint64_t id) : doorman(owner, who, how, *this, counters) {
+    lone_node(net::loop& owner, std::uint64_t id) : doorman(owner, who, options, *this, counters) {
         who.self = {id, 1000 + id};
         who.cluster = "lab";
         who.secret = "a secret of some length";
-        how.strangers_max = 3;
+        options.unauthenticated_max = 3;
     }
 
     [[nodiscard]] std::uint64_t highest_incarnation(std::uint64_t /*node*/) const override { return highest; }
@@ -43,9 +43,9 @@ struct lone_node final : cluster_view {
     /// The result of highest_incarnation() for every node.
     std::uint64_t highest = 0;
     handshake_options who;
-    session_options how;
+    session_options options;
     mesh_counters counters;
-    greeter doorman;
+    handshaker doorman;
 };
 
 /// One side of a connection, and the outcome of its handshake.
@@ -54,7 +54,7 @@ struct party {
         : self(node), frames(std::move(connection), node.who.frames) {}
 
     [[nodiscard]] net::task<> greet(handshake::side side) {
-        const greeter::admission admit = [this](const crdt::replica_id& peer) {
+        const handshaker::admission admit = [this](const crdt::replica_id& peer) {
             admitted = peer;
         };
         const greeting met = co_await self.doorman.greet(frames, side, 0, admit);
@@ -120,7 +120,7 @@ net::task<> say_nothing(net::loop& here) {
     frame_stream silent(std::move(far), one.who.frames);
     net::scope running(here);
     running.spawn(acceptor.greet(handshake::side::acceptor));
-    co_await net::sleep_for(one.how.handshake_deadline - 1ms);
+    co_await net::sleep_for(one.options.handshake_deadline - 1ms);
     BOOST_TEST(!acceptor.outcome.has_value());
     BOOST_TEST(one.doorman.strangers() == 1U);
     co_await net::sleep_for(2ms);
@@ -142,14 +142,14 @@ net::task<> crowd(net::loop& here) {
     std::list<std::unique_ptr<transport>> silent;
     std::list<party> parties;
     net::scope running(here);
-    for (std::size_t each = 0; each < one.how.strangers_max + 2; ++each) {
+    for (std::size_t each = 0; each < one.options.unauthenticated_max + 2; ++each) {
         auto [near, far] = memory_transport::connect(1 << 16);
         silent.push_back(std::move(far));
         party& added = parties.emplace_back(one, std::move(near));
         running.spawn(added.greet(handshake::side::acceptor));
         co_await net::sleep_for(1ms);
     }
-    BOOST_TEST(one.doorman.strangers() == one.how.strangers_max);
+    BOOST_TEST(one.doorman.strangers() == one.options.unauthenticated_max);
     BOOST_TEST(one.counters.evicted == 2U);
     std::string open;
     for (const party& each : parties) {

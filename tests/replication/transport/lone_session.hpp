@@ -49,15 +49,15 @@ namespace phoenix::replication::testing {
 class lone_session final : public session_receiver {
 public:
     /// `capacity` is the size of the transport's buffers. `compressions` are the methods that the peer announced.
-    explicit lone_session(net::loop& owner, const session_options& how = {}, std::size_t capacity = 1 << 20,
+    explicit lone_session(net::loop& owner, const session_options& options = {}, std::size_t capacity = 1 << 20,
                           std::uint32_t compressions = 0)
-        : options_(how), running_(owner) {
+        : options_(options), running_(owner) {
         auto [near, far] = memory_transport::connect(capacity);
         peer_.emplace(std::move(far), codec::limits());
         session_peer who;
         who.replica = {2, 7};
         who.compressions = compressions;
-        who.packing_window_bytes = how.packing_window_bytes;
+        who.compression_window_bytes = options.compression_window_bytes;
         talk_ =
             std::make_unique<session>(owner, session_id{1}, frame_stream(std::move(near), codec::limits()),
                                       who, handshake::side::dialer, "memory", options_);

@@ -48,17 +48,17 @@ public:
     void call(std::function<void()> function) const { machine_->here().post(std::move(function)); }
 
     handshake_options who;
-    session_options how;
+    session_options options;
     std::vector<std::string> dialled;
     /// The id of the node whose sessions session_up() refuses.
     std::uint64_t unwanted = 0;
     std::size_t up = 0;
     std::size_t down = 0;
-    std::uint64_t overtaken_by = 0;
+    std::uint64_t fenced_by = 0;
 
 private:
     [[nodiscard]] net::task<> run(net::sim::node& self) {
-        mesh sessions(self.here(), who, how, *this);
+        mesh sessions(self.here(), who, options, *this);
         sessions.listen(net::endpoint::any_v4(7000));
         for (const std::string& each : dialled) {
             sessions.dial(each);
@@ -91,7 +91,7 @@ private:
 
     void session_down(session& /*gone*/, const std::string& /*why*/) noexcept override { ++down; }
 
-    void overtaken(std::uint64_t highest) override { overtaken_by = highest; }
+    void fenced(std::uint64_t highest) override { fenced_by = highest; }
 
     net::sim::node* machine_ = nullptr;
     mesh* running_ = nullptr;
@@ -170,8 +170,8 @@ BOOST_AUTO_TEST_CASE(a_peer_refused_by_the_mesh_handler_is_told_the_reason) {
 BOOST_AUTO_TEST_CASE(silent_strangers_are_evicted_and_do_not_keep_peers_out) {
     mesh_lab here;
     mesh_machine& one = here.add(1);
-    one.how.strangers_max = 4;
-    one.how.handshake_deadline = 1h;
+    one.options.unauthenticated_max = 4;
+    one.options.handshake_deadline = 1h;
     net::sim::node& crowd = here.all.add_node();
     std::vector<net::stream> open;
     here.all.run_for(1s);
@@ -221,7 +221,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_dials_itself_opens_no_session) {
     BOOST_TEST(one->targets()[0].is_self);
     BOOST_TEST(one.up == 0U);
     BOOST_TEST(one->counters().refused == 0U);
-    BOOST_TEST(one.overtaken_by == 0U);
+    BOOST_TEST(one.fenced_by == 0U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -121,15 +121,15 @@ net::task<> write_large_data(net::loop& here) {
 /// One side of a handshake. Node 1 dials, and node 2 accepts.
 struct shaking_side {
     explicit shaking_side(std::uint64_t node) : is_dialer(node == 1) {
-        how.self = {node, 1};
-        how.cluster = "lab";
-        how.secret = "a secret of some length";
+        options.self = {node, 1};
+        options.cluster = "lab";
+        options.secret = "a secret of some length";
     }
 
     handshake& start() {
         handshake::moment at{.channel = channel ? &*channel : nullptr};
         at.nonce.fill(is_dialer ? std::byte{1} : std::byte{2});
-        return state.emplace(is_dialer ? handshake::side::dialer : handshake::side::acceptor, how, at,
+        return state.emplace(is_dialer ? handshake::side::dialer : handshake::side::acceptor, options, at,
                              [](std::uint64_t) -> std::uint64_t { return 0; });
     }
 
@@ -147,7 +147,7 @@ struct shaking_side {
     }
 
     const bool is_dialer;
-    handshake_options how;
+    handshake_options options;
     std::optional<certified_channel> channel;
     std::optional<handshake> state;
     std::vector<codec::frame> answers;
@@ -186,18 +186,18 @@ class tls_lab : public sim_lab {
 public:
     /// Node `id` dials all nodes with lower ids. It has no secret if it requires TLS.
     [[nodiscard]] node_options certified(std::uint64_t id, tls_mode mode = tls_mode::required) const {
-        node_options how = options(id);
+        node_options settings = options(id);
         for (std::uint64_t other = 1; other < id; ++other) {
-            how.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+            settings.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
         }
-        how.security.tls = mode;
+        settings.security.tls = mode;
         if (mode != tls_mode::off) {
-            how.security.credentials = root.credentials_for(order_for(id));
+            settings.security.credentials = root.credentials_for(order_for(id));
         }
         if (mode == tls_mode::required) {
-            how.secret.clear();
+            settings.secret.clear();
         }
-        return how;
+        return settings;
     }
 
     void replace(sim_peer& at, const net::tls_credentials& credentials) {
@@ -218,7 +218,7 @@ public:
 
 [[nodiscard]] std::string_view protection_at(const sim_peer& peer) {
     const node_status status = peer->status();
-    return status.links.empty() ? "no link" : to_text(status.links[0].protection);
+    return status.links.empty() ? "no link" : to_string(status.links[0].protection);
 }
 
 /// Checks that an acceptor has logged a refusal, and shows it in its status.
@@ -317,18 +317,18 @@ net::task<> misdirect_once(net::loop& here, net::endpoint wrong) {
 
 /// Opens sessions until the node refuses one, and then replaces the oldest. Counts the first ones in `admitted`.
 net::task<> crowd_first_node(net::loop& here, std::size_t* admitted, std::string* refusal) {
-    const visitor_options how{.cluster = "lab", .secret = sim_lab::options(1).secret};
-    std::list<visitor> guests;
+    const admin_options options{.cluster = "lab", .secret = sim_lab::options(1).secret};
+    std::list<admin_client> guests;
     try {
         for (; *admitted < 100; ++*admitted) {
-            co_await guests.emplace_back(here, how).connect(first_node());
+            co_await guests.emplace_back(here, options).connect(first_node());
         }
     } catch (const handshake_refused& e) {
         *refusal = e.what();
     }
     guests.pop_front();
     co_await net::sleep_for(100ms);
-    co_await guests.emplace_back(here, how).connect(first_node());
+    co_await guests.emplace_back(here, options).connect(first_node());
 }
 
 net::task<> cancel_large_tls_write(net::loop& here) {
@@ -363,7 +363,7 @@ net::task<> cancel_large_tls_write(net::loop& here) {
 /// Ends the visit with `bye`, if there is one.
 net::task<> visit_first_node(net::loop& here, net::tls_credentials credentials,
                              std::optional<codec::frame> bye = {}) {
-    visitor guest(here, {.cluster = "lab",
+    admin_client guest(here, {.cluster = "lab",
                          .secret = {},
                          .security = {.tls = tls_mode::required, .credentials = std::move(credentials)}});
     co_await guest.connect(first_node());
@@ -400,13 +400,13 @@ BOOST_AUTO_TEST_CASE(no_byte_of_an_altered_record_is_delivered) {
 BOOST_AUTO_TEST_CASE(each_direction_has_its_own_key_which_depends_on_the_secret_that_was_used) {
     shaking_side dialer(1);
     shaking_side acceptor(2);
-    acceptor.how.secret_fallbacks = {std::exchange(acceptor.how.secret, "the secret of next year")};
+    acceptor.options.secret_fallbacks = {std::exchange(acceptor.options.secret, "the secret of next year")};
     BOOST_TEST_REQUIRE(!meet(dialer, acceptor));
     const record_keys keys = dialer.state->keys().value();
     BOOST_TEST((keys.sending == acceptor.state->keys()->receiving));
     BOOST_TEST((keys.receiving == acceptor.state->keys()->sending));
     BOOST_TEST((keys.sending != keys.receiving));
-    dialer.how.secret = acceptor.how.secret;
+    dialer.options.secret = acceptor.options.secret;
     BOOST_TEST_REQUIRE(!meet(dialer, acceptor));
     BOOST_TEST((keys.sending != dialer.state->keys()->sending));
 }
@@ -437,8 +437,8 @@ BOOST_AUTO_TEST_CASE(frames_are_authenticated_if_both_nodes_support_it) {
         tls_lab here;
         sim_peer& one = here.add(here.certified(1, tls_mode::off));
         sim_peer& two = here.add(here.certified(2, tls_mode::off));
-        one.how.security.frames = acceptors;
-        two.how.security.frames = dialers;
+        one.options.security.frames = acceptors;
+        two.options.security.frames = dialers;
         here.all.run_for(1s);
         if (one.links() == 0) {
             check_refusal(one, "requires authenticated frames");
@@ -458,7 +458,7 @@ BOOST_AUTO_TEST_CASE(a_relay_with_the_certificates_of_both_nodes_cannot_pass_on_
     tls_lab here;
     const sim_peer& one = here.add(here.certified(1, tls_mode::preferred));
     sim_peer& two = here.add(here.certified(2, tls_mode::preferred));
-    two.how.peers = {"10.0.0.3:7000"};
+    two.options.peers = {"10.0.0.3:7000"};
     const net::tls_credentials forged =
         here.root.credentials_for({"URI:phoenix://lab/node/1,URI:phoenix://lab/node/2"});
     here.all.add_node([forged](net::sim::node& self) { return intercept(self.here(), forged); });
@@ -476,13 +476,13 @@ BOOST_AUTO_TEST_CASE(a_dialer_checks_the_certificate_of_its_acceptor_and_a_visit
     BOOST_TEST(dialer.answers.empty(), "the dialer sends no proof");
 
     dialer.channel = {{"phoenix://lab/node/2"}};
-    dialer.how.self.node = codec::client_node;
+    dialer.options.self.node = codec::client_node;
     BOOST_TEST((meet(dialer, acceptor) == close_reason::wrong_certificate));
-    dialer.how.self.node = codec::visitor_node;
+    dialer.options.self.node = codec::admin_node;
     BOOST_TEST(!meet(dialer, acceptor));
 
     // A node would take the visitor for the peer at the address that it has dialled.
-    std::swap(dialer.how, acceptor.how);
+    std::swap(dialer.options, acceptor.options);
     std::swap(dialer.channel, acceptor.channel);
     BOOST_TEST((meet(dialer, acceptor) == close_reason::protocol_violation));
 
@@ -492,28 +492,28 @@ BOOST_AUTO_TEST_CASE(a_dialer_checks_the_certificate_of_its_acceptor_and_a_visit
 BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_in_the_handshake_that_it_is_overtaken) {
     shaking_side guest(1);
     shaking_side acceptor(2);
-    guest.how.self.node = codec::visitor_node;
+    guest.options.self.node = codec::admin_node;
     guest.start();
     BOOST_TEST_REQUIRE(!guest.take({acceptor.start().hello()}));
     BOOST_TEST_REQUIRE(!acceptor.take({guest.state->hello(), guest.answers.at(0)}));
-    const codec::frame bye = handshake_refused(close_reason::overtaken, "", 7).bye();
+    const codec::frame bye = handshake_refused(close_reason::fenced, "", 7).bye();
     BOOST_CHECK_EXCEPTION(static_cast<void>(acceptor.state->receive(bye)), handshake_refused,
                           [](const handshake_refused& told) { return told.highest_incarnation() == 0; });
 }
 
 BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_that_it_is_overtaken_or_no_member) {
-    for (const close_reason reason : {close_reason::overtaken, close_reason::not_member}) {
+    for (const close_reason reason : {close_reason::fenced, close_reason::not_member}) {
         tls_lab here;
         sim_peer& one = here.add(here.certified(1));
         // The node keeps loading for a while, since this peer is missing.
-        one.how.peers = {"10.0.0.9:7000"};
+        one.options.peers = {"10.0.0.9:7000"};
         here.all.run_for(10ms);
         const codec::frame bye = session_closed(reason, "", one->status().self.incarnation + 1).bye();
-        const net::tls_credentials guests = here.root.credentials_for(order_for(codec::visitor_node));
+        const net::tls_credentials guests = here.root.credentials_for(order_for(codec::admin_node));
         here.run_beside([&](net::sim::node& self) { return visit_first_node(self.here(), guests, bye); });
         here.all.run_for(1min);
         BOOST_TEST(one->status().sessions.sessions == 1U);
-        BOOST_TEST((!one.has_event("new_incarnation") && !one.has_event("loading_blocked")), to_text(reason));
+        BOOST_TEST((!one.has_event("new_incarnation") && !one.has_event("loading_blocked")), to_string(reason));
     }
 }
 
@@ -523,8 +523,8 @@ BOOST_AUTO_TEST_CASE(a_link_returns_soon_after_a_relay_has_stopped_misdirecting_
         tls_lab here;
         here.add(here.certified(1));
         sim_peer& two = here.add(here.certified(2));
-        two.how.peers = {"10.0.0.4:7000", "10.0.0.3:7000"};
-        here.add(here.certified(3)).how.peers = {};
+        two.options.peers = {"10.0.0.4:7000", "10.0.0.3:7000"};
+        here.add(here.certified(3)).options.peers = {};
         net::endpoint target = first_node();
         net::sim::node& relay =
             here.all.add_node([&target](net::sim::node& self) { return relay_all(self.here(), target); });
@@ -560,7 +560,7 @@ BOOST_AUTO_TEST_CASE(a_misdirected_first_connection_delays_a_link_by_only_two_se
         here.add(here.certified(1));
         sim_peer& dialer = here.add(here.certified(4));
         sim_peer& three = here.add(here.certified(3));
-        dialer.how.peers = three.how.peers = {};
+        dialer.options.peers = three.options.peers = {};
         here.all.add_node([wrong](net::sim::node& self) {
             return misdirect_once(self.here(), net::endpoint::parse(wrong));
         });
@@ -591,14 +591,14 @@ BOOST_AUTO_TEST_CASE(a_node_whose_peers_lead_back_to_it_is_a_majority_only_if_th
     const auto is_majority = [](std::vector<std::string> peers, std::vector<std::uint64_t> members = {}) {
         tls_lab here;
         sim_peer& one = here.add(here.options(1, std::move(peers)));
-        one.how.members = std::move(members);
+        one.options.members = std::move(members);
         here.all.add_node([](net::sim::node& self) { return relay_all(self.here(), first_node()); });
         here.all.name_host(one.machine(), "a.internal");
         here.all.name_host(one.machine(), "b.internal");
         here.all.run_for(15s);
         BOOST_TEST(!one->is_loading());
         BOOST_TEST(std::ranges::all_of(one->status().targets, &target_status::is_self));
-        return one->acknowledged(one->mark(), level::majority).is_met;
+        return one->acknowledged(one->mark(), consistency_level::majority).is_met;
     };
     BOOST_TEST(is_majority({}));
     BOOST_TEST(is_majority({"10.0.0.1:7000"}));
@@ -650,7 +650,7 @@ BOOST_AUTO_TEST_CASE(a_node_can_dial_with_another_certificate_than_it_accepts_wi
     here.add(here.certified(1));
     sim_peer& two = here.add(here.certified(2));
     here.add(here.certified(3));
-    net::tls_credentials& own = two.how.security.credentials;
+    net::tls_credentials& own = two.options.security.credentials;
     own.identities = {issue(2, "serverAuth"), issue(2, "clientAuth")};
     here.all.run_for(65s);
     BOOST_TEST_REQUIRE(two.links() == 2U);
@@ -660,7 +660,7 @@ BOOST_AUTO_TEST_CASE(a_node_can_dial_with_another_certificate_than_it_accepts_wi
     here.replace(two, own);
     BOOST_TEST(two.has_said("when it dials (clientAuth): the certificate"));
     own.identities.push_back(issue(3, "clientAuth"));
-    BOOST_CHECK_EXCEPTION(two.how.validate(), std::system_error, [](const std::system_error& e) {
+    BOOST_CHECK_EXCEPTION(two.options.validate(), std::system_error, [](const std::system_error& e) {
         return contains(e.what(), "expected the URI phoenix://lab/node/2");
     });
 }
@@ -683,7 +683,7 @@ BOOST_AUTO_TEST_CASE(a_certificate_proves_only_its_own_cluster_and_node_id) {
     BOOST_TEST(contains(answer_to("URI:phoenix://lab/visitor", "lab", 2), "another identity"));
     BOOST_TEST(one->status().sessions.sessions == 0U);
 
-    const net::tls_credentials guests = here.root.credentials_for(order_for(codec::visitor_node));
+    const net::tls_credentials guests = here.root.credentials_for(order_for(codec::admin_node));
     BOOST_TEST(here.run_beside([&](net::sim::node& self) { return visit_first_node(self.here(), guests); }) ==
                "");
 }
@@ -699,10 +699,10 @@ BOOST_AUTO_TEST_CASE(nodes_link_if_their_modes_are_neighbours_and_never_fall_bac
         tls_lab here;
         sim_peer& one = here.add(here.certified(1, static_cast<tls_mode>(each % 4)));
         sim_peer& two = here.add(here.certified(2, static_cast<tls_mode>(each / 4)));
-        one.how.secret = two.how.secret = "a secret of some length";
+        one.options.secret = two.options.secret = "a secret of some length";
         here.all.run_for(500ms);
         BOOST_TEST(protection_at(two) == expected[each / 4][each % 4], "modes " << each / 4 << each % 4);
-        if (one.links() == 0 && one.how.security.tls == tls_mode::off) {
+        if (one.links() == 0 && one.options.security.tls == tls_mode::off) {
             check_refusal(one, "the peer uses TLS, but TLS is off at this node");
             check_failure(two, "the peer does not speak TLS");
         } else if (one.links() == 0) {
@@ -717,9 +717,9 @@ BOOST_AUTO_TEST_CASE(a_secret_is_needed_in_addition_to_a_certificate_unless_it_i
         tls_lab here;
         sim_peer& one = here.add(here.certified(1));
         sim_peer& two = here.add(here.certified(2));
-        one.how.secret = acceptors;
-        two.how.secret = dialers;
-        one.how.security.is_secret_optional = two.how.security.is_secret_optional = is_optional;
+        one.options.secret = acceptors;
+        two.options.secret = dialers;
+        one.options.security.is_secret_optional = two.options.security.is_secret_optional = is_optional;
         here.all.run_for(100ms);
         return two.is_linked(1) ? "none" : two->status().targets.at(0).failure;
     };
@@ -739,9 +739,9 @@ BOOST_AUTO_TEST_CASE(a_bad_certificate_is_refused_in_both_directions_with_its_ca
         for (const std::uint64_t bad : {1U, 2U}) {
             tls_lab here;
             sim_peer* const nodes[] = {&here.add(here.certified(1)), &here.add(here.certified(2))};
-            net::tls_credentials& good = nodes[2 - bad]->how.security.credentials;
+            net::tls_credentials& good = nodes[2 - bad]->options.security.credentials;
             good = root.credentials_for(order_for(3 - bad));
-            nodes[bad - 1]->how.security.credentials = {{identity_for(order_for(bad), good)},
+            nodes[bad - 1]->options.security.credentials = {{identity_for(order_for(bad), good)},
                                                         root.certificate()};
             here.all.run_for(100ms);
             BOOST_TEST(nodes[0]->links() + nodes[1]->links() == 0U);
@@ -773,7 +773,7 @@ BOOST_AUTO_TEST_CASE(a_bad_certificate_is_refused_in_both_directions_with_its_ca
 BOOST_AUTO_TEST_CASE(unfinished_tls_handshakes_are_reported_and_keep_no_peer_out) {
     tls_lab here;
     sim_peer& one = here.add(here.certified(1));
-    one.how.session.strangers_max = 4;
+    one.options.session.unauthenticated_max = 4;
     here.all.run_for(1s);
     BOOST_TEST(here.run_beside([](net::sim::node&) { return begin_tls(1, 1s); }) == "");
     check_refusal(one, "expected the rest of the handshake");
@@ -801,16 +801,16 @@ BOOST_AUTO_TEST_CASE(a_link_ends_once_its_peer_is_revoked_or_no_longer_trusted) 
         sim_peer* const nodes[] = {&here.add(here.certified(1)), &here.add(here.certified(2)),
                                    &here.add(here.certified(3))};
         for (sim_peer* const each : nodes) {
-            each->how.security.credentials.authorities += other.certificate();
+            each->options.security.credentials.authorities += other.certificate();
         }
         // Node 2 is dialled by node 3, and dials node 1.
         const net::tls_identity doomed = branch.issue(order_for(2));
-        nodes[1]->how.security.credentials.identities = {doomed};
+        nodes[1]->options.security.credentials.identities = {doomed};
         here.all.run_for(70s);
         BOOST_TEST((*nodes[1])->status().sessions.sessions == 2U,
                    "intermediate certificates are verified again");
         for (sim_peer* const each : {nodes[0], nodes[2]}) {
-            net::tls_credentials next = each->how.security.credentials;
+            net::tls_credentials next = each->options.security.credentials;
             if (is_revoked) {
                 next.revocations = branch.revoke({doomed.certificates});
             } else {
@@ -854,9 +854,9 @@ BOOST_AUTO_TEST_CASE(the_authority_is_replaced_while_each_node_keeps_a_link) {
     };
     for (int step = 1; step <= 3; ++step) {
         for (sim_peer* const each : nodes) {
-            net::tls_credentials& own = each->how.security.credentials;
+            net::tls_credentials& own = each->options.security.credentials;
             own.authorities = next.certificate() + (step < 3 ? here.root.certificate() : "");
-            own.identities = {step == 2 ? next.issue(order_for(each->how.id)) : own.identities[0]};
+            own.identities = {step == 2 ? next.issue(order_for(each->options.id)) : own.identities[0]};
             here.replace(*each, own);
             BOOST_TEST(!here.all.run_until(is_any_alone, 3s));
         }
@@ -888,10 +888,10 @@ BOOST_AUTO_TEST_CASE(a_new_certificate_that_the_peers_refuse_costs_one_link) {
 BOOST_AUTO_TEST_CASE(invalid_security_options_are_named) {
     const tls_lab here;
     const auto error_of = [&](const auto& change) -> std::string {
-        node_options how = here.certified(1);
-        change(how);
+        node_options options = here.certified(1);
+        change(options);
         try {
-            how.validate();
+            options.validate();
         } catch (const std::system_error& e) {
             return e.what();
         }
@@ -899,11 +899,11 @@ BOOST_AUTO_TEST_CASE(invalid_security_options_are_named) {
     };
     BOOST_TEST(error_of([](node_options&) {}) == "none");
     BOOST_TEST(
-        contains(error_of([](node_options& how) { how.id = 2; }), "expected the URI phoenix://lab/node/2"));
+        contains(error_of([](node_options& options) { options.id = 2; }), "expected the URI phoenix://lab/node/2"));
     BOOST_TEST(
-        contains(error_of([](node_options& how) { how.security.tls = tls_mode::preferred; }), "secret"));
-    BOOST_TEST(contains(error_of([](node_options& how) { how.security.tls = tls_mode::off; }), "tls"));
-    BOOST_TEST(contains(error_of([](node_options& how) { how.security.credentials = {}; }), "credentials"));
+        contains(error_of([](node_options& options) { options.security.tls = tls_mode::preferred; }), "secret"));
+    BOOST_TEST(contains(error_of([](node_options& options) { options.security.tls = tls_mode::off; }), "tls"));
+    BOOST_TEST(contains(error_of([](node_options& options) { options.security.credentials = {}; }), "credentials"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -100,14 +100,14 @@ net::task<> ping(net::loop& here) {
 }
 
 net::task<> stay_silent(net::loop& here) {
-    session_options how;
-    how.silence_max = 5s;
-    lone_session one(here, how);
+    session_options options;
+    options.silence_max = 5s;
+    lone_session one(here, options);
     const net::monotonic_time began = here.now();
     const std::exception_ptr end = co_await one.ended();
     check_end(end, close_reason::too_slow, false);
     BOOST_TEST((here.now() - began >= 5s));
-    BOOST_TEST((here.now() - began <= 5s + 2 * how.ping_interval));
+    BOOST_TEST((here.now() - began <= 5s + 2 * options.ping_interval));
     const codec::frame nothing = co_await one.next_sent();
     BOOST_TEST(nothing.empty());
 }
@@ -140,10 +140,10 @@ net::task<> close_as_peer_hangs_up(net::loop& here) {
 }
 
 net::task<> close_unread(net::loop& here) {
-    session_options how;
-    how.close_timeout = 3s;
-    how.silence_max = 1h;
-    lone_session one(here, how, 20);
+    session_options options;
+    options.close_timeout = 3s;
+    options.silence_max = 1h;
+    lone_session one(here, options, 20);
     one->send(control("fills the transport"));
     co_await net::sleep_for(1ms);
     const net::monotonic_time began = here.now();
@@ -156,9 +156,9 @@ net::task<> close_unread(net::loop& here) {
 
 net::task<> close_there(net::loop& here) {
     lone_session one(here);
-    co_await one.peer().write(session_closed(close_reason::overtaken, "a later process", 99).bye());
+    co_await one.peer().write(session_closed(close_reason::fenced, "a later process", 99).bye());
     const std::exception_ptr end = co_await one.ended();
-    check_end(end, close_reason::overtaken, true);
+    check_end(end, close_reason::fenced, true);
     BOOST_TEST(failure_as<session_closed>(end)->highest_incarnation() == 99U);
 }
 
@@ -173,10 +173,10 @@ net::task<> hang_up(net::loop& here) {
 }
 
 net::task<> leave_unread(net::loop& here) {
-    session_options how;
-    how.control_bytes_max = 1000;
-    how.silence_max = 1h;
-    lone_session one(here, how, 20);
+    session_options options;
+    options.control_bytes_max = 1000;
+    options.silence_max = 1h;
+    lone_session one(here, options, 20);
     const std::string text(84, 'x');
     for (int each = 0; each < 9; ++each) {
         one->send(control(text));

@@ -95,12 +95,12 @@ private:
     std::optional<clock::time_point> listens_until_;
 };
 
-ending_status run_once_more(const scenario& what, run_options how, const seed_result& known, writer& both) {
-    how.seed = known.seed;
-    how.journal = [&both](const journal_entry& told) {
+ending_status run_once_more(const scenario& what, run_options options, const seed_result& known, writer& both) {
+    options.seed = known.seed;
+    options.journal = [&both](const journal_entry& told) {
         both.take(told);
     };
-    const std::uint64_t trace = what.run(how).trace;
+    const std::uint64_t trace = what.run(options).trace;
     // If the first run crashed, the hash of its events is unknown.
     const bool is_same = known.found.trace == 0 || trace == known.found.trace;
     if (both.is_empty()) {
@@ -113,21 +113,21 @@ ending_status run_once_more(const scenario& what, run_options how, const seed_re
     return !both.is_whole() ? incomplete : is_same ? as_before : differs;
 }
 
-[[noreturn]] void write_files(const scenario& what, const runner_options& how, const seed_result& known,
+[[noreturn]] void write_files(const scenario& what, const runner_options& options, const seed_result& known,
                               const journal_files::paths& where, const diagram_heading& heading) noexcept {
     // A run with a journal takes longer.
-    ::alarm(static_cast<unsigned>((known.is_endless ? 1 : 3) * how.seed_time_max.count()));
+    ::alarm(static_cast<unsigned>((known.is_endless ? 1 : 3) * options.seed_time_max.count()));
     // The log also receives the scenario's output, such as the message of a failed assertion.
     const int log = ::open(where.log.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC);
     ::dup2(log, STDOUT_FILENO);
     ::dup2(log, STDERR_FILENO);
     writer both(where, heading);
     if (known.is_endless) {
-        both.end_with_silence(clock::now() + how.seed_time_max);
+        both.end_with_silence(clock::now() + options.seed_time_max);
     }
     ending_status status = incomplete;
     try {
-        status = run_once_more(what, how.run, known, both);
+        status = run_once_more(what, options.run, known, both);
     } catch (const std::exception& e) {
         both.note(std::string("an exception: ") + e.what());
         status = both.is_whole() ? as_before : incomplete;
@@ -172,7 +172,7 @@ void journal_files::remove(const scenario& what, std::uint64_t seed, const std::
     }
 }
 
-journal_files::paths journal_files::write(const scenario& what, const runner_options& how,
+journal_files::paths journal_files::write(const scenario& what, const runner_options& options,
                                           const seed_result& known, const std::string& replay) {
     std::filesystem::create_directories(folder_);
     const paths where = paths_of(what, known.seed);
@@ -187,7 +187,7 @@ journal_files::paths journal_files::write(const scenario& what, const runner_opt
         throw std::system_error(errno, std::generic_category(), "fork");
     }
     if (child == 0) {
-        write_files(what, how, known, where,
+        write_files(what, options, known, where,
                     {.title = what.name + ", seed " + std::to_string(known.seed),
                      .verdict = known.failure,
                      .about = known.found.about,

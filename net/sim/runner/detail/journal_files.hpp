@@ -36,7 +36,7 @@ public:
     void remove(const scenario& what, std::uint64_t seed, const std::string& replay) const;
 
     /// Starts to write the files of a seed. `replay` is the command that reruns the seed. Throws std::system_error.
-    paths write(const scenario& what, const runner_options& how, const seed_result& known,
+    paths write(const scenario& what, const runner_options& options, const seed_result& known,
                 const std::string& replay);
 
     /// Waits until all files are written. Returns warnings about incomplete files, about seeds that behaved differently

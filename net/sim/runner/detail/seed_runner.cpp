@@ -53,16 +53,16 @@ void send(int pipe, const report& said) {
     }
 }
 
-[[noreturn]] void work(const scenario& what, seed_range seeds, std::uint64_t step, runner_options how,
+[[noreturn]] void work(const scenario& what, seed_range seeds, std::uint64_t step, runner_options options,
                        int pipe) {
     for (std::uint64_t seed = seeds.first; seed <= seeds.last; seed += step) {
         report said{};
         said.seed = seed;
         send(pipe, said);
-        how.run.seed = seed;
+        options.run.seed = seed;
         outcome found;
         try {
-            found = run_seed(what, how);
+            found = run_seed(what, options);
         } catch (const std::exception& e) {
             found.failure = std::string("an exception: ") + e.what();
         }
@@ -125,11 +125,11 @@ seed_result result_of(const report& said) {
 
 class runner {
 public:
-    runner(const scenario& what, seed_range seeds, const runner_options& how,
+    runner(const scenario& what, seed_range seeds, const runner_options& options,
            const std::function<bool(const seed_result&)>& told)
-        : what_(what), last_(seeds.last), how_(how), told_(told) {
+        : what_(what), last_(seeds.last), options_(options), callback_(told) {
         const std::uint64_t count = seeds.last - seeds.first + 1;
-        step_ = std::min<std::uint64_t>(std::max(how.jobs, 1U), count);
+        step_ = std::min<std::uint64_t>(std::max(options.jobs, 1U), count);
         for (std::uint64_t at = 0; at < step_; ++at) {
             worker& added = workers_.emplace_back();
             added.next = seeds.first + at;
@@ -177,7 +177,7 @@ private:
         }
         if (one.process == 0) {
             ::close(ends[0]);
-            work(what_, {*one.next, last_}, step_, how_, ends[1]);
+            work(what_, {*one.next, last_}, step_, options_, ends[1]);
         }
         ::close(ends[1]);
         one.pipe = ends[0];
@@ -207,7 +207,7 @@ private:
             one.seed = said.has_ended ? std::nullopt : std::optional(said.seed);
             if (said.has_ended) {
                 pass(one, said.seed);
-                is_going_ = told_(result_of(said));
+                is_going_ = callback_(result_of(said));
             }
             return;
         }
@@ -219,13 +219,13 @@ private:
             return;
         }
         const clock::duration takes = clock::now() - one.since;
-        if (takes > how_.seed_time_max) {
+        if (takes > options_.seed_time_max) {
             one.was_slow = true;
             ::kill(one.process, SIGKILL);
-        } else if (takes > how_.seed_time_max / 6 && one.said_slow != one.seed) {
+        } else if (takes > options_.seed_time_max / 6 && one.said_slow != one.seed) {
             one.said_slow = one.seed;
             std::cerr << "seed " + std::to_string(*one.seed) + " is slow: it fails if it takes longer than " +
-                             std::to_string(how_.seed_time_max.count()) + " s (--timeout)\n";
+                             std::to_string(options_.seed_time_max.count()) + " s (--timeout)\n";
         }
     }
 
@@ -240,7 +240,7 @@ private:
         one.pipe = -1;
         if (at) {
             pass(one, *at);
-            is_going_ = told_(failure_of(*at, was_slow, status));
+            is_going_ = callback_(failure_of(*at, was_slow, status));
         }
         // The remaining seeds need a new process, even if the old process crashed between two seeds.
         if (is_going_ && one.next) {
@@ -257,7 +257,7 @@ private:
         result.seed = seed;
         if (was_slow) {
             result.is_endless = true;
-            result.failure = "did not end within " + std::to_string(how_.seed_time_max.count()) + " s";
+            result.failure = "did not end within " + std::to_string(options_.seed_time_max.count()) + " s";
         } else if (WIFSIGNALED(status)) {
             result.failure = std::string("died: ") + ::strsignal(WTERMSIG(status));
         } else {
@@ -268,8 +268,8 @@ private:
 
     const scenario& what_;
     const std::uint64_t last_;
-    const runner_options& how_;
-    const std::function<bool(const seed_result&)>& told_;
+    const runner_options& options_;
+    const std::function<bool(const seed_result&)>& callback_;
     std::uint64_t step_ = 1;
     std::vector<worker> workers_;
     bool is_going_ = true;
@@ -277,10 +277,10 @@ private:
 
 } // namespace
 
-outcome run_seed(const scenario& what, const runner_options& how) {
-    outcome first = what.run(how.run);
-    if (how.twice && first.failure.empty()) {
-        const outcome second = what.run(how.run);
+outcome run_seed(const scenario& what, const runner_options& options) {
+    outcome first = what.run(options.run);
+    if (options.twice && first.failure.empty()) {
+        const outcome second = what.run(options.run);
         if (second.trace != first.trace) {
             first.failure = "the same seed behaved differently: traces " + std::to_string(first.trace) +
                             " and " + std::to_string(second.trace);
@@ -292,9 +292,9 @@ outcome run_seed(const scenario& what, const runner_options& how) {
     return first;
 }
 
-void run_seeds(const scenario& what, seed_range seeds, const runner_options& how,
+void run_seeds(const scenario& what, seed_range seeds, const runner_options& options,
                const std::function<bool(const seed_result&)>& told) {
-    runner(what, seeds, how, told).run();
+    runner(what, seeds, options, told).run();
 }
 
 } // namespace phoenix::net::sim::detail

@@ -35,11 +35,11 @@ struct runner_options {
 };
 
 /// Calls told(result) whenever a seed ends. Returns after the last seed, or when told() returns false.
-void run_seeds(const scenario& what, seed_range seeds, const runner_options& how,
+void run_seeds(const scenario& what, seed_range seeds, const runner_options& options,
                const std::function<bool(const seed_result&)>& told);
 
 /// Runs one seed in this process. Repeats the run if runner_options::twice is set and the first run is green. A run
 /// without operations is red.
-[[nodiscard]] outcome run_seed(const scenario& what, const runner_options& how);
+[[nodiscard]] outcome run_seed(const scenario& what, const runner_options& options);
 
 } // namespace phoenix::net::sim::detail

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 namespace {
 
@@ -128,4 +128,4 @@ net::monotonic_time authority::tick(net::monotonic_time now) {
     return next;
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

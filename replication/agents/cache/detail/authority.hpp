@@ -14,7 +14,7 @@
 #include <cstdint>
 #include <map>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 class authority {
 public:
@@ -71,4 +71,4 @@ private:
     bool has_had_view_ = false;
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -8,7 +8,7 @@
 #include <chrono>
 #include <system_error>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 namespace {
 
@@ -249,4 +249,4 @@ bool cache_client::has_open_updates() const noexcept {
     return std::ranges::any_of(open_, [](const auto& each) { return !each.second->is_get; });
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -15,7 +15,7 @@
 #include <string>
 #include <utility>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 class cache_client {
 public:
@@ -74,4 +74,4 @@ private:
     std::uint64_t requests_sent_ = 0;
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -20,7 +20,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 /// Stands for this node, as the sender or the receiver of a request.
 inline constexpr link_id own_link{~std::uint64_t{0}};
@@ -42,8 +42,8 @@ struct cache_link {
 };
 
 struct cache_context {
-    cache_context(net::loop& owner, const cache_options& how)
-        : loop(owner), options(how), store(how, owner.random()) {}
+    cache_context(net::loop& owner, const cache_options& settings)
+        : loop(owner), options(settings), store(settings, owner.random()) {}
 
     /// Reads the clock. The loop's cached time would not show a stall within the current turn, which may outlast a lease.
     [[nodiscard]] net::monotonic_time now() const noexcept { return loop.backend().now(); }
@@ -85,4 +85,4 @@ struct cache_context {
     bool is_stopping = false;
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -6,7 +6,7 @@
 #include <system_error>
 #include <utility>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 const cache_store::stored* cache_owner::find(net::monotonic_time now, std::string_view key) noexcept {
     const cache_store::stored* const found = authority_.is_held(now) ? shared_.store.find(key, now) : nullptr;
@@ -106,4 +106,4 @@ std::vector<codec::cache_reply> cache_owner::tick(net::monotonic_time now) {
     return own_replies;
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 class cache_owner {
 public:
@@ -58,4 +58,4 @@ private:
     net::monotonic_time next_tick_ = net::no_deadline;
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

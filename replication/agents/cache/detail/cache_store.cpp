@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <chrono>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 namespace {
 
@@ -212,4 +212,4 @@ void cache_store::check() const noexcept {
                    "the store is within its limits", slots_.size(), slot_bytes_, lease_bytes_);
 }
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

@@ -22,7 +22,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::replication::state::detail {
+namespace phoenix::replication::agents::detail {
 
 class cache_store {
 public:
@@ -39,8 +39,8 @@ public:
     };
 
     /// `seed` keeps clients from choosing keys that collide.
-    cache_store(const cache_options& how, std::uint64_t seed)
-        : options_(how), index_(0, key_hash{crdt::keyed_hash(seed)}) {}
+    cache_store(const cache_options& options, std::uint64_t seed)
+        : options_(options), index_(0, key_hash{crdt::keyed_hash(seed)}) {}
 
     [[nodiscard]] static constexpr std::size_t bytes_of(std::size_t key, std::size_t value) noexcept {
         return 256 + key + value;
@@ -135,4 +135,4 @@ private:
     std::uint64_t flushes_ = 0;
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

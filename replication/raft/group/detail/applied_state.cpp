@@ -164,15 +164,15 @@ std::optional<outcome> applied_state::apply(const entry& next, const operation& 
     if (from.id.number < in.settled_before) {
         return std::nullopt;
     }
-    const auto [place, is_new] = in.results.try_emplace(from.id.number);
-    stored_result& stored = place->second;
+    const auto [index, is_new] = in.results.try_emplace(from.id.number);
+    stored_result& stored = index->second;
     if (is_new) {
         stored.index = index_;
         try {
             stored.bytes =
                 next.kind == fence_entry ? settle(from.data) : machine_.apply({index_, time_, from.data});
         } catch (...) {
-            in.results.erase(place);
+            in.results.erase(index);
             throw;
         }
     }

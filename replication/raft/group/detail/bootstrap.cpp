@@ -12,10 +12,10 @@
 
 namespace phoenix::replication::raft {
 
-std::string absent_founders(const service_context& with) {
-    for (std::uint64_t node = 1; node <= with.options.bootstrap_expect; ++node) {
-        if (node != with.self.node && with.links.greeting_of(node) == nullptr) {
-            return "expected links to the nodes 1 to " + std::to_string(with.options.bootstrap_expect) +
+std::string absent_initial_members(const service_context& context) {
+    for (std::uint64_t node = 1; node <= context.options.bootstrap_expect; ++node) {
+        if (node != context.self.node && context.links.greeting_of(node) == nullptr) {
+            return "expected links to the nodes 1 to " + std::to_string(context.options.bootstrap_expect) +
                    ", found none to node " + std::to_string(node) +
                    ". Start it, and add it to this node's peers";
         }
@@ -24,18 +24,18 @@ std::string absent_founders(const service_context& with) {
 }
 
 configuration first_configuration(const hosted_group& group) {
-    const service_context& with = group.context();
+    const service_context& context = group.context();
     configuration first;
-    if (!with.options.is_founder(with.self.node) || !absent_founders(with).empty()) {
+    if (!context.options.is_initial_member(context.self.node) || !absent_initial_members(context).empty()) {
         return first;
     }
-    const std::uint64_t voters = std::min(with.options.bootstrap_expect, with.options.voters_max);
-    first.founding = crdt::bytes_hash(std::pair(group.id(), voters));
-    for (std::uint64_t node = 1; node <= with.options.bootstrap_expect; ++node) {
+    const std::uint64_t voters = std::min(context.options.bootstrap_expect, context.options.voters_max);
+    first.cluster_id = crdt::bytes_hash(std::pair(group.id(), voters));
+    for (std::uint64_t node = 1; node <= context.options.bootstrap_expect; ++node) {
         const member_id id(node,
-                           node == with.self.node ? with.self.disk : with.links.greeting_of(node)->disk);
+                           node == context.self.node ? context.self.disk : context.links.greeting_of(node)->disk);
         (node <= voters ? first.voters : first.learners).push_back({id});
-        first.founding = crdt::bytes_hash(std::pair(first.founding, id.disk)) | 1;
+        first.cluster_id = crdt::bytes_hash(std::pair(first.cluster_id, id.disk)) | 1;
     }
     return first;
 }
@@ -49,11 +49,11 @@ net::task<> bootstrap::run() {
         if (obstacle.empty()) {
             continue;
         }
-        if (holders_.empty() && group_.uptime() - patience > with_.options.bootstrap_delay &&
+        if (holders_.empty() && group_.uptime() - patience > context_.options.bootstrap_delay &&
             std::exchange(logged, obstacle) != obstacle) {
-            with_.loop.log(net::log_level::warning, raft_component, "raft_bootstrap_delayed",
+            context_.loop.log(net::log_level::warning, raft_component, "raft_bootstrap_delayed",
                            "group " + group_.name() + " cannot be founded yet: " + obstacle,
-                           {{"node", with_.self.node}, {"group", group_.name()}, {"reason", obstacle}});
+                           {{"node", context_.self.node}, {"group", group_.name()}, {"reason", obstacle}});
         }
         const net::nanoseconds pause = holders_.empty() ? survey_interval : patience;
         co_await net::sleep_for(pause);
@@ -67,11 +67,11 @@ net::task<std::string> bootstrap::advance() {
     if (!group_.is_running() || group_.has_data()) {
         co_return std::string();
     }
-    if (group_.claims > 0 || peers.find(&codec::raft_survey::is_founding) != 0) {
+    if (group_.claims > 0 || peers.find(&codec::raft_survey::is_bootstrapping) != 0) {
         co_return "an operator is founding the group";
     }
     for (const auto& [node, answer] : peers.answers()) {
-        if (group_.promised.has(with_.self) && answer.founding == group_.promised.founding) {
+        if (group_.promised.has(context_.self) && answer.cluster_id == group_.promised.cluster_id) {
             start_group();
             co_return std::string();
         }
@@ -82,7 +82,7 @@ net::task<std::string> bootstrap::advance() {
         }
     }
     const configuration first = first_configuration(group_);
-    if (first.founding == 0) {
+    if (first.cluster_id == 0) {
         unlinked_at_ = group_.uptime();
     }
     std::string obstacle = suspicion(peers);
@@ -96,7 +96,7 @@ net::task<std::string> bootstrap::advance() {
         co_return co_await promise(first);
     }
     for (const auto& [node, answer] : peers.answers()) {
-        if (with_.options.is_founder(node) && answer.promised != first.founding) {
+        if (context_.options.is_initial_member(node) && answer.promised != first.cluster_id) {
             co_return "node " + std::to_string(node) + " has not agreed yet. If this lasts, see its log";
         }
     }
@@ -110,13 +110,13 @@ std::string bootstrap::suspicion(const survey& peers) const {
                " has the group. If a majority of its voters is lost, recover it there";
     }
     // A single founder has no witness of an earlier founding, so it needs the same evidence as group::found().
-    const bool is_single = with_.options.bootstrap_expect == 1;
-    std::string absent = is_single ? with_.cluster.absent_peers() : absent_founders(with_);
-    if (absent.empty() && (is_single || with_.cluster.is_agreed())) {
-        absent = with_.cluster.absent_members();
+    const bool is_single = context_.options.bootstrap_expect == 1;
+    std::string absent = is_single ? context_.cluster.absent_peers() : absent_initial_members(context_);
+    if (absent.empty() && (is_single || context_.cluster.is_agreed())) {
+        absent = context_.cluster.absent_members();
     }
-    const bool has_begun = group_.promised.founding != 0 || peers.find(&codec::raft_survey::promised) != 0;
-    if (absent.empty() && !has_begun && group_.uptime() - unlinked_at_ < with_.options.bootstrap_delay) {
+    const bool has_begun = group_.promised.cluster_id != 0 || peers.find(&codec::raft_survey::promised) != 0;
+    if (absent.empty() && !has_begun && group_.uptime() - unlinked_at_ < context_.options.bootstrap_delay) {
         return "the founders have just linked, and give the members of an existing group time to dial them";
     }
     return absent;
@@ -125,16 +125,16 @@ std::string bootstrap::suspicion(const survey& peers) const {
 std::string bootstrap::disagreement(const survey& peers, const configuration& first) const {
     const auto& answers = peers.answers();
     for (const auto& [node, answer] : answers) {
-        if (answer.founders != with_.options.bootstrap_expect &&
-            (answer.founders != 0 || with_.options.is_founder(node))) {
-            return "expected bootstrap_expect to be " + std::to_string(with_.options.bootstrap_expect) +
-                   " on all nodes, found " + std::to_string(answer.founders) + " on node " +
+        if (answer.initial_members != context_.options.bootstrap_expect &&
+            (answer.initial_members != 0 || context_.options.is_initial_member(node))) {
+            return "expected bootstrap_expect to be " + std::to_string(context_.options.bootstrap_expect) +
+                   " on all nodes, found " + std::to_string(answer.initial_members) + " on node " +
                    std::to_string(node);
         }
     }
     for (const member& each : first.all()) {
         const auto answer = answers.find(each.id.node);
-        if (each.id != with_.self && (answer == answers.end() || answer->second.proposed != first.founding)) {
+        if (each.id != context_.self && (answer == answers.end() || answer->second.proposed != first.cluster_id)) {
             return "node " + std::to_string(each.id.node) +
                    " is not linked to all founders, has another maximum of voters, or has not opened the "
                    "group";
@@ -145,7 +145,7 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
                "Bring them back, or empty this node's Raft directory to begin anew";
     }
     const auto is_damaged = [&](const member_id& id) {
-        return id == with_.self ? with_.has_damaged_files : answers.at(id.node).has_damaged_files;
+        return id == context_.self ? context_.has_damaged_files : answers.at(id.node).has_damaged_files;
     };
     if (first.has_quorum(is_damaged)) {
         return "the group's data may be in the founders' files damaged-*. Restore a backup, or remove these "
@@ -157,7 +157,7 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
 net::task<std::string> bootstrap::promise(configuration first) {
     try {
         if (log_ != nullptr) {
-            co_await write_promise(with_.options.directory, group_.id(), first);
+            co_await write_promise(context_.options.directory, group_.id(), first);
         }
     } catch (const std::system_error& e) {
         if (net::is_canceled(e.code())) {
@@ -177,10 +177,10 @@ void bootstrap::start_group() {
     if (log_ != nullptr) {
         log_->append_checkpoint(group_.id());
     }
-    with_.loop.log(net::log_level::info, raft_component, "raft_bootstrapped",
+    context_.loop.log(net::log_level::info, raft_component, "raft_bootstrapped",
                    "group " + group_.name() + " was founded by the nodes 1 to " +
                        std::to_string(group_.promised.all().size()),
-                   {{"node", with_.self.node}, {"group", group_.name()}});
+                   {{"node", context_.self.node}, {"group", group_.name()}});
 }
 
 } // namespace phoenix::replication::raft

@@ -27,13 +27,13 @@ namespace phoenix::replication::raft {
 [[nodiscard]] configuration first_configuration(const hosted_group& group);
 
 /// Returns an error text if a founder is not linked, otherwise an empty string.
-[[nodiscard]] std::string absent_founders(const service_context& with);
+[[nodiscard]] std::string absent_initial_members(const service_context& context);
 
 class bootstrap {
 public:
     /// `log` is null if the node has no directory. Both arguments must outlive this object.
     bootstrap(hosted_group& group, shared_log* log) noexcept
-        : group_(group), with_(group.context()), log_(log) {}
+        : group_(group), context_(group.context()), log_(log) {}
 
     /// Runs until this node has the group. Precondition: the node is a founder.
     [[nodiscard]] net::task<> run();
@@ -50,7 +50,7 @@ private:
     void start_group();
 
     hosted_group& group_;
-    service_context& with_;
+    service_context& context_;
     shared_log* const log_;
     /// The nodes whose latest answer has reported the group, even if their links have ended since.
     std::set<std::uint64_t> holders_;

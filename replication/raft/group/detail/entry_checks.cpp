@@ -64,7 +64,7 @@ void check_proposal(const proposal& offered, const member_id& from, log_index in
     }
 }
 
-void check_entries(const append_request& request, const state_machine& machine, std::uint64_t founding,
+void check_entries(const append_request& request, const state_machine& machine, std::uint64_t cluster_id,
                    entry_kind kind_max) {
     log_index index = request.previous;
     term previous_term = request.previous_term;
@@ -80,7 +80,7 @@ void check_entries(const append_request& request, const state_machine& machine, 
 
         const bool is_of_later_release = each.kind > entry_kind_max && each.kind <= kind_max;
         if (each.kind == entry_kind::configuration) {
-            expect_between("a founding id", founding, founding, configuration::decode(each.data).founding);
+            expect_between("a founding id", cluster_id, cluster_id, configuration::decode(each.data).cluster_id);
         } else if (!is_of_later_release) {
             check_layout(each.kind, each.data.bytes(), index);
         }

@@ -21,7 +21,7 @@ namespace phoenix::replication::raft {
 void check_proposal(const proposal& offered, const member_id& from, log_index index);
 
 /// Checks the entries of a leader. `founding` and `kind_max` are the values that the leader has announced.
-void check_entries(const append_request& request, const state_machine& machine, std::uint64_t founding,
+void check_entries(const append_request& request, const state_machine& machine, std::uint64_t cluster_id,
                    entry_kind kind_max);
 
 } // namespace phoenix::replication::raft

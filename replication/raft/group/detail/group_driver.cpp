@@ -24,7 +24,7 @@ group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& wor
     }
     recorded_commit_ = group_.core().log().ever_committed();
     store_.restore_own();
-    if (group_.context().options.is_founder(group_.context().self.node)) {
+    if (group_.context().options.is_initial_member(group_.context().self.node)) {
         work_.spawn(bootstrap_.run());
     }
     if (group_.voters_wanted != 0) {
@@ -32,10 +32,10 @@ group_driver::group_driver(hosted_group& group, shared_log* log, net::scope& wor
     }
 }
 
-void group_driver::receive(const message& received, std::uint64_t founding) {
-    const std::uint64_t own = group_.core().log().members().founding;
-    const bool is_foreign = own != 0 && founding != 0 && own != founding;
-    if (is_foreign && founding == group_.preferred_founding && log_ != nullptr) {
+void group_driver::receive(const message& received, std::uint64_t cluster_id) {
+    const std::uint64_t own = group_.core().log().members().cluster_id;
+    const bool is_foreign = own != 0 && cluster_id != 0 && own != cluster_id;
+    if (is_foreign && cluster_id == group_.preferred_cluster_id && log_ != nullptr) {
         // Only a leader shows that the other group works, and that it wants this node as a member.
         if (std::holds_alternative<append_request>(received.body)) {
             group_.discard("node " + std::to_string(received.from.node) +
@@ -58,40 +58,40 @@ void group_driver::receive(const message& received, std::uint64_t founding) {
                                   {{"group", group_.name()}, {"peer", received.from.node}});
     } else if (foundings_ == 0 || own != 0) {
         // A founder votes only once it has started the group. The candidate may have a group whose promise was replaced.
-        const bool takes_part = group_.has_data() || group_.promised.founding == 0 ||
+        const bool takes_part = group_.has_data() || group_.promised.cluster_id == 0 ||
                                 std::holds_alternative<append_request>(received.body);
-        if (takes_part && screen(received, founding)) {
+        if (takes_part && screen(received, cluster_id)) {
             group_.step(received);
         }
     }
 }
 
 void group_driver::describe(codec::raft_survey& answer) const {
-    answer.founding = group_.core().log().members().founding;
-    answer.proposed = first_configuration(group_).founding;
-    answer.promised = group_.promised.founding;
+    answer.cluster_id = group_.core().log().members().cluster_id;
+    answer.proposed = first_configuration(group_).cluster_id;
+    answer.promised = group_.promised.cluster_id;
     answer.has_group = group_.has_data();
-    answer.is_founding = group_.claims > 0;
+    answer.is_bootstrapping = group_.claims > 0;
 }
 
 void group_driver::receive(std::uint64_t node, const codec::raft_survey& received) {
-    const service_context& with = group_.context();
+    const service_context& context = group_.context();
     const member_id sender(node, received.disk);
     if (received.is_answer) {
         for (survey* const each : group_.surveys) {
             each->receive(node, received);
         }
-    } else if (received.founding == group_.core().log().members().founding && with.links.reaches(sender)) {
-        group_.core().tell_if_removed(with.loop.now(), sender);
+    } else if (received.cluster_id == group_.core().log().members().cluster_id && context.links.reaches(sender)) {
+        group_.core().tell_if_removed(context.loop.now(), sender);
         wake();
     }
 }
 
 void group_driver::look_for_leader(net::monotonic_time now) {
-    service_context& with = group_.context();
+    service_context& context = group_.context();
     const entry_log& log = group_.core().log();
-    const net::monotonic_time next = net::later(now, 2 * with.options.group.election_timeout);
-    if (group_.core().leader() || (!log.members().has(with.self) && log.committed() >= log.members_since())) {
+    const net::monotonic_time next = net::later(now, 2 * context.options.group.election_timeout);
+    if (group_.core().leader() || (!log.members().has(context.self) && log.committed() >= log.members_since())) {
         leader_search_due_ = net::no_deadline;
     } else if (now < leader_search_due_) {
         leader_search_due_ = std::min(leader_search_due_, next);
@@ -99,23 +99,23 @@ void group_driver::look_for_leader(net::monotonic_time now) {
         // Vote requests would not do: learners send none, and the leader may have joined after this member's last entry.
         leader_search_due_ = next;
         const codec::raft_survey question{
-            .group = group_.id(), .disk = with.self.disk, .founding = log.members().founding};
-        for (const std::uint64_t node : with.cluster.linked_hosts()) {
-            with.links.send(node, codec::encode(question));
+            .group = group_.id(), .disk = context.self.disk, .cluster_id = log.members().cluster_id};
+        for (const std::uint64_t node : context.cluster.linked_hosts()) {
+            context.links.send(node, codec::encode(question));
         }
     }
 }
 
-bool group_driver::screen(const message& received, std::uint64_t founding) {
-    const service_context& with = group_.context();
+bool group_driver::screen(const message& received, std::uint64_t cluster_id) {
+    const service_context& context = group_.context();
     const consensus& core = group_.core();
     const auto* const request = std::get_if<append_request>(&received.body);
-    if (founding == 0 && (request != nullptr || std::holds_alternative<vote_request>(received.body))) {
+    if (cluster_id == 0 && (request != nullptr || std::holds_alternative<vote_request>(received.body))) {
         throw_error(errc::protocol_violation, "expected a founding id from a leader or a candidate, found 0");
     }
     if (request != nullptr && !request->entries.empty()) {
-        const codec::raft_hello* const greeting = with.links.greeting_of(received.from.node);
-        check_entries(*request, group_.state().machine(), founding,
+        const codec::raft_hello* const greeting = context.links.greeting_of(received.from.node);
+        check_entries(*request, group_.state().machine(), cluster_id,
                       greeting != nullptr ? entry_kind{greeting->entry_kind_max} : entry_kind_max);
     }
     const auto* const offered = std::get_if<proposal>(&received.body);
@@ -132,7 +132,7 @@ bool group_driver::screen(const message& received, std::uint64_t founding) {
         return true;
     }
     // The link stays up, since the sender may be a correct node of another release.
-    with.loop.log(net::log_level::warning, raft_component, "raft_proposal_invalid",
+    context.loop.log(net::log_level::warning, raft_component, "raft_proposal_invalid",
                   "group " + group_.name() + " refuses a proposal of node " +
                       std::to_string(received.from.node) + ": " + defect,
                   {{"group", group_.name()}, {"peer", received.from.node}, {"reason", defect}});
@@ -165,9 +165,9 @@ net::monotonic_time group_driver::run() {
     if (now >= replacement_due_ && group_.core().leading() != nullptr) {
         // The leader refuses the replacement while another change is pending, so the request is retried.
         const bool is_replacing = replace_lost_member(group_);
-        const raft_options& how = group_.context().options.group;
+        const raft_options& options = group_.context().options.group;
         replacement_due_ =
-            net::later(now, is_replacing ? how.heartbeat_interval / 4 : how.heartbeat_interval);
+            net::later(now, is_replacing ? options.heartbeat_interval / 4 : options.heartbeat_interval);
     }
     perform(group_.tick());
     // Without a directory, each write is durable at once, and may lead to more work.
@@ -199,16 +199,16 @@ void group_driver::record_commit() {
 }
 
 void group_driver::perform(output& work) {
-    service_context& with = group_.context();
+    service_context& context = group_.context();
     send(work.messages);
     for (const member_id& each : work.unreliable) {
-        with.loop.log(
+        context.loop.log(
             net::log_level::error, raft_component, "raft_member_unreliable",
             "group " + group_.name() + ": node " + std::to_string(each.node) +
                 " has lost entries that it had reported as durable. It is no longer counted and must "
                 "join again as a new member",
             {{"group", group_.name()}, {"peer", each.node}});
-        with.links.send_doubt(each);
+        context.links.send_doubt(each);
     }
     for (const snapshot_task& each : work.snapshots) {
         sender_.begin(each);
@@ -234,18 +234,18 @@ void group_driver::finish_writes() {
 }
 
 void group_driver::send(std::vector<message>& messages) {
-    group_.context().links.send(group_.id(), group_.core().log().members().founding, messages);
+    group_.context().links.send(group_.id(), group_.core().log().members().cluster_id, messages);
 }
 
 // --- Founding.
 
-void group_driver::found(std::shared_ptr<founding_request> request) {
+void group_driver::found(std::shared_ptr<bootstrap_request> request) {
     ++foundings_;
     ++group_.claims; // the founding goes on even if its caller is cancelled
-    work_.spawn(run_founding(std::move(request)));
+    work_.spawn(run_bootstrap(std::move(request)));
 }
 
-net::task<> group_driver::run_founding(std::shared_ptr<founding_request> request) {
+net::task<> group_driver::run_bootstrap(std::shared_ptr<bootstrap_request> request) {
     const scope_exit guard([this] {
         --foundings_;
         --group_.claims;

@@ -31,7 +31,7 @@ public:
 
     /// Handles a message. `founding` is the sender's `configuration::founding`. Throws std::system_error if no
     /// correct node can have sent the message.
-    void receive(const message& received, std::uint64_t founding);
+    void receive(const message& received, std::uint64_t cluster_id);
 
     void receive(std::uint64_t node, codec::raft_snapshot part) { receiver_.receive(node, std::move(part)); }
 
@@ -72,11 +72,11 @@ private:
 
     void save_with_all() override { store_.save(true); }
 
-    void found(std::shared_ptr<founding_request> request) override;
-    [[nodiscard]] net::task<> run_founding(std::shared_ptr<founding_request> request);
+    void found(std::shared_ptr<bootstrap_request> request) override;
+    [[nodiscard]] net::task<> run_bootstrap(std::shared_ptr<bootstrap_request> request);
 
     /// Checks the entries of a message (entry_checks.hpp). Returns false if it has refused a proposal.
-    [[nodiscard]] bool screen(const message& received, std::uint64_t founding);
+    [[nodiscard]] bool screen(const message& received, std::uint64_t cluster_id);
     /// Asks all linked nodes for a leader, if this member may have missed its removal.
     void look_for_leader(net::monotonic_time now);
     void perform(output& work);

@@ -53,7 +53,7 @@ std::span<const group_event> group_history::add(const entry_log& log, log_index 
         const std::uint64_t leader = in.read_varint();
         added.push_back({index, next.term, cause,
                          "node " + std::to_string(leader) + " leads term " + std::to_string(next.term.value) +
-                             ", because " + std::string(to_text(cause)),
+                             ", because " + std::string(to_string(cause)),
                          leader});
     } else if (next.kind == entry_kind::configuration) {
         for (std::string& each : describe_change(log.members_at(index.previous()), log.members_at(index))) {

@@ -41,12 +41,12 @@ void move_in(std::set<std::pair<Key, std::uint64_t>>& set, std::uint64_t group, 
 
 } // namespace
 
-group_runner::group_runner(service_context& with, const group_map& groups,
+group_runner::group_runner(service_context& context, const group_map& groups,
                            std::optional<directory_content> content)
-    : with_(with), groups_(groups) {
+    : context_(context), groups_(groups) {
     for (const auto& [id, each] : groups) {
         each->promised =
-            content && with.options.is_founder(with.self.node) ? content->promises[id] : configuration();
+            content && context.options.is_initial_member(context.self.node) ? content->promises[id] : configuration();
     }
     if (!content) {
         return;
@@ -56,7 +56,7 @@ group_runner::group_runner(service_context& with, const group_map& groups,
             incoming_[each.group] = each.index;
         }
     }
-    log_.emplace(with.loop, with.options.directory, with.options.log, with.self.node, std::move(*content),
+    log_.emplace(context.loop, context.options.directory, context.options.log, context.self.node, std::move(*content),
                  [this] { log_progressed(); });
 }
 
@@ -97,24 +97,24 @@ net::task<> group_runner::serve(net::scope& children, group_runner* self) {
 
 void group_runner::start_groups(net::scope& children) {
     is_running_ = true;
-    if (log_ && with_.was_contradicted) {
+    if (log_ && context_.was_contradicted) {
         children.spawn(watch_contradicted_files());
     }
     for (const auto& [id, each] : groups_) {
         slots_[id].driver.emplace(*each, log_ ? &*log_ : nullptr, children, incoming_[id],
                                   [this, group = id] { schedule(group); });
     }
-    with_.links.announce({.disk = with_.self.disk,
+    context_.links.announce({.disk = context_.self.disk,
                           .entry_kind_max = static_cast<std::uint8_t>(entry_kind_max),
                           .has_directory = log_.has_value()});
 }
 
 net::task<> group_runner::watch_contradicted_files() {
-    while (with_.was_contradicted) {
+    while (context_.was_contradicted) {
         co_await net::sleep_for(std::chrono::seconds(5));
         try {
-            const bool has_files = co_await has_contradicted_files(with_.options.directory);
-            with_.was_contradicted = has_files;
+            const bool has_files = co_await has_contradicted_files(context_.options.directory);
+            context_.was_contradicted = has_files;
         } catch (const std::system_error& e) {
             if (net::is_canceled(e.code())) {
                 throw;
@@ -128,12 +128,12 @@ void group_runner::stop_groups(const std::string& why) {
         for (const auto& [id, each] : groups_) {
             each->stop(why);
         }
-        with_.links.announce({});
+        context_.links.announce({});
     }
 }
 
 std::string group_runner::disk_failure() const {
-    return "the disk with " + with_.options.directory + " has failed";
+    return "the disk with " + context_.options.directory + " has failed";
 }
 
 void group_runner::log_progressed() {
@@ -141,25 +141,25 @@ void group_runner::log_progressed() {
         stop_groups(disk_failure());
         stop_requested_.set();
     }
-    with_.request_tick();
+    context_.request_tick();
 }
 
 net::task<> group_runner::hand_over() {
-    const raft_options& how = with_.options.group;
+    const raft_options& options = context_.options.group;
     const auto leads_others = [](const auto& each) {
         const leadership* const leading = each.second->core().leading();
         return leading != nullptr && !leading->peers().empty();
     };
-    const net::monotonic_time deadline = net::later(with_.loop.now(), 2 * how.election_timeout);
+    const net::monotonic_time deadline = net::later(context_.loop.now(), 2 * options.election_timeout);
     do {
         for (const auto& [id, each] : groups_) {
             each->prepare_stop();
         }
         const bool has_to_wait = std::ranges::any_of(groups_, leads_others);
         const net::nanoseconds pause =
-            has_to_wait ? how.heartbeat_interval / 8 : std::chrono::milliseconds(1);
+            has_to_wait ? options.heartbeat_interval / 8 : std::chrono::milliseconds(1);
         co_await net::sleep_for(pause);
-    } while (is_running_ && std::ranges::any_of(groups_, leads_others) && with_.loop.now() < deadline);
+    } while (is_running_ && std::ranges::any_of(groups_, leads_others) && context_.loop.now() < deadline);
 }
 
 net::task<> group_runner::finish_log() {
@@ -179,8 +179,8 @@ net::task<> group_runner::finish_log() {
 bool group_runner::renew(const std::string& why) {
     const auto is_replaceable = [&](const auto& each) {
         const configuration& members = each.second->core().log().members();
-        return !members.is_voter(with_.self) ||
-               members.has_quorum([&](const member_id& id) { return id != with_.self; });
+        return !members.is_voter(context_.self) ||
+               members.has_quorum([&](const member_id& id) { return id != context_.self; });
     };
     if (!std::ranges::all_of(groups_, is_replaceable)) {
         return false;
@@ -194,7 +194,7 @@ bool group_runner::renew(const std::string& why) {
 
 group_driver* group_runner::find(std::uint64_t group, std::uint64_t to_disk) noexcept {
     const auto found = slots_.find(group);
-    return found != slots_.end() && to_disk == with_.self.disk ? &*found->second.driver : nullptr;
+    return found != slots_.end() && to_disk == context_.self.disk ? &*found->second.driver : nullptr;
 }
 
 void group_runner::reset_peer(std::uint64_t node) {
@@ -211,40 +211,40 @@ void group_runner::receive(std::uint64_t node, const codec::raft_hello& greeting
         for (auto& [id, each] : slots_) {
             each.driver->repeat_doubts(node);
         }
-    } else if (greeting.doubted == with_.self.disk) {
+    } else if (greeting.doubted == context_.self.disk) {
         doubters_.insert(node);
     }
 }
 
 void group_runner::receive(std::uint64_t node, const codec::raft_survey& received) {
-    group_driver* const driver = find(received.group, with_.self.disk);
+    group_driver* const driver = find(received.group, context_.self.disk);
     if (!received.is_answer && received.number != 0) {
         codec::raft_survey answer{.group = received.group,
                                   .number = received.number,
-                                  .disk = with_.self.disk,
-                                  .founders = with_.options.bootstrap_expect,
+                                  .disk = context_.self.disk,
+                                  .initial_members = context_.options.bootstrap_expect,
                                   .is_answer = true,
                                   .has_group = log_ && log_->has_entries(received.group),
-                                  .has_damaged_files = with_.has_damaged_files};
+                                  .has_damaged_files = context_.has_damaged_files};
         if (driver != nullptr) {
             driver->describe(answer);
         }
-        with_.links.send(node, codec::encode(answer));
+        context_.links.send(node, codec::encode(answer));
     } else if (driver != nullptr) {
         driver->receive(node, received);
     }
 }
 
 void group_runner::receive(std::uint64_t node, const codec::raft_steps& all) {
-    const codec::raft_hello* const greeting = with_.links.greeting_of(node);
+    const codec::raft_hello* const greeting = context_.links.greeting_of(node);
     step_reader reader(all);
     for (const codec::raft_step& each : all.steps) {
         group_driver* const to = find(each.group, each.to_disk);
         try {
-            const message next = reader.next(node, with_.self.node);
+            const message next = reader.next(node, context_.self.node);
             // Steps of the node's previous member can follow the greeting of the new one.
             if (to != nullptr && (greeting == nullptr || greeting->disk == each.from_disk)) {
-                to->receive(next, each.founding);
+                to->receive(next, each.cluster_id);
             }
         } catch (const std::system_error& e) {
             blame_sender(node, "a Raft step of kind " + std::to_string(static_cast<unsigned>(each.kind)), to,
@@ -274,7 +274,7 @@ void group_runner::receive(std::uint64_t node, const codec::raft_snapshot_ack& a
 void group_runner::schedule(std::uint64_t group) {
     if (!std::exchange(slots_.at(group).is_scheduled, true)) {
         scheduled_.push_back(group);
-        with_.request_tick();
+        context_.request_tick();
     }
 }
 

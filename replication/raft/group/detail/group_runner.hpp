@@ -27,7 +27,7 @@ public:
     using group_map = std::map<std::uint64_t, std::unique_ptr<hosted_group>>;
 
     /// `content` is empty if the node has no directory. The other arguments must outlive the runner.
-    group_runner(service_context& with, const group_map& groups, std::optional<directory_content> content);
+    group_runner(service_context& context, const group_map& groups, std::optional<directory_content> content);
 
     /// Runs the groups until the task is cancelled or a group is discarded, then hands over leadership and returns an
     /// empty string. If this node must drop its data and rejoin as a new member, returns the reason instead. Throws
@@ -83,7 +83,7 @@ private:
     /// groups would have no quorum without this member.
     bool renew(const std::string& why);
 
-    service_context& with_;
+    service_context& context_;
     const group_map& groups_;
     /// The index of each group's incomplete snapshot in the directory.
     std::map<std::uint64_t, log_index> incoming_;

@@ -11,15 +11,15 @@ namespace phoenix::replication::raft {
 
 using namespace std::chrono_literals;
 
-hosted_group::hosted_group(service_context& with, std::string name, state_machine& machine)
-    : with_(with), options_(with.options.group), name_(std::move(name)), id_(crdt::bytes_hash(name_)),
-      state_(machine), proposals_(with.loop, options_), reads_(with.loop.random(), options_) {}
+hosted_group::hosted_group(service_context& context, std::string name, state_machine& machine)
+    : context_(context), options_(context.options.group), name_(std::move(name)), id_(crdt::bytes_hash(name_)),
+      state_(machine), proposals_(context.loop, options_), reads_(context.loop.random(), options_) {}
 
 // --- Starting and stopping.
 
 void hosted_group::start(group_host& host, saved_state before) {
     host_ = &host;
-    started_at_ = with_.loop.now();
+    started_at_ = context_.loop.now();
     state_.reset();
     failure_.clear();
     doubt.clear();
@@ -28,7 +28,7 @@ void hosted_group::start(group_host& host, saved_state before) {
     skipped_.clear();
     history_.clear();
     was_member_ = false;
-    core_.emplace(with_.self, std::move(before), options_, with_.loop.random(), started_at_);
+    core_.emplace(context_.self, std::move(before), options_, context_.loop.random(), started_at_);
     logged_until_ = core_->log().last();
     set_restoring(core_->log().snapshot().index != log_index());
 }
@@ -51,16 +51,16 @@ void hosted_group::wake() {
 
 void hosted_group::discard(const std::string& why) {
     if (!std::exchange(is_discarded, true)) {
-        with_.loop.log(net::log_level::warning, raft_component, "raft_group_discarded",
+        context_.loop.log(net::log_level::warning, raft_component, "raft_group_discarded",
                        "group " + name_ + ": this node discards its data of the group, because " + why,
-                       {{"node", with_.self.node}, {"group", name_}, {"reason", why}});
+                       {{"node", context_.self.node}, {"group", name_}, {"reason", why}});
         wake();
     }
 }
 
 void hosted_group::prepare_stop() {
     proposals_.end_session(*core_);
-    core_->resign(with_.loop.now());
+    core_->resign(context_.loop.now());
     wake();
 }
 
@@ -68,9 +68,9 @@ void hosted_group::prepare_stop() {
 
 void hosted_group::step(const message& received) {
     wake();
-    core_->step(with_.loop.now(), received);
+    core_->step(context_.loop.now(), received);
     if (core_->log().members().has(received.from)) {
-        heard_at_[received.from] = with_.loop.now();
+        heard_at_[received.from] = context_.loop.now();
     }
     if (core_->contradicted()) {
         report_contradiction();
@@ -88,9 +88,9 @@ std::string hosted_group::describe_contradiction() const {
 void hosted_group::report_contradiction() {
     const contradiction& found = *core_->contradicted();
     if (std::exchange(contradicted_in_, found.term) != found.term) {
-        with_.loop.log(net::log_level::error, raft_component, "raft_log_contradicted",
+        context_.loop.log(net::log_level::error, raft_component, "raft_log_contradicted",
                        describe_contradiction() + ". Check whether the disk of a voter was rolled back",
-                       {{"node", with_.self.node}, {"group", name_}, {"peer", found.leader.node}});
+                       {{"node", context_.self.node}, {"group", name_}, {"peer", found.leader.node}});
     }
     if (found.is_confirmed && doubt.empty()) {
         doubt = describe_contradiction();
@@ -99,7 +99,7 @@ void hosted_group::report_contradiction() {
 }
 
 void hosted_group::reset_peer(std::uint64_t node) {
-    const net::monotonic_time now = with_.loop.now();
+    const net::monotonic_time now = context_.loop.now();
     if (const member_id leader = core_->leader(); leader.node == node) {
         proposals_.retry();
         core_->lost(now, leader);
@@ -127,7 +127,7 @@ bool hosted_group::can_submit() const noexcept {
 }
 
 output& hosted_group::tick() {
-    const net::monotonic_time now = with_.loop.now();
+    const net::monotonic_time now = context_.loop.now();
     notice_leader();
     if (can_submit()) {
         proposals_.submit(*core_);
@@ -155,17 +155,17 @@ void hosted_group::notice_leader() {
     }
     if (leader_seen_ == core_->self() && core_->vote().term == led_term_ && !leader &&
         core_->log().members().is_voter(core_->self())) {
-        with_.loop.log(net::log_level::warning, raft_component, "raft_quorum_lost",
+        context_.loop.log(net::log_level::warning, raft_component, "raft_quorum_lost",
                        "group " + name_ +
                            ": this node is no longer the leader, since the majority does not answer",
-                       {{"node", with_.self.node}, {"group", name_}, {"term", led_term_.value}});
+                       {{"node", context_.self.node}, {"group", name_}, {"term", led_term_.value}});
     }
     leader_seen_ = leader;
-    leader_seen_at_ = with_.loop.now();
+    leader_seen_at_ = context_.loop.now();
     changed_.set();
     counters.leader_changes += is_new_term ? 1 : 0;
     proposals_.retry();
-    reads_.retry(with_.loop.now());
+    reads_.retry(context_.loop.now());
     std::erase_if(heard_at_, [this](const auto& each) { return !hears(each.first); });
 }
 
@@ -179,7 +179,7 @@ void hosted_group::take_answers() {
         }
     }
     for (const read_outcome& each : out_.reads) {
-        reads_.answered(with_.loop.now(), each);
+        reads_.answered(context_.loop.now(), each);
     }
 }
 
@@ -194,12 +194,12 @@ net::monotonic_time hosted_group::time_due() const {
     // is at or past the deadline, the deadline needs no time entry: it expires when the last entry is applied.
     const std::chrono::microseconds last = core_->log().last_time();
     const std::chrono::microseconds wanted = *deadline > last ? std::min(*deadline, last + 1s) : last + 1s;
-    const net::monotonic_time now = with_.loop.now();
+    const net::monotonic_time now = context_.loop.now();
     return std::max(time_allowed_, net::later(now, std::max(wanted - leading->time(now), 0us)));
 }
 
 net::monotonic_time hosted_group::next_tick() const {
-    const net::monotonic_time now = with_.loop.now();
+    const net::monotonic_time now = context_.loop.now();
     const entry_log& log = core_->log();
     if (log.applied() < std::min(log.committed(), log.durable()) ||
         (!is_restoring_ && failure_.empty() && state_.index() < log.applied())) {
@@ -247,10 +247,10 @@ void hosted_group::apply_or_skip(log_index index) {
         }
         state_.skip(index, core_->log().at(index));
         skipped_.insert(index);
-        with_.loop.log(net::log_level::error, raft_component, "raft_entry_skipped",
+        context_.loop.log(net::log_level::error, raft_component, "raft_entry_skipped",
                        "group " + name_ + ": the recovery skips entry " + std::to_string(index.value) + ": " +
                            e.what(),
-                       {{"node", with_.self.node}, {"group", name_}, {"reason", e.what()}});
+                       {{"node", context_.self.node}, {"group", name_}, {"reason", e.what()}});
     }
 }
 
@@ -269,7 +269,7 @@ void hosted_group::recover() {
     has_failed_entry_ = false;
     failure_.clear();
     core_->set_unfit(false);
-    core_->recover(with_.loop.now(), with_.loop.random() | 1, cause);
+    core_->recover(context_.loop.now(), context_.loop.random() | 1, cause);
     wake();
 }
 
@@ -306,25 +306,25 @@ bool hosted_group::has_executed(log_index index) const {
 void hosted_group::log_event(const group_event& event) const {
     const std::string text = "group " + name_ + ": " + event.text;
     if (event.cause) {
-        with_.loop.log(net::log_level::info, raft_component, "raft_leader_elected", text,
-                       {{"node", with_.self.node},
+        context_.loop.log(net::log_level::info, raft_component, "raft_leader_elected", text,
+                       {{"node", context_.self.node},
                         {"group", name_},
                         {"term", event.term.value},
                         {"leader", event.leader},
-                        {"reason", to_text(*event.cause)}});
+                        {"reason", to_string(*event.cause)}});
     } else {
-        with_.loop.log(net::log_level::info, raft_component, "raft_members_changed", text,
-                       {{"node", with_.self.node}, {"group", name_}, {"term", event.term.value}});
+        context_.loop.log(net::log_level::info, raft_component, "raft_members_changed", text,
+                       {{"node", context_.self.node}, {"group", name_}, {"term", event.term.value}});
     }
 }
 
 void hosted_group::compare(const state_report& next) {
     for (const member_id& each : comparison_.add(next, core_->log().members())) {
-        with_.loop.log(net::log_level::error, raft_component, "raft_state_differs",
+        context_.loop.log(net::log_level::error, raft_component, "raft_state_differs",
                        "group " + name_ + ": the state of node " + std::to_string(each.node) +
                            " after entry " + std::to_string(next.at.value) +
                            " differs from that of the majority",
-                       {{"node", with_.self.node}, {"group", name_}, {"peer", each.node}});
+                       {{"node", context_.self.node}, {"group", name_}, {"peer", each.node}});
         if (each == core_->self()) {
             doubt = "its state of group " + name_ + " differs from that of the majority";
         }
@@ -348,9 +348,9 @@ void hosted_group::set_restoring(bool is_restoring) {
 void hosted_group::stop_applying(const std::string& why) {
     if (failure_.empty()) {
         failure_ = why;
-        with_.loop.log(net::log_level::error, raft_component, "raft_apply_stopped",
+        context_.loop.log(net::log_level::error, raft_component, "raft_apply_stopped",
                        "group " + name_ + " applies no further entries here: " + why,
-                       {{"node", with_.self.node}, {"group", name_}, {"reason", why}});
+                       {{"node", context_.self.node}, {"group", name_}, {"reason", why}});
         end_requests(why);
         core_->set_unfit(true);
         wake();
@@ -359,13 +359,13 @@ void hosted_group::stop_applying(const std::string& why) {
 
 group_status hosted_group::brief_status() const {
     group_status now;
-    now.self = with_.self;
+    now.self = context_.self;
     now.is_running = is_running();
     now.failure = failure_;
     if (is_running() && core_->contradicted()) {
         now.alarm = describe_contradiction();
-    } else if (with_.was_contradicted) {
-        now.alarm = with_.describe_loss();
+    } else if (context_.was_contradicted) {
+        now.alarm = context_.describe_loss();
     }
     now.counters = counters;
     if (!is_running()) {

@@ -34,7 +34,7 @@ namespace phoenix::replication::raft {
 class survey;
 
 /// A request to found a group. The caller and the host share ownership, since either may finish first.
-struct founding_request {
+struct bootstrap_request {
     /// The path of a backup, or empty.
     std::string backup;
     bool is_done = false;
@@ -47,7 +47,7 @@ public:
     virtual void wake() = 0;
     /// Saves a snapshot immediately. Called when a `save_entry` is applied, so that all members save the same state.
     virtual void save_with_all() = 0;
-    virtual void found(std::shared_ptr<founding_request> request) = 0;
+    virtual void found(std::shared_ptr<bootstrap_request> request) = 0;
 
 protected:
     ~group_host() = default;
@@ -59,14 +59,14 @@ public:
     using obstacle = std::function<std::string()>;
 
     /// `with` and `machine` must outlive the group.
-    hosted_group(service_context& with, std::string name, state_machine& machine);
+    hosted_group(service_context& context, std::string name, state_machine& machine);
 
     [[nodiscard]] const std::string& name() const noexcept { return name_; }
 
     /// Identifies the group on the wire and on disk.
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 
-    [[nodiscard]] service_context& context() const noexcept { return with_; }
+    [[nodiscard]] service_context& context() const noexcept { return context_; }
 
     // --- Starting and stopping.
 
@@ -169,8 +169,8 @@ public:
     std::string doubt;
     /// True if `doubt` is a confirmed contradiction.
     bool is_overruled = false;
-    /// See group::prefer_founding().
-    std::uint64_t preferred_founding = 0;
+    /// See group::prefer_cluster_id().
+    std::uint64_t preferred_cluster_id = 0;
     /// True from discard() until the group has started again, without its data.
     bool is_discarded = false;
     group_counters counters;
@@ -200,7 +200,7 @@ public:
     [[nodiscard]] std::string diagnose() const;
 
     /// How long this member has been running.
-    [[nodiscard]] net::nanoseconds uptime() const noexcept { return with_.loop.now() - started_at_; }
+    [[nodiscard]] net::nanoseconds uptime() const noexcept { return context_.loop.now() - started_at_; }
 
     [[nodiscard]] group_status status() const;
 
@@ -230,7 +230,7 @@ private:
     [[nodiscard]] bool hears(const member_id& who) const;
     [[noreturn]] void throw_unavailable(const std::string& action, const std::string& why) const;
 
-    service_context& with_;
+    service_context& context_;
     const raft_options& options_;
     const std::string name_;
     const std::uint64_t id_;

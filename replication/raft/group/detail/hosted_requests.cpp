@@ -12,7 +12,7 @@
 namespace phoenix::replication::raft {
 
 net::task<outcome> hosted_group::run(entry_kind kind, std::vector<std::byte> data, net::nanoseconds timeout) {
-    waiting_operation own(kind, std::move(data), with_.loop.now());
+    waiting_operation own(kind, std::move(data), context_.loop.now());
     const std::string defect =
         kind == command_entry ? find_defect(state_.machine(), own.data) : std::string();
     if (own.data.size() > command_bytes_max) {
@@ -29,7 +29,7 @@ net::task<outcome> hosted_group::run(entry_kind kind, std::vector<std::byte> dat
             wake();
         });
         wake();
-        net::event_timer timer(with_.loop, own.done);
+        net::event_timer timer(context_.loop, own.done);
         timer.set(net::later(own.began, timeout));
         co_await own.done.wait();
         if (!own.result) {
@@ -45,16 +45,16 @@ net::task<outcome> hosted_group::run(entry_kind kind, std::vector<std::byte> dat
 
 net::task<> hosted_group::catch_up(net::nanoseconds timeout, std::string action) {
     ++counters.reads;
-    const read_queue::handle own = reads_.add(with_.loop.now());
+    const read_queue::handle own = reads_.add(context_.loop.now());
     const scope_exit guard([this, own] { reads_.remove(own); });
     const net::monotonic_time deadline = net::later(own->began, timeout);
-    net::event_timer timer(with_.loop, own->done);
+    net::event_timer timer(context_.loop, own->done);
     timer.set(deadline);
     own->failure = failure_;
     wake();
     // A snapshot can begin to replace the state after `done` was set, so the condition is checked again.
     while (own->failure.empty() && (own->index == log_index() || own->index > applied())) {
-        if (with_.loop.now() >= deadline) {
+        if (context_.loop.now() >= deadline) {
             own->failure = "timed out: " + diagnose();
             break;
         }
@@ -81,17 +81,17 @@ net::task<> hosted_group::until_applied(log_index index) {
 }
 
 net::task<> hosted_group::wait_while(obstacle reason, std::string action, net::nanoseconds timeout) {
-    const net::monotonic_time deadline = net::later(with_.loop.now(), timeout);
-    net::event_timer timer(with_.loop, changed_);
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+    net::event_timer timer(context_.loop, changed_);
     for (;;) {
         const std::string why = !failure_.empty() ? failure_ : is_running() ? reason() : diagnose();
         if (why.empty()) {
             co_return;
         }
-        if (!failure_.empty() || with_.loop.now() >= deadline) {
+        if (!failure_.empty() || context_.loop.now() >= deadline) {
             throw_unavailable(action, why);
         }
-        timer.set(std::min(deadline, net::later(with_.loop.now(), options_.heartbeat_interval / 4)));
+        timer.set(std::min(deadline, net::later(context_.loop.now(), options_.heartbeat_interval / 4)));
         changed_.reset();
         co_await changed_.wait();
     }
@@ -100,9 +100,9 @@ net::task<> hosted_group::wait_while(obstacle reason, std::string action, net::n
 void hosted_group::request_change(configuration wanted,
                                   const std::shared_ptr<std::optional<refusal>>& refused) {
     // Use the upper half of the range, since the ids of proposals are in the lower half.
-    change_id_ = with_.loop.random() | std::uint64_t{3} << 62;
+    change_id_ = context_.loop.random() | std::uint64_t{3} << 62;
     change_refused_ = refused;
-    core_->change(with_.loop.now(), change_id_, std::move(wanted));
+    core_->change(context_.loop.now(), change_id_, std::move(wanted));
     wake();
 }
 
@@ -111,7 +111,7 @@ void hosted_group::request_change(configuration wanted,
 bool hosted_group::hears(const member_id& who) const {
     const auto heard = heard_at_.find(who);
     return who == core_->self() ||
-           (heard != heard_at_.end() && with_.loop.now() - heard->second < 2 * options_.election_timeout);
+           (heard != heard_at_.end() && context_.loop.now() - heard->second < 2 * options_.election_timeout);
 }
 
 std::string hosted_group::diagnose() const {
@@ -138,7 +138,7 @@ std::string hosted_group::diagnose() const {
     std::string missing;
     for (const member& each : members.all()) {
         // Learners get no messages from other followers, so they check their links instead.
-        const bool answers = members.is_voter(core_->self()) ? hears(each.id) : with_.links.reaches(each.id);
+        const bool answers = members.is_voter(core_->self()) ? hears(each.id) : context_.links.reaches(each.id);
         if (members.is_voter(each.id) && !answers) {
             missing += (missing.empty() ? "no answer from node " : ", ") + std::to_string(each.id.node);
         }
@@ -152,7 +152,7 @@ std::string hosted_group::diagnose() const {
 
 void hosted_group::give_up_without_quorum() {
     // Followers hear from each other only in elections. So if the leader was just lost, give them time to answer.
-    if (can_submit() || with_.loop.now() - leader_seen_at_ < options_.election_timeout / 4) {
+    if (can_submit() || context_.loop.now() - leader_seen_at_ < options_.election_timeout / 4) {
         return;
     }
     const bool is_starting = counters.leader_changes == 0 && uptime() < 5 * options_.election_timeout;
@@ -165,10 +165,10 @@ void hosted_group::give_up_without_quorum() {
     }
     const bool is_voter = members.is_voter(core_->self());
     const bool expects_leader = members.has_quorum(
-        [&](const member_id& id) { return is_voter ? hears(id) : with_.links.reaches(id); });
+        [&](const member_id& id) { return is_voter ? hears(id) : context_.links.reaches(id); });
     // If a leader is already sending its log to a node with a new directory, that node will soon be a member.
     const bool may_be_member = members.has(core_->self()) || core_->leader();
-    const net::monotonic_time began = with_.loop.now() - 2 * options_.election_timeout;
+    const net::monotonic_time began = context_.loop.now() - 2 * options_.election_timeout;
     if ((expects_leader && may_be_member) || std::min(proposals_.oldest(), reads_.oldest()) > began) {
         return;
     }

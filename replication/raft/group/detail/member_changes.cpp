@@ -44,7 +44,7 @@ public:
                                " voters, and at most as many learners");
         }
         if (why == refusal::no_new_quorum) {
-            refuse_request(group_, action_, std::string(to_text(*why)));
+            refuse_request(group_, action_, std::string(to_string(*why)));
         }
         if (log.committed() < log.members_since() || log.members().is_joint()) {
             return "a change of the members is not complete: " + group_.diagnose();
@@ -54,10 +54,10 @@ public:
         if (wanted == log.members()) {
             return obstacle;
         }
-        const service_context& with = group_.context();
-        if (why || with.loop.now() >= retry_at_) {
+        const service_context& context = group_.context();
+        if (why || context.loop.now() >= retry_at_) {
             group_.request_change(std::move(wanted), refused_);
-            retry_at_ = net::later(with.loop.now(), with.options.group.election_timeout);
+            retry_at_ = net::later(context.loop.now(), context.options.group.election_timeout);
         }
         return "the leader has not made the change: " + group_.diagnose();
     }
@@ -80,13 +80,13 @@ private:
 }
 
 /// The `member_edit` that adds a node.
-[[nodiscard]] std::string add_node(configuration& to, const service_context& with, member added, bool votes) {
+[[nodiscard]] std::string add_node(configuration& to, const service_context& context, member added, bool votes) {
     const std::uint64_t node = added.id.node;
     const member* const voter = find_node(to.voters, node);
     const member* const learner = find_node(to.learners, node);
     if (const member* const present = learner != nullptr ? learner : voter) {
         added.id = present->id;
-    } else if (const codec::raft_hello* const greeting = with.links.greeting_of(node)) {
+    } else if (const codec::raft_hello* const greeting = context.links.greeting_of(node)) {
         added.id.disk = greeting->disk;
     } else {
         return "node " + std::to_string(node) + " is not linked, or has no Raft service";
@@ -124,14 +124,14 @@ private:
 
 /// The evidence that group::found() needs. A node claims the group before it asks its peers. So of two nodes that ask
 /// each other, at least one sees the other's claim. The node with the higher id then withdraws its own.
-class founding_claim {
+class bootstrap_claim {
 public:
-    explicit founding_claim(hosted_group& group) noexcept : group_(group) { set_claimed(true); }
+    explicit bootstrap_claim(hosted_group& group) noexcept : group_(group) { set_claimed(true); }
 
-    founding_claim(const founding_claim&) = delete;
-    founding_claim& operator=(const founding_claim&) = delete;
+    bootstrap_claim(const bootstrap_claim&) = delete;
+    bootstrap_claim& operator=(const bootstrap_claim&) = delete;
 
-    ~founding_claim() { set_claimed(false); }
+    ~bootstrap_claim() { set_claimed(false); }
 
     /// Returns a node that has the group or has promised it. Returns 0 once this node may found the group.
     [[nodiscard]] net::task<std::uint64_t> settle() {
@@ -142,7 +142,7 @@ public:
             if (const std::uint64_t holder = exists_here() ? self : find_holder(peers)) {
                 co_return holder;
             }
-            const std::uint64_t rival = peers.find(&codec::raft_survey::is_founding);
+            const std::uint64_t rival = peers.find(&codec::raft_survey::is_bootstrapping);
             const std::string absent = absent_nodes();
             if (is_claimed_ && rival == 0 && absent.empty()) {
                 co_return 0;
@@ -167,7 +167,7 @@ private:
     }
 
     [[nodiscard]] bool exists_here() const noexcept {
-        return group_.has_data() || group_.promised.founding != 0;
+        return group_.has_data() || group_.promised.cluster_id != 0;
     }
 
     [[nodiscard]] static std::uint64_t find_holder(const survey& peers) noexcept {
@@ -176,13 +176,13 @@ private:
     }
 
     [[nodiscard]] std::string absent_nodes() const {
-        const service_context& with = group_.context();
-        std::string absent = with.cluster.absent_peers();
+        const service_context& context = group_.context();
+        std::string absent = context.cluster.absent_peers();
         // Once there is an agreed list, it tells whether the founders still belong to the cluster.
-        if (absent.empty() && !with.cluster.is_agreed()) {
-            absent = absent_founders(with);
+        if (absent.empty() && !context.cluster.is_agreed()) {
+            absent = absent_initial_members(context);
         }
-        return absent.empty() ? with.cluster.absent_members() : absent;
+        return absent.empty() ? context.cluster.absent_members() : absent;
     }
 
     hosted_group& group_;
@@ -191,15 +191,15 @@ private:
 };
 
 [[nodiscard]] wanted_members wanted_members_of(const hosted_group& group) {
-    const service_context& with = group.context();
+    const service_context& context = group.context();
     wanted_members wanted;
     wanted.voters_max = group.voters_wanted;
-    wanted.is_former = [&with](std::uint64_t node) {
-        return with.cluster.is_former(node);
+    wanted.is_former = [&context](std::uint64_t node) {
+        return context.cluster.is_former(node);
     };
-    for (const std::uint64_t node : with.cluster.members()) {
+    for (const std::uint64_t node : context.cluster.members()) {
         const codec::raft_hello* const greeting =
-            node == with.self.node ? &with.links.own_greeting() : with.links.greeting_of(node);
+            node == context.self.node ? &context.links.own_greeting() : context.links.greeting_of(node);
         if (greeting != nullptr) {
             wanted.linked.push_back({node, greeting->has_directory, greeting->is_leaving});
         }
@@ -265,17 +265,17 @@ private:
 
 net::task<> wait_for_membership(hosted_group* group, net::monotonic_time deadline) {
     constexpr net::nanoseconds poll_interval = std::chrono::milliseconds(10);
-    const service_context& with = group->context();
-    const net::nanoseconds patience = 15 * with.options.group.election_timeout;
-    net::monotonic_time end = std::min(deadline, net::later(with.loop.now(), patience));
+    const service_context& context = group->context();
+    const net::nanoseconds patience = 15 * context.options.group.election_timeout;
+    net::monotonic_time end = std::min(deadline, net::later(context.loop.now(), patience));
     bool may_exist = false;
-    while (with.loop.now() < end) {
+    while (context.loop.now() < end) {
         if (group->is_running()) {
             if (is_full_member(*group)) {
                 co_return;
             }
             if (is_being_added(*group)) {
-                end = std::min(deadline, net::later(with.loop.now(), patience));
+                end = std::min(deadline, net::later(context.loop.now(), patience));
             } else if (!may_exist) {
                 may_exist = co_await may_exist_elsewhere(group, end);
                 if (!may_exist) {
@@ -285,7 +285,7 @@ net::task<> wait_for_membership(hosted_group* group, net::monotonic_time deadlin
         }
         co_await net::sleep_for(poll_interval);
     }
-    with.loop.log(
+    context.loop.log(
         net::log_level::warning, raft_component, "raft_not_rejoined",
         "group " + group->name() +
             ": no leader has made this node a member yet. If it was a voter, check the group before you "
@@ -324,13 +324,13 @@ bool may_be_voter(hosted_group& group) {
 }
 
 net::task<> found_group(hosted_group* group, std::string backup, bool may_exist, net::nanoseconds timeout) {
-    const service_context& with = group->context();
-    const net::monotonic_time deadline = net::later(with.loop.now(), timeout);
+    const service_context& context = group->context();
+    const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
     const hosted_group::obstacle none = [] {
         return std::string();
     };
     co_await group->wait_while(none, "founding", timeout);
-    founding_claim claim(*group);
+    bootstrap_claim claim(*group);
     std::uint64_t holder = 0;
     try {
         holder = co_await net::with_deadline(claim.settle(), deadline);
@@ -348,10 +348,10 @@ net::task<> found_group(hosted_group* group, std::string backup, bool may_exist,
 }
 
 net::task<> found_without_asking(hosted_group* group, std::string backup) {
-    const auto request = std::make_shared<founding_request>();
+    const auto request = std::make_shared<bootstrap_request>();
     request->backup = std::move(backup);
     bool has_asked = false;
-    const hosted_group::obstacle founding = [&]() -> std::string {
+    const hosted_group::obstacle cluster_id = [&]() -> std::string {
         if (!std::exchange(has_asked, true)) {
             group->host().found(request);
         }
@@ -360,7 +360,7 @@ net::task<> found_without_asking(hosted_group* group, std::string backup) {
         }
         return request->is_done ? "" : "the group is not on disk yet";
     };
-    co_await group->wait_while(founding, "founding", net::nanoseconds::max());
+    co_await group->wait_while(cluster_id, "founding", net::nanoseconds::max());
 }
 
 net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {
@@ -402,9 +402,9 @@ net::task<> remove_from_group(hosted_group* group, std::uint64_t node, net::nano
 }
 
 net::task<> transfer_leadership(hosted_group* group, std::uint64_t node, net::nanoseconds timeout) {
-    const service_context& with = group->context();
+    const service_context& context = group->context();
     const std::string action = "making node " + std::to_string(node) + " the leader of";
-    const net::monotonic_time deadline = net::later(with.loop.now(), timeout);
+    const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
     co_await group->catch_up(timeout, action);
     bool has_asked = false;
     const hosted_group::obstacle asking = [&]() -> std::string {
@@ -416,13 +416,13 @@ net::task<> transfer_leadership(hosted_group* group, std::uint64_t node, net::na
         }
         // Ask only once: a transfer blocks proposals, so retrying with an unresponsive node would keep them blocked.
         if (!std::exchange(has_asked, true)) {
-            group->core().transfer(with.loop.now(), node);
+            group->core().transfer(context.loop.now(), node);
             group->wake();
         }
         return "the node did not take over";
     };
     co_await group->wait_while(asking, action,
-                               std::min(deadline - with.loop.now(), 4 * with.options.group.election_timeout));
+                               std::min(deadline - context.loop.now(), 4 * context.options.group.election_timeout));
 }
 
 void recover_alone(hosted_group& group) {
@@ -436,14 +436,14 @@ void recover_alone(hosted_group& group) {
     if (!group.failure().empty() && !group.is_stuck()) {
         refuse_request(group, action, "this node cannot apply commands: " + group.failure());
     }
-    const service_context& with = group.context();
+    const service_context& context = group.context();
     const configuration& members = group.core().log().members();
     // Compare only the node id: if the directory is a copy, the disk id has changed.
-    if (find_node(members.all(), with.self.node) == nullptr) {
+    if (find_node(members.all(), context.self.node) == nullptr) {
         refuse_request(group, action, "this node has no data for the group");
     }
     if (!leads_stuck_group(group) &&
-        members.has_quorum([&](const member_id& id) { return id == with.self || with.links.reaches(id); })) {
+        members.has_quorum([&](const member_id& id) { return id == context.self || context.links.reaches(id); })) {
         refuse_request(group, action,
                        group.is_stuck()
                            ? "other members may be able to apply the entry that fails here. If all have "
@@ -451,10 +451,10 @@ void recover_alone(hosted_group& group) {
                            : "a majority of the members is linked, so the group can continue by itself");
     }
     if (const member_id leader = group.core().leader();
-        leader && leader != with.self && with.links.reaches(leader)) {
+        leader && leader != context.self && context.links.reaches(leader)) {
         refuse_request(group, action, "node " + std::to_string(leader.node) + " still leads the group");
     }
-    with.loop.log(net::log_level::warning, raft_component, "raft_recovered",
+    context.loop.log(net::log_level::warning, raft_component, "raft_recovered",
                   "group " + group.name() +
                       ": this node continues as the only member, at an operator's request: " +
                       (group.is_stuck() ? group.failure() : group.diagnose()),
@@ -466,20 +466,20 @@ bool replace_lost_member(hosted_group& group) {
     if (group.core().leading() == nullptr) {
         return false;
     }
-    const service_context& with = group.context();
+    const service_context& context = group.context();
     const entry_log& log = group.core().log();
     const configuration& members = log.members();
     for (const std::vector<member>* const list : {&members.voters, &members.learners}) {
         for (const member& each : *list) {
-            const codec::raft_hello* const greeting = with.links.greeting_of(each.id.node);
+            const codec::raft_hello* const greeting = context.links.greeting_of(each.id.node);
             if (greeting == nullptr || members.has({each.id.node, greeting->disk}) ||
-                std::ranges::count(with.links.aliases_in(members), each.id.node) > 0) {
+                std::ranges::count(context.links.aliases_in(members), each.id.node) > 0) {
                 continue;
             }
             configuration wanted = members;
             const bool votes = list == &members.voters || each.is_joining;
             place_member(wanted.learners, {{each.id.node, greeting->disk}, each.priority, votes});
-            group.core().change(with.loop.now(), 0, std::move(wanted));
+            group.core().change(context.loop.now(), 0, std::move(wanted));
             return true;
         }
     }

@@ -21,7 +21,7 @@ void peer_links::set_greeting(link_id link, const codec::raft_hello& greeting) n
     std::ranges::find(peers_, link, &peer::link)->theirs = greeting;
 }
 
-std::optional<std::size_t> peer_links::place_of(std::uint64_t node) const noexcept {
+std::optional<std::size_t> peer_links::index_of(std::uint64_t node) const noexcept {
     // Do not rely on the order of the links. If a process has exited and was replaced, the handshake with the old
     // process can still finish after the handshake with the new one.
     std::optional<std::size_t> best;
@@ -35,8 +35,8 @@ std::optional<std::size_t> peer_links::place_of(std::uint64_t node) const noexce
 }
 
 const codec::raft_hello* peer_links::greeting_of(std::uint64_t node) const noexcept {
-    const std::optional<std::size_t> place = place_of(node);
-    return place && peers_[*place].theirs.disk != 0 ? &peers_[*place].theirs : nullptr;
+    const std::optional<std::size_t> index = index_of(node);
+    return index && peers_[*index].theirs.disk != 0 ? &peers_[*index].theirs : nullptr;
 }
 
 bool peer_links::reaches(const member_id& who) const noexcept {
@@ -73,18 +73,18 @@ void peer_links::send_doubt(const member_id& who) {
     send(who.node, codec::encode(doubting));
 }
 
-void peer_links::send(std::uint64_t group, std::uint64_t founding, std::vector<message>& messages) {
+void peer_links::send(std::uint64_t group, std::uint64_t cluster_id, std::vector<message>& messages) {
     for (message& each : messages) {
         if (reaches(each.to)) {
-            peers_[*place_of(each.to.node)].messages.push_back({group, founding, std::move(each)});
+            peers_[*index_of(each.to.node)].messages.push_back({group, cluster_id, std::move(each)});
         }
     }
     messages.clear();
 }
 
 void peer_links::send(std::uint64_t node, codec::frame frame) {
-    if (const std::optional<std::size_t> place = place_of(node)) {
-        peers_[*place].frames.push_back(std::move(frame));
+    if (const std::optional<std::size_t> index = index_of(node)) {
+        peers_[*index].frames.push_back(std::move(frame));
         request_tick_();
     }
 }
@@ -123,7 +123,7 @@ void peer_links::flush_messages(peer& to, protocol_output& out) {
             out.send(to.link, codec::encode(std::exchange(steps, {})));
             bytes = 0;
         }
-        add_step(steps, each.group, each.founding, each.content);
+        add_step(steps, each.group, each.cluster_id, each.content);
         bytes += size;
     }
     if (bytes > 0) {

@@ -57,7 +57,7 @@ public:
     void send_doubt(const member_id& who);
 
     /// Queues the messages of a group for the next flush(), except those to unreachable members. Clears `messages`.
-    void send(std::uint64_t group, std::uint64_t founding, std::vector<message>& messages);
+    void send(std::uint64_t group, std::uint64_t cluster_id, std::vector<message>& messages);
 
     /// Sends a frame with the next flush(), if the node is linked.
     void send(std::uint64_t node, codec::frame frame);
@@ -67,7 +67,7 @@ public:
 private:
     struct group_message {
         std::uint64_t group;
-        std::uint64_t founding;
+        std::uint64_t cluster_id;
         message content;
     };
 
@@ -83,7 +83,7 @@ private:
     };
 
     /// Returns the position in `peers_` of the link that is used for a node; nullopt if there is none.
-    [[nodiscard]] std::optional<std::size_t> place_of(std::uint64_t node) const noexcept;
+    [[nodiscard]] std::optional<std::size_t> index_of(std::uint64_t node) const noexcept;
     static void flush_messages(peer& to, protocol_output& out);
 
     const std::function<void()> request_tick_;

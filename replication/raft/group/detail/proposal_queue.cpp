@@ -5,8 +5,8 @@
 
 namespace phoenix::replication::raft {
 
-proposal_queue::proposal_queue(net::loop& owner, const raft_options& how)
-    : loop_(owner), options_(how), proposal_base_(owner.random() / 2) {
+proposal_queue::proposal_queue(net::loop& owner, const raft_options& options)
+    : loop_(owner), options_(options), proposal_base_(owner.random() / 2) {
     choose_session();
 }
 
@@ -147,18 +147,18 @@ void proposal_queue::refused(const proposal_refused& which) {
         set_due(own, due);
         --own.copies;
         if (which.why == refusal::invalid_command && own.kind == command_entry && !own.result) {
-            own.result = own.abandoned(std::string(to_text(which.why)));
+            own.result = own.abandoned(std::string(to_string(which.why)));
             own.done.set();
         }
     }
 }
 
 void proposal_queue::applied(outcome found) {
-    const auto place = waiting_.find(found.id.number);
-    if (place == waiting_.end() || place->second->id != found.id) {
+    const auto index = waiting_.find(found.id.number);
+    if (index == waiting_.end() || index->second->id != found.id) {
         return;
     }
-    waiting_operation& own = *place->second;
+    waiting_operation& own = *index->second;
     set_in_flight(own, false);
     if (found.kind == outcome_kind::expired) {
         // The group has ended the session to make room for others.
@@ -173,7 +173,7 @@ void proposal_queue::applied(outcome found) {
         }
     }
     if (const auto fence = fences_.find(own.id.number); fence != fences_.end()) {
-        waiting_.erase(place);
+        waiting_.erase(index);
         fences_.erase(fence);
         return;
     }

@@ -52,7 +52,7 @@ struct waiting_operation {
 class proposal_queue {
 public:
     /// Both arguments must outlive the queue.
-    proposal_queue(net::loop& owner, const raft_options& how);
+    proposal_queue(net::loop& owner, const raft_options& options);
 
     proposal_queue(const proposal_queue&) = delete;
     proposal_queue& operator=(const proposal_queue&) = delete;

@@ -33,8 +33,8 @@ public:
     using handle = std::list<waiting_read>::iterator;
 
     /// `seed` must be random. Otherwise, a late answer to an earlier process of this member could confirm a newer read.
-    read_queue(std::uint64_t seed, const raft_options& how) noexcept
-        : last_request_(seed / 2), options_(how) {}
+    read_queue(std::uint64_t seed, const raft_options& options) noexcept
+        : last_request_(seed / 2), options_(options) {}
 
     [[nodiscard]] bool empty() const noexcept { return waiting_.empty(); }
 

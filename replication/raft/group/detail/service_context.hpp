@@ -22,8 +22,8 @@ namespace phoenix::replication::raft {
 
 class service_context {
 public:
-    service_context(net::loop& owner, std::uint64_t node, service_options how, std::function<void()> wake)
-        : loop(owner), options(std::move(how)), self(node, 0), request_tick(std::move(wake)),
+    service_context(net::loop& owner, std::uint64_t node, service_options settings, std::function<void()> wake)
+        : loop(owner), options(std::move(settings)), self(node, 0), request_tick(std::move(wake)),
           links(request_tick), cluster(request_tick) {}
 
     net::loop& loop;

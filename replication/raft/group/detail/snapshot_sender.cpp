@@ -43,9 +43,9 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
         group_.wake();
         transfers_.erase(own);
     });
-    const service_context& with = group_.context();
-    if (!with.links.reaches(own->task.to)) {
-        co_await net::sleep_for(with.options.group.heartbeat_interval);
+    const service_context& context = group_.context();
+    if (!context.links.reaches(own->task.to)) {
+        co_await net::sleep_for(context.options.group.heartbeat_interval);
         co_return;
     }
     try {
@@ -55,7 +55,7 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
         if (net::is_canceled(e.code())) {
             throw;
         }
-        with.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
+        context.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
                       "sending a snapshot of group " + group_.name() + ": " + e.what(),
                       {{"group", group_.name()}, {"reason", e.what()}});
     }
@@ -65,13 +65,13 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
 
 net::task<> snapshot_sender::send_records(transfer* to) {
     constexpr std::size_t in_flight_max = 8;
-    service_context& with = group_.context();
-    const net::semaphore::permit permit = co_await with.transfers_to(to->task.to.node).acquire();
+    service_context& context = group_.context();
+    const net::semaphore::permit permit = co_await context.transfers_to(to->task.to.node).acquire();
     if (to->is_lost || !group_.core().needs_snapshot(to->task)) {
         co_return;
     }
     const std::unique_ptr<record_source> records = co_await store_.open();
-    codec::raft_snapshot part{group_.id(), with.self.disk, to->task.to.disk, to->task.session};
+    codec::raft_snapshot part{group_.id(), context.self.disk, to->task.to.disk, to->task.session};
     for (std::uint64_t end = 0; !to->is_over;) {
         const std::span<const std::byte> next = co_await records->next();
         if (next.empty()) {
@@ -93,22 +93,22 @@ net::task<> snapshot_sender::send_records(transfer* to) {
         }
         part.data.assign(next.begin(), next.end());
         to->in_flight.push_back(end);
-        with.links.send(to->task.to.node, codec::encode(part));
+        context.links.send(to->task.to.node, codec::encode(part));
         group_.counters.snapshot_bytes_sent += next.size();
-        co_await with.pace(next.size());
+        co_await context.pace(next.size());
     }
     co_await until_in_flight(to, 0);
 }
 
 net::task<bool> snapshot_sender::until_in_flight(transfer* to, std::size_t count) {
-    const service_context& with = group_.context();
-    net::event_timer timer(with.loop, to->changed);
+    const service_context& context = group_.context();
+    net::event_timer timer(context.loop, to->changed);
     while (!to->is_lost && group_.core().needs_snapshot(to->task)) {
         if (to->in_flight.size() <= count) {
             co_return true;
         }
         // Poll, since the event is not set when this member stops leading.
-        timer.set(net::later(with.loop.now(), with.options.group.election_timeout));
+        timer.set(net::later(context.loop.now(), context.options.group.election_timeout));
         to->changed.reset();
         co_await to->changed.wait();
     }

@@ -17,12 +17,12 @@ namespace phoenix::replication::raft {
 namespace {
 
 /// Writes the records to the file `path`, and returns their size. If `path` is empty, only reads the records.
-[[nodiscard]] net::task<std::uint64_t> write_records(service_context* with, record_source* from,
+[[nodiscard]] net::task<std::uint64_t> write_records(service_context* context, record_source* from,
                                                      std::string path) {
     std::optional<record_writer> file;
     if (!path.empty()) {
         file = co_await record_writer::create(path + std::string(unfinished_ending),
-                                              with->options.snapshot_compression);
+                                              context->options.snapshot_compression);
     }
     std::uint64_t bytes = 0;
     for (;;) {
@@ -34,7 +34,7 @@ namespace {
             co_await file->add(next);
         }
         bytes += next.size();
-        co_await with->pace(next.size());
+        co_await context->pace(next.size());
     }
     if (file) {
         co_await file->commit(std::move(path));
@@ -43,7 +43,7 @@ namespace {
 }
 
 /// Opens a snapshot file, and retries after transient errors. Throws errc::unreadable_data if it is missing.
-[[nodiscard]] net::task<std::unique_ptr<record_source>> open_patiently(const service_context* with,
+[[nodiscard]] net::task<std::unique_ptr<record_source>> open_with_retry(const service_context* context,
                                                                        std::string path) {
     for (;;) {
         try {
@@ -56,11 +56,11 @@ namespace {
             if (e.code() == std::errc::no_such_file_or_directory) {
                 throw_error(errc::unreadable_data, path + " is missing");
             }
-            with->loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
+            context->loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
                            std::string("a snapshot cannot be restored at the moment: ") + e.what(),
                            {{"reason", e.what()}});
         }
-        co_await net::sleep_for(with->options.group.heartbeat_interval);
+        co_await net::sleep_for(context->options.group.heartbeat_interval);
     }
 }
 
@@ -91,16 +91,16 @@ std::string snapshot_store::path() const {
 // --- Saving.
 
 bool snapshot_store::all_know(entry_kind kind) const {
-    const service_context& with = group_.context();
+    const service_context& context = group_.context();
     return std::ranges::all_of(group_.core().log().members().all(), [&](const member& each) {
-        const codec::raft_hello* const greeting = with.links.greeting_of(each.id.node);
-        return each.id.node == with.self.node ||
+        const codec::raft_hello* const greeting = context.links.greeting_of(each.id.node);
+        return each.id.node == context.self.node ||
                (greeting != nullptr && entry_kind{greeting->entry_kind_max} >= kind);
     });
 }
 
 void snapshot_store::save_if_due() {
-    const service_options& how = group_.context().options;
+    const service_options& options = group_.context().options;
     consensus& core = group_.core();
     const log_index latest = core.log().snapshot().index;
     const std::uint64_t bytes = group_.applied_bytes() - saved_at_bytes_;
@@ -112,8 +112,8 @@ void snapshot_store::save_if_due() {
     }
     const std::uint64_t entries = group_.applied().value - latest.value;
     const auto is_due = [&](std::uint64_t thirds) {
-        return entries * thirds / 3 >= how.snapshot_after_entries ||
-               bytes * thirds / 3 >= how.snapshot_after_bytes;
+        return entries * thirds / 3 >= options.snapshot_after_entries ||
+               bytes * thirds / 3 >= options.snapshot_after_bytes;
     };
     if (is_due(2) && bytes * 2 / 3 >= snapshot_bytes_ / 4) {
         save(false); // 50% past the threshold: stop waiting for the leader's `save_entry`
@@ -140,10 +140,10 @@ void snapshot_store::save(bool is_common) {
 }
 
 net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder records, bool is_common) {
-    service_context& with = group_.context();
+    service_context& context = group_.context();
     std::string failure;
     try {
-        snapshot_bytes_ = co_await write_records(&with, &records, path());
+        snapshot_bytes_ = co_await write_records(&context, &records, path());
     } catch (const std::system_error& e) {
         if (net::is_canceled(e.code())) {
             throw;
@@ -151,18 +151,18 @@ net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder re
         failure = e.what();
     }
     if (!failure.empty()) {
-        with.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
+        context.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
                       "saving a snapshot of group " + group_.name() + ": " + failure,
                       {{"group", group_.name()}, {"reason", failure}});
         co_await net::sleep_for(std::chrono::seconds(1)); // the disk may be full
         co_return;
     }
     ++group_.counters.snapshots_saved;
-    group_.core().compact(with.loop.now(), records.point());
+    group_.core().compact(context.loop.now(), records.point());
     if (is_common) {
         const std::vector<std::byte> data =
-            state_report{records.point().index, with.self, records.hash()}.encode();
-        group_.core().propose(with.loop.now(), {0, state_report_entry, shared_bytes::copy_of(data)});
+            state_report{records.point().index, context.self, records.hash()}.encode();
+        group_.core().propose(context.loop.now(), {0, state_report_entry, shared_bytes::copy_of(data)});
     }
     group_.wake();
 }
@@ -220,7 +220,7 @@ net::task<> snapshot_store::run_restore(net::semaphore::permit, std::unique_ptr<
                                         std::string from) {
     try {
         if (!records) {
-            records = co_await open_patiently(&group_.context(), std::move(from));
+            records = co_await open_with_retry(&group_.context(), std::move(from));
         }
         snapshot_decoder decoder;
         snapshot_bytes_ = 0;
@@ -253,8 +253,8 @@ net::task<> snapshot_store::install(partial_snapshot* arrived, member_id from, s
     net::semaphore::permit permit = co_await busy_.acquire();
     consensus& core = group_.core();
     const snapshot_point point = arrived->point();
-    const std::uint64_t founding = core.log().members().founding;
-    if (founding != 0 && founding != point.members.founding) {
+    const std::uint64_t cluster_id = core.log().members().cluster_id;
+    if (cluster_id != 0 && cluster_id != point.members.cluster_id) {
         throw_error(errc::protocol_violation,
                     "node " + std::to_string(from.node) + " belongs to a different group of the same name");
     }
@@ -287,15 +287,15 @@ net::task<> snapshot_store::copy_backup(std::string backup, const snapshot_point
 }
 
 net::task<> snapshot_store::found(std::string backup) {
-    service_context& with = group_.context();
+    service_context& context = group_.context();
     net::semaphore::permit permit = co_await busy_.acquire();
     if (group_.has_data()) {
         throw_error(errc::invalid_request, "founding group " + group_.name() + ": it exists already");
     }
-    if (with.has_damaged_files && backup.empty()) {
+    if (context.has_damaged_files && backup.empty()) {
         throw_error(errc::invalid_request,
                     "founding group " + group_.name() + ": its data may be in the files " +
-                        with.options.directory +
+                        context.options.directory +
                         "/damaged-*. Restore a backup, or remove these files and start this node again");
     }
     saved_state first;
@@ -303,8 +303,8 @@ net::task<> snapshot_store::found(std::string backup) {
         first.snapshot = co_await verify_snapshot(backup);
     }
     first.snapshot.members = {};
-    first.snapshot.members.founding = with.loop.random() | 1;
-    first.snapshot.members.voters.push_back({with.self});
+    first.snapshot.members.cluster_id = context.loop.random() | 1;
+    first.snapshot.members.voters.push_back({context.self});
     if (!backup.empty() && log_ != nullptr) {
         co_await copy_backup(backup, &first.snapshot);
     }
@@ -319,7 +319,7 @@ net::task<> snapshot_store::found(std::string backup) {
     if (group_.is_restoring()) {
         co_await run_restore(std::move(permit), nullptr, backup);
     }
-    group_.core().campaign(with.loop.now());
+    group_.core().campaign(context.loop.now());
     group_.wake();
     co_await group_.until_applied(group_.core().log().last());
 }

@@ -23,27 +23,27 @@ void survey::receive(std::uint64_t node, const codec::raft_survey& answer) {
 }
 
 net::task<> survey::complete(std::string* obstacle) {
-    service_context& with = group_.context();
-    net::event_timer timer(with.loop, changed_);
+    service_context& context = group_.context();
+    net::event_timer timer(context.loop, changed_);
     for (std::optional<net::monotonic_time> retry_due;;) {
-        co_await with.cluster.refresh();
+        co_await context.cluster.refresh();
         std::erase_if(answers_,
-                      [&](const auto& each) { return !with.links.reaches({each.first, each.second.disk}); });
-        std::vector<std::uint64_t> silent = with.cluster.linked_hosts();
+                      [&](const auto& each) { return !context.links.reaches({each.first, each.second.disk}); });
+        std::vector<std::uint64_t> silent = context.cluster.linked_hosts();
         std::erase_if(silent, [this](std::uint64_t node) { return answers_.contains(node); });
         if (silent.empty() || find(&codec::raft_survey::has_group) != 0) {
             co_return;
         }
-        if (!retry_due || with.loop.now() >= *retry_due) {
+        if (!retry_due || context.loop.now() >= *retry_due) {
             if (retry_due) {
                 *obstacle = "node " + std::to_string(silent.front()) +
                             " has not said whether it has the group: check that its Raft service runs";
             }
             for (const std::uint64_t node : silent) {
-                with.links.send(node,
+                context.links.send(node,
                                 codec::encode(codec::raft_survey{.group = group_.id(), .number = number_}));
             }
-            retry_due = net::later(with.loop.now(), survey_interval);
+            retry_due = net::later(context.loop.now(), survey_interval);
             timer.set(*retry_due);
         }
         changed_.reset();

@@ -153,10 +153,10 @@ void expect_one(const std::vector<entry>& entries, bool is_suitable) {
 
 } // namespace
 
-void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t founding, const message& from) {
+void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t cluster_id, const message& from) {
     raft_step& made = to.steps.emplace_back();
     made.group = group;
-    made.founding = founding;
+    made.cluster_id = cluster_id;
     made.from_disk = from.from.disk;
     made.to_disk = from.to.disk;
     made.term = from.term.value;

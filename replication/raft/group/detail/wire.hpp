@@ -10,7 +10,7 @@
 namespace phoenix::replication::raft {
 
 /// Appends a message of a group. The entries in `to` point into `from`, so `from` must outlive `to`.
-void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t founding, const message& from);
+void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t cluster_id, const message& from);
 
 /// Returns the approximate size of a message in a frame.
 [[nodiscard]] std::size_t bytes_of(const message& from) noexcept;
