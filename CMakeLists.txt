@@ -19,7 +19,6 @@ cmake_dependent_option(PHOENIX_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LE
 option(PHOENIX_INSTALL "Add install rules for the libraries, the headers and the package" ${PROJECT_IS_TOP_LEVEL})
 cmake_dependent_option(PHOENIX_FUZZERS "Build the libFuzzer targets (clang)" OFF "NOT PHOENIX_NET_ONLY" OFF)
 option(PHOENIX_HEADER_CHECKS "Check that each header compiles alone" OFF)
-option(PHOENIX_PLANTS "Add bugs that the environment variable PHOENIX_PLANT=NAME switches on, to check that the simulator finds them" OFF)
 cmake_dependent_option(PHOENIX_QUICK_PROGRAMS "Barely optimize the benchmarks, and the programs whose speed no test measures" OFF
   "PHOENIX_EXAMPLES;PHOENIX_BENCHMARKS" OFF)
 option(PHOENIX_FEWER_SEEDS "Let ctest run only the first third of the seeds of each simulated scenario" OFF)

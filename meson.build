@@ -45,7 +45,6 @@ config_hpp = configure_file(input: 'cmake/config.hpp.in', output: 'config.hpp', 
   'PHOENIX_HAS_LZ4': get_option('lz4') ? '1' : '0',
   'PHOENIX_HAS_SNAPPY': get_option('snappy') ? '1' : '0',
   'PHOENIX_HAS_ZSTD': get_option('zstd') ? '1' : '0',
-  'PHOENIX_HAS_PLANTS': '0',
 })
 
 # <build>/include/phoenix contains a link to the folder of each library, and one to the generated config.hpp.

@@ -1,5 +1,6 @@
 find_package(Threads REQUIRED)
 find_package(Asio REQUIRED)
+find_package(fmt 9.1 CONFIG REQUIRED)
 
 if(NOT PHOENIX_NET_ONLY)
   find_package(Xxhash REQUIRED)
@@ -41,8 +42,4 @@ if(PHOENIX_TESTS)
   endif()
 endif()
 
-set(PHOENIX_HAS_PLANTS 0)
-if(PHOENIX_PLANTS)
-  set(PHOENIX_HAS_PLANTS 1)
-endif()
 configure_file("${PROJECT_SOURCE_DIR}/cmake/config.hpp.in" "${PHOENIX_INCLUDE_DIR}/phoenix/config.hpp" @ONLY)

@@ -140,9 +140,7 @@ bool entries_writer::has_room(std::size_t entries, std::size_t key_bytes,
     // Each value is compared with a limit first, so that the sum below cannot overflow.
     return entries <= bounds_.entries_max - size() && key_bytes <= bounds_.frame_bytes_max &&
            delta_bytes <= bounds_.frame_bytes_max &&
-           (bytes() + entries * (bytes_a_run + bytes_an_entry) + key_bytes + delta_bytes <=
-                bounds_.frame_bytes_max ||
-            PHOENIX_PLANTED(violates_frame_limit));
+           bytes() + entries * (bytes_a_run + bytes_an_entry) + key_bytes + delta_bytes <= bounds_.frame_bytes_max;
 }
 
 void entries_writer::add(std::uint64_t type, std::span<const std::byte> key,
@@ -175,9 +173,7 @@ void entries_writer::add(std::uint64_t type, std::span<const std::byte> key,
 
 void entries_writer::clear() noexcept {
     types_.clear();
-    if (!PHOENIX_PLANTED(violates_cleared_runs)) {
         type_ends_.clear();
-    }
     key_ends_.clear();
     keys_.clear();
     delta_ends_.clear();

@@ -53,7 +53,7 @@ bool hybrid_clock::accepts(const timestamp& remote, std::uint64_t wall_us) const
 }
 
 timestamp hybrid_clock::after(const timestamp& latest, std::uint64_t wall_us) {
-    if (wall_us > latest.wall_us || PHOENIX_PLANTED(violates_clock_order)) {
+    if (wall_us > latest.wall_us) {
         return {wall_us, 0};
     }
     if (latest.logical < std::numeric_limits<std::uint32_t>::max()) {

@@ -162,7 +162,7 @@ public:
     /// Otherwise, replicas that still have the tombstone hide the new value, but the other replicas show it.
     void compact(const lww_map& stable) {
         entries_.erase_if([&](const entry& each) {
-            if (each.value && !PHOENIX_PLANTED(violates_compaction)) {
+            if (each.value) {
                 return false;
             }
             const entry* const known = &stable == this ? &each : stable.entries_.find(each.key);

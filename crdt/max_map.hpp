@@ -179,7 +179,7 @@ void max_map<Key, N, Inline>::join_all(const max_map& theirs) {
     for (const entry& each : theirs.entries_) {
         from = entries_.begin() + (lower_bound(from, each.key) - entries_.begin());
         if (from == entries_.end() || from->key != each.key) {
-            missing += PHOENIX_PLANTED(violates_merge) ? 2 : 1;
+            ++missing;
         } else {
             from->join(each);
         }

@@ -12,7 +12,6 @@
 // Conflict-free Replicated Set (2012); P. S. Almeida et al., Delta State Replicated Data Types (2018), figure 9.
 #pragma once
 
-#include <phoenix/config.hpp>
 #include <phoenix/crdt/causal.hpp>
 #include <phoenix/crdt/core/causal_set.hpp>
 #include <phoenix/crdt/core/dot_map.hpp>
@@ -151,9 +150,7 @@ void or_set_store<Element>::editor::add(detail::sought<Element> element) {
 template <map_key Element>
 void or_set_store<Element>::editor::remove(detail::sought<Element> element) {
     mine_.inner_.erase(element, edit_.mine, [&](detail::compact_dot each) {
-        if (!PHOENIX_PLANTED(removal_left_out)) {
             edit_.supersede(each);
-        }
         // This must happen before `mine_` erases the element, because `element` may refer to the key stored in `mine_`.
         delta_.inner_.erase(element, edit_.delta);
     });

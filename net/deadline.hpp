@@ -10,7 +10,6 @@
 // An awaitable that is not a task, such as peer.read_some(), must be created and awaited in one expression, as above.
 #pragma once
 
-#include <phoenix/config.hpp>
 #include <phoenix/net/core/as_task.hpp>
 #include <phoenix/net/core/branch.hpp>
 #include <phoenix/net/error.hpp>
@@ -74,9 +73,6 @@ private:
     static void expire(timer& self) noexcept {
         auto& here = static_cast<deadline_awaiter&>(self);
         here.expired_ = true;
-        if (PHOENIX_PLANTED(deadline_without_cancel)) {
-            return;
-        }
         here.branch_->own_strand().request_stop();
     }
 

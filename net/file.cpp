@@ -156,7 +156,7 @@ task<> synchronize(shared_core file) {
     syncing.target = &file->opened;
     const int result = co_await detail::uninterrupted(syncing);
     if (result < 0) {
-        if (result != -ECANCELED && !PHOENIX_PLANTED(unsynced_write_trusted)) {
+        if (result != -ECANCELED) {
             file->sync_failure = detail::result_error(result);
         }
         fail(file, result, what);

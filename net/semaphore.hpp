@@ -82,9 +82,7 @@ private:
         if (free_ == 0) {
             return false;
         }
-        if (!PHOENIX_PLANTED(violates_semaphore_count)) {
             --free_;
-        }
         return true;
     }
 

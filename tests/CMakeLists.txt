@@ -1,15 +1,5 @@
 include(phoenix_tests)
 
-if(PHOENIX_PLANTS)
-  # A build with planted bugs has only the programs that simulation/planted_violations.py runs.
-  add_subdirectory(simulation)
-  add_subdirectory(codec)
-  add_subdirectory(replication)
-  phoenix_command_test(simulation/planted_violations
-    "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/simulation/planted_violations.py" "$<TARGET_FILE:phoenix_sim>"
-    "$<TARGET_FILE:phoenix_tests_codec>" "$<TARGET_FILE:phoenix_tests_replication>")
-  return()
-endif()
 if(PHOENIX_TESTS)
   add_subdirectory(net)
   set(folders net)

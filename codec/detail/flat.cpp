@@ -49,9 +49,7 @@ message_builder::message_builder(frame_kind kind, const limits& bounds, std::siz
     : kind_(kind), lane_(lane_of(kind)), bytes_max_(bounds.frame_bytes_max),
       builder_(table_bytes + bytes, &memory_) {
     // Makes Finish() pad the message to a multiple of 8 bytes, so that its beginning is aligned like its end.
-    if (!PHOENIX_PLANTED(violates_payload_alignment)) {
         builder_.Align(sizeof(std::uint64_t));
-    }
 }
 
 frame message_builder::seal() {
@@ -59,8 +57,7 @@ frame message_builder::seal() {
     if (length > bytes_max_) {
         refuse_limit(std::string(to_string(kind_)) + " in bytes", bytes_max_, length);
     }
-    const lane on = PHOENIX_PLANTED(violates_lane) ? lane::control : lane_;
-    return frame::seal(memory_.words_before(builder_.GetBufferPointer()), kind_, on, length);
+    return frame::seal(memory_.words_before(builder_.GetBufferPointer()), kind_, lane_, length);
 }
 
 flatbuffers::Verifier make_verifier(frame_kind kind, std::span<const std::byte> payload,

@@ -1,7 +1,6 @@
 // Sorts the keys of hash tables for serialization, digests and all other output that must not depend on hash order.
 #pragma once
 
-#include <phoenix/config.hpp>
 #include <phoenix/crdt/bytes.hpp>
 
 #include <algorithm>
@@ -133,9 +132,6 @@ template <class Table, class KeyOf>
     sorted.reserve(table.size());
     for (const auto& each : table) {
         sorted.push_back(&each);
-    }
-    if (PHOENIX_PLANTED(map_order_on_wire)) {
-        return sorted;
     }
     using key_type = decltype(key(*sorted.front()));
     static_assert(expect_portable_order<key_type>());

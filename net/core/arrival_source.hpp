@@ -90,8 +90,7 @@ protected:
     }
 
     [[nodiscard]] bool is_settled() const noexcept {
-        return operation_ == nullptr || operation_->is_settled() ||
-               PHOENIX_PLANTED(violates_single_operation);
+        return operation_ == nullptr || operation_->is_settled();
     }
 
     [[nodiscard]] bool is_stopped() const noexcept { return stopped_; }

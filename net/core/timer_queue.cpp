@@ -48,7 +48,7 @@ void timer_queue::put(std::size_t position, const entry& moved) noexcept {
 void timer_queue::sift_up(std::size_t position, entry moved) noexcept {
     while (position > 0) {
         const std::size_t parent = (position - 1) / arity;
-        if (!before(moved, heap_[parent]) || PHOENIX_PLANTED(violates_timer_order)) {
+        if (!before(moved, heap_[parent])) {
             break;
         }
         put(position, heap_[parent]);

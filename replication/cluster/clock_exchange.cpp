@@ -209,7 +209,7 @@ void clock_exchange::judge(net::monotonic_time now) {
             announce(net::later(now, clock_news_delay), node);
         }
     }
-    const clock_poll poll = make_poll(now, PHOENIX_PLANTED(other_clocks_ignored) ? vote_map() : votes);
+    const clock_poll poll = make_poll(now, votes);
     apply(now, poll, judge_clocks(poll));
     was_open_ = acks_.has_opened();
     if (!record_ ||

@@ -164,7 +164,7 @@ codec::raft_member_list list_exchange::draft_first() const {
 // --- Links.
 
 bool list_exchange::may_link(std::uint64_t node) const noexcept {
-    return has_adopted_ && (current_.number == 0 || PHOENIX_PLANTED(unknown_newcomer_fed) ||
+    return has_adopted_ && (current_.number == 0 ||
                             (has_member(current_, node) && has_member(current_, self_)));
 }
 

@@ -32,9 +32,6 @@ namespace {
 /// earlier incarnations unless the clock was set back.
 [[nodiscard]] crdt::replica_id begin_life(net::loop& owner, const node_options& options) {
     options.validate();
-    if (PHOENIX_PLANTED(batch_numbers_reused)) {
-        return {options.id, 1};
-    }
     return {options.id, options.incarnation != 0 ? options.incarnation : incarnation_at(wall_us(owner))};
 }
 
@@ -225,8 +222,7 @@ net::task<> node_impl::recover() {
     co_await disk_->recover(!mesh_.targets().empty());
     publish_capabilities();
     const std::uint64_t highest = highest_incarnation(objects_.self().node);
-    if (highest >= objects_.self().incarnation ||
-        (PHOENIX_PLANTED(old_incarnation_continued) && highest > 0)) {
+    if (highest >= objects_.self().incarnation) {
         overtake(highest);
     }
     has_past_ =

@@ -1,5 +1,4 @@
 #include <phoenix/codec/messages.hpp>
-#include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
@@ -272,11 +271,11 @@ std::uint64_t node_impl::incarnation_above(std::uint64_t highest) {
     // A random offset makes sure that a second process with the same node id chooses a different incarnation. It is
     // small where the limit for incarnations leaves little room.
     const std::uint64_t spread_us = highest <= usual_incarnation_max ? 10'000'000 : 10'000;
-    return highest + 1 + (PHOENIX_PLANTED(life_taken_twice) ? 0 : loop_.random() % spread_us);
+    return highest + 1 + loop_.random() % spread_us;
 }
 
 void node_impl::overtake(std::uint64_t highest) {
-    begin_incarnation(PHOENIX_PLANTED(old_incarnation_continued) ? highest : incarnation_above(highest));
+    begin_incarnation(incarnation_above(highest));
     loop_.log(net::log_level::warning, node_component, "new_incarnation",
               "node " + std::to_string(objects_.self().node) + " already ran in incarnation " +
                   std::to_string(highest) +

@@ -1,5 +1,4 @@
 // The part of presence_service that talks to peers: it relays heartbeats, and fetches and serves entries.
-#include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/cluster/failure_detector.hpp>
@@ -93,7 +92,7 @@ void presence_service::receive(net::monotonic_time now, link_id link, const code
 void presence_service::receive_row(net::monotonic_time now, link_id link, const codec::presence_owner& row) {
     const crdt::replica_id id = from_wire(row.owner);
     const bool has_left = (row.flags & codec::presence_owner::has_left) != 0;
-    const std::chrono::milliseconds age(PHOENIX_PLANTED(presence_outlives_owner) ? 0 : row.age_ms);
+    const std::chrono::milliseconds age(row.age_ms);
     if (id == self_) {
         links_.at(link).knows_of_stop |= has_left;
         return;

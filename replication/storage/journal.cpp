@@ -294,9 +294,7 @@ net::task<> journal::write_large(chunk& next) {
 }
 
 net::task<> journal::synchronize() {
-    if (!PHOENIX_PLANTED(acknowledged_before_sync)) {
         co_await file_->synchronize();
-    }
     note_durable();
 }
 

@@ -95,7 +95,7 @@ std::optional<record> read_record(std::span<const std::byte> segment, std::size_
         return std::nullopt;
     }
     const std::span<const std::byte> payload = segment.subspan(at + record_header_bytes, found.length);
-    if (codec::crc32c(payload) != found.payload_crc && !PHOENIX_PLANTED(torn_record_trusted)) {
+    if (codec::crc32c(payload) != found.payload_crc) {
         return std::nullopt;
     }
     const std::uint64_t durable = found.pending == all_pending ? 0 : found.number - found.pending;

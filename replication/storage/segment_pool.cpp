@@ -1,6 +1,5 @@
 #include <phoenix/replication/storage/segment_pool.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -248,9 +247,7 @@ net::task<journal_file> segment_pool::allocate(std::uint64_t bytes) {
     std::exception_ptr failure;
     try {
         co_await allocate_segment(opened, bytes);
-        if (!PHOENIX_PLANTED(directory_not_synced)) {
             co_await net::sync_directory(folder_);
-        }
     } catch (...) {
         failure = std::current_exception();
     }

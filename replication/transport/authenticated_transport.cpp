@@ -1,6 +1,5 @@
 #include <phoenix/replication/transport/authenticated_transport.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/transport/close_reason.hpp>
@@ -98,8 +97,7 @@ std::size_t authenticated_transport::checked_size(std::span<const std::byte> rec
 
 std::span<const std::byte> authenticated_transport::verified(std::span<const std::byte> record) {
     const std::span<const std::byte> covered = record.first(record.size() - sizeof(gmac::tag));
-    if (!receiving_.verify(next_received_, covered, record.last<sizeof(gmac::tag)>()) &&
-        !PHOENIX_PLANTED(record_tag_unchecked)) {
+    if (!receiving_.verify(next_received_, covered, record.last<sizeof(gmac::tag)>())) {
         throw session_closed(close_reason::altered, "record " + std::to_string(next_received_) +
                                                         " has a wrong MAC: check the network and any proxy");
     }

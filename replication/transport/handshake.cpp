@@ -142,7 +142,7 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     their_hello_ = frame;
     their_time_us_ = theirs.wall_us;
     expected_ = expected::proof;
-    if (side_ == side::acceptor && !PHOENIX_PLANTED(violates_proof_order)) {
+    if (side_ == side::acceptor) {
         return {};
     }
     has_proved_ = true;
@@ -167,7 +167,7 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     const std::uint64_t highest = peer_.is_admin_client() ? 0 : highest_incarnation_of_(peer_.replica.node);
     // A peer with an outdated incarnation is refused only while it is loading its state (and so sends 0 as its time).
     // Once it has loaded, it is accepted, because it may have batches that the other nodes lack.
-    if (peer_.replica.incarnation < highest && (their_time_us_ == 0 || PHOENIX_PLANTED(overtaken_refused))) {
+    if (peer_.replica.incarnation < highest && their_time_us_ == 0) {
         throw handshake_refused(close_reason::fenced,
                                 "expected an incarnation of node " + std::to_string(peer_.replica.node) +
                                     " of at least " + std::to_string(highest) + ", found " +

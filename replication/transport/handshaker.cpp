@@ -99,8 +99,7 @@ net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side
     } catch (...) {
         met.failure = as_refusal(std::current_exception(), with.is_in_tls);
     }
-    if (with.state && who_.self.incarnation != with.incarnation && !net::loop::is_cancellation(met.failure) &&
-        !PHOENIX_PLANTED(greeted_in_earlier_life)) {
+    if (with.state && who_.self.incarnation != with.incarnation && !net::loop::is_cancellation(met.failure)) {
         // This node changed its incarnation during the handshake. The handshake must fail: otherwise the peer would
         // wait forever for a report from the old incarnation, and send no changes. A refusal by the peer is ignored,
         // since it may apply only to the old incarnation.

@@ -12,7 +12,7 @@ bool refusal_list::add(refusal_status refused, close_reason reason, bool is_prov
     const std::uint64_t node = refused.node;
     const auto found = rows_.find(node);
     const bool is_new = found == rows_.end() || found->second.reason != reason;
-    if (found == rows_.end() && rows_.size() >= size_max && !PHOENIX_PLANTED(violates_refusal_limit)) {
+    if (found == rows_.end() && rows_.size() >= size_max) {
         rows_.erase(std::ranges::min_element(rows_, {}, [](const auto& each) {
             return std::tuple(each.second.is_proven, each.second.number);
         }));

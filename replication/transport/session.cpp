@@ -79,7 +79,7 @@ void session::send(codec::frame frame) {
     }
     (frame.on() == codec::lane::control ? control_ : bulk_).push(std::move(frame));
     has_output_.set();
-    if (control_.bytes > options_.control_bytes_max && !PHOENIX_PLANTED(violates_control_limit)) {
+    if (control_.bytes > options_.control_bytes_max) {
         end(session_closed(close_reason::too_slow, "more than " + std::to_string(options_.control_bytes_max) +
                                                        " bytes of control frames were left unread"));
     }

@@ -52,7 +52,7 @@ std::vector<session*> session_table::all() const {
 }
 
 void session_table::check(const crdt::replica_id& peer, handshake::side side) const {
-    if (is_cut(peer.node) && !PHOENIX_PLANTED(violates_cut_link)) {
+    if (is_cut(peer.node)) {
         throw handshake_refused(close_reason::cut, "node " + std::to_string(self_) +
                                                        " was told to have no link to node " +
                                                        std::to_string(peer.node));

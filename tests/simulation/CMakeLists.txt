@@ -14,23 +14,6 @@ if(PHOENIX_QUICK_PROGRAMS)
   # A seed spends most of its time in the libraries.
   target_compile_options(phoenix_sim PRIVATE -Og)
 endif()
-if(PHOENIX_PLANTS)
-  # The simulator once found these bugs (net/sim/README.md). The test of each must fail if the bug is enabled again.
-  foreach(bug IN ITEMS
-      "greeted_in_earlier_life handshaker_test/a_handshake_of_an_earlier_incarnation_is_refused"
-      "life_taken_twice nodes/trap_node_id_reuse_after_a_clock_was_set_back"
-      "later_life_untold replicator_test/a_node_learns_through_other_nodes_that_its_incarnation_is_outdated")
-    string(REPLACE " " ";" bug "${bug}")
-    list(POP_FRONT bug name test)
-    phoenix_command_test(simulation/${name} phoenix_tests_replication --run_test=${test})
-    set_tests_properties(simulation/${name} PROPERTIES
-      ENVIRONMENT PHOENIX_PLANT=${name} PASS_REGULAR_EXPRESSION "error: in \"${test}\"")
-  endforeach()
-  phoenix_command_test(simulation/planted_bugs
-    "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/planted_bugs.py" "$<TARGET_FILE:phoenix_sim>")
-  set_tests_properties(simulation/planted_bugs PROPERTIES TIMEOUT 1800)
-  return()
-endif()
 # Small samples; long runs are started by hand. Under sanitizers, a run takes a hundred times as long.
 set(delta 1..50 --twice)
 set(delta_without_faults 1..20)

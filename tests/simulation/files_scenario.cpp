@@ -9,7 +9,6 @@
 // After each start, the log must still contain the last acknowledged record. A disk that damages its content cannot
 // guarantee this, but even then no record may be read that was never written.
 #include <phoenix/codec/crc32c.hpp>
-#include <phoenix/config.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sim/random.hpp>
@@ -92,7 +91,7 @@ whole_part find_whole(std::span<const std::byte> log) {
         const auto record = rest.first(sizeof(head) + head.payload_bytes);
         const bool is_damaged = head.checksum != codec::crc32c(record.subspan(sizeof(head.checksum)));
         const bool follows = found.last == 0 || head.number == found.last + 1;
-        if ((is_damaged && !PHOENIX_PLANTED(record_unchecked)) || !follows) {
+        if (is_damaged || !follows) {
             break;
         }
         found.last = head.number;

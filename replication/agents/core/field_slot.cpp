@@ -1,7 +1,6 @@
 // Reads and updates of a field. field_slot_raft.cpp has those of the tier `consensus`.
 #include <phoenix/replication/agents/core/field_slot.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -235,7 +234,7 @@ net::task<update_result> field_slot::update(std::unique_ptr<field_operation> cha
             const consistency_level promised = promised_level();
             check_disk(context_, promised);
             const bool has_own_delta = change_cell(*change, !promised.is_local() || !wanted.is_local());
-            if (!promised.is_local() && !PHOENIX_PLANTED(persistent_field_not_awaited)) {
+            if (!promised.is_local()) {
                 const acknowledgements kept =
                     co_await context_.host.acknowledge_writes(has_own_delta, promised, time_left(deadline));
                 if (!kept) {

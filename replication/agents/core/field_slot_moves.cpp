@@ -1,5 +1,4 @@
 // Promotions and demotions of a field.
-#include <phoenix/config.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
 #include <phoenix/replication/agents/core/field_slot.hpp>
@@ -32,7 +31,7 @@ void field_slot::join_into_cell(encoded_view state, const std::optional<tier_epo
 void field_slot::seed_cell() {
     const raft_field* const found = context_.agreed.find(key_);
     if (found != nullptr && found->epoch == epoch_) {
-        const bool has_state = epoch_.where != tier::consensus && !PHOENIX_PLANTED(demoted_without_state);
+        const bool has_state = epoch_.where != tier::consensus;
         if (crdt::hybrid_clock& clock = context_.store->timestamps();
             clock.accepts(found->stamp, context_.store->wall_time())) {
             clock.restore(found->stamp);

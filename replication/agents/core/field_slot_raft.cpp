@@ -1,5 +1,4 @@
 // Reads and updates of a field in the tier `consensus`.
-#include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -111,7 +110,7 @@ crdt::timestamp field_slot::next_agreed_stamp() {
 std::optional<encoded_state> field_slot::with_late_changes(encoded_view agreed) {
     // A disputed field may have changes from a node that is configured wrongly. They wait until that is corrected.
     if (object_ == nullptr || seen_change_ == committed_change_ || field_.declared.ttl() ||
-        context_.schema.is_disputed(field_.index) || PHOENIX_PLANTED(late_changes_dropped)) {
+        context_.schema.is_disputed(field_.index)) {
         return std::nullopt;
     }
     std::optional<encoded_state> joined = field_.cells->extend(agreed, *object_);

@@ -1,6 +1,5 @@
 #include <phoenix/replication/agents/core/raft_fields.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 
 #include <algorithm>
@@ -198,7 +197,7 @@ verdict raft_fields::write(const write_command& command, const raft::command& en
         end_turn(field, entry.time);
     }
     const bool is_its_turn = field.turns.empty() || field.turns.front() == command.node;
-    if (!is_its_turn || (field.version != command.version && !PHOENIX_PLANTED(agreed_version_ignored))) {
+    if (!is_its_turn || field.version != command.version) {
         queue_for_turn(field, command.node, entry.time);
         return is_its_turn ? verdict::outdated : verdict::busy;
     }

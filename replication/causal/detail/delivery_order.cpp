@@ -30,9 +30,6 @@ void delivery_order::receive(link_id from, operation received) {
 }
 
 bool delivery_order::is_ready(const operation& candidate) const noexcept {
-    if (PHOENIX_PLANTED(delivered_past_gap)) {
-        return candidate.past.at(candidate.origin) == delivered_.at(candidate.origin);
-    }
     return candidate.past.leq(delivered_);
 }
 

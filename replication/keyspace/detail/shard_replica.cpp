@@ -244,8 +244,7 @@ void shard_replica::advance_loading(net::monotonic_time now) {
 
 bool shard_replica::is_handed_over(net::monotonic_time now) {
     replicator& delta = domain_->delta();
-    if (stage_ == copy_stage::empty || domain_->objects().size() == 0 ||
-        PHOENIX_PLANTED(dropped_before_handover)) {
+    if (stage_ == copy_stage::empty || domain_->objects().size() == 0) {
         return true;
     }
     if (!handover_) {

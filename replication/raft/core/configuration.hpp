@@ -4,7 +4,6 @@
 // majority of the new ones. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 4.3.
 #pragma once
 
-#include <phoenix/config.hpp>
 #include <phoenix/crdt/core/byte_stream.hpp>
 #include <phoenix/replication/raft/core/entry.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
@@ -111,9 +110,7 @@ private:
             return 0;
         }
         const auto quorum = numbers.begin() + among.size() / 2;
-        if (!PHOENIX_PLANTED(unsorted_commit_index)) {
             std::ranges::nth_element(numbers.begin(), quorum, end, std::greater<>());
-        }
         return *quorum;
     }
 };

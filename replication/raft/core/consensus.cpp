@@ -44,10 +44,6 @@ void consensus::step(net::monotonic_time now, const message& received) {
         if (const auto* const request = std::get_if<append_request>(&received.body)) {
             refuse(received, *request); // tells an old leader the new term
         }
-        const auto* const reply = std::get_if<append_reply>(&received.body);
-        if (PHOENIX_PLANTED(stale_reply_counted) && reply != nullptr && leading_) {
-            leading_->receive(now, received.from, *reply);
-        }
     } else {
         if (received.term > present) {
             follow(now, received.term, {});

@@ -157,7 +157,7 @@ snapshot_point entry_log::point_at(log_index index) const {
 
 index_range entry_log::take_applicable(std::size_t bytes_max) noexcept {
     const log_index end =
-        PHOENIX_PLANTED(applied_before_durable) ? committed_ : std::min(committed_, durable_);
+        std::min(committed_, durable_);
     const index_range taken = prefix({applied_.next(), std::max(applied_, end)}, bytes_max);
     applied_ = taken.last;
     return taken;
@@ -186,9 +186,6 @@ void entry_log::compact(snapshot_point point, log_index keep_after) {
 void entry_log::install(snapshot_point point) {
     PHOENIX_ASSERT(point.index > committed_, "a snapshot is installed only if it is ahead", point.index.value,
                    committed_.value);
-    if (PHOENIX_PLANTED(snapshot_without_members)) {
-        point.members = members();
-    }
     const bool continues = term_at(point.index) == point.term;
     const auto gone = continues ? static_cast<std::ptrdiff_t>(point.index.value - base_.value)
                                 : static_cast<std::ptrdiff_t>(entries_.size());

@@ -1,6 +1,5 @@
 #include <phoenix/replication/raft/core/leadership.hpp>
 
-#include <phoenix/config.hpp>
 
 #include <algorithm>
 #include <utility>
@@ -10,7 +9,7 @@ namespace phoenix::replication::raft {
 leadership::leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
                        net::monotonic_time now)
     : log_(log), options_(options), out_(out), began_(now),
-      time_before_(log.last_time() + std::chrono::seconds(PHOENIX_PLANTED(lease_ends_early) ? 1 : 0)),
+      time_before_(log.last_time() ),
       first_(log.last().next()), rounds_(options.election_timeout / 100 * (100 - options.clock_drift_percent)),
       heartbeat_due_(now), worked_at_(now), awake_since_(now),
       preference_due_(net::later(now, 10 * options.election_timeout)) {
@@ -77,7 +76,7 @@ void leadership::read(net::monotonic_time now, const member_id& from, std::uint6
 
 bool leadership::is_ready_to_read() const noexcept {
     // Until this leader has committed an entry of its own term, it may not know which earlier entries are committed.
-    return log_.committed() >= first_ || PHOENIX_PLANTED(read_before_no_op);
+    return log_.committed() >= first_;
 }
 
 void leadership::answer(const read_rounds::read& asked, log_index index, refusal why) {
@@ -165,11 +164,11 @@ void leadership::lost(net::monotonic_time now, const member_id& peer) {
 void leadership::update_commit(net::monotonic_time now) {
     const log_index agreed(log_.members().reached([&](const member_id& id) {
         const replica_progress* const peer = find(id);
-        const log_index own = PHOENIX_PLANTED(applied_before_durable) ? log_.last() : log_.durable();
+        const log_index own = log_.durable();
         return (peer != nullptr ? peer->matched() : id == out_.self() ? own : log_index()).value;
     }));
     // Entries of earlier terms are committed only together with an entry of this term (Ongaro, section 3.6.2).
-    const bool is_of_this_term = agreed >= first_ || PHOENIX_PLANTED(older_term_committed);
+    const bool is_of_this_term = agreed >= first_;
     if (agreed <= log_.committed() || !is_of_this_term) {
         return;
     }

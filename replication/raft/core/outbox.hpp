@@ -1,7 +1,6 @@
 // The outgoing messages of one member. If a message relies on a vote or on entries, it waits until they are durable.
 #pragma once
 
-#include <phoenix/config.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/raft/core/message.hpp>
 #include <phoenix/replication/raft/core/output.hpp>
@@ -47,8 +46,7 @@ public:
     }
 
     void send_in(term named, const member_id& to, decltype(message::body) body, bool waits = false) {
-        const bool is_early = PHOENIX_PLANTED(vote_not_durable);
-        auto& queue = (waits || !is_durable()) && !is_early ? out.messages_after : out.messages;
+        auto& queue = waits || !is_durable() ? out.messages_after : out.messages;
         queue.push_back({self_, to, named, std::move(body)});
     }
 

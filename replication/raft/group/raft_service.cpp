@@ -24,7 +24,7 @@ namespace phoenix::replication::raft {
 namespace {
 
 [[nodiscard]] std::uint64_t new_disk_id(net::loop& here) {
-    return PHOENIX_PLANTED(lost_disk_votes) ? 1 : here.random() | 1;
+    return here.random() | 1;
 }
 
 /// Reads the directory, and sets the id of this member. Sets the data aside and takes a new id if the data is damaged,

@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/consistency/read_tracker.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
@@ -40,7 +39,7 @@ void read_tracker::collect_answers(poll& read) const {
     for (auto& [id, question] : read.questions) {
         const auto found = links.find(id);
         if (question != 0 && found != links.end() &&
-            (found->second.questions.is_answered(question) || PHOENIX_PLANTED(old_reports_trusted))) {
+            found->second.questions.is_answered(question)) {
             read.answers.try_emplace(found->second.peer, found->second.has);
             question = 0;
         }

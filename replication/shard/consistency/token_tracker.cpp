@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/consistency/token_tracker.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/error.hpp>
@@ -54,9 +53,6 @@ causal_token token_tracker::issue() {
     causal_token token;
     token.cluster_ = cluster_;
     for (const auto& [origin, number] : seen) {
-        if (PHOENIX_PLANTED(token_without_reads) && origin != delta_.self()) {
-            continue;
-        }
         const auto agreed = agreed_below_.find(origin.node);
         if (agreed == agreed_below_.end() || origin.incarnation >= agreed->second) {
             token.batches_.advance(origin, number);

@@ -65,7 +65,7 @@ const logged_batch* batch_log::find(const crdt::replica_id& origin, std::uint64_
     const std::uint64_t behind = std::min<std::uint64_t>(log.back().last - number, log.size() - 1);
     const auto first = log.end() - 1 - static_cast<std::ptrdiff_t>(behind);
     const auto batch = std::ranges::lower_bound(first, log.end(), number, {}, &logged_batch::last);
-    const bool has_number = batch->first <= number || PHOENIX_PLANTED(vector_over_gap);
+    const bool has_number = batch->first <= number;
     return has_number ? &*batch : nullptr;
 }
 

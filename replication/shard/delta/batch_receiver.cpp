@@ -76,8 +76,6 @@ void batch_receiver::receive_batch(net::monotonic_time now, const codec::receive
         if (join(now, batch.head(), [&](batch_joiner& joiner) { joiner.join(batch); })) {
             log(now, batch.head(), batch.entries().size(), std::move(frames));
         }
-    } else if (PHOENIX_PLANTED(echo_loop)) {
-        context_.out.send(from_.id, frame.share());
     }
     check();
 }
@@ -88,7 +86,7 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
     guard.check_origin(from_.peer, origin, head.last);
     const std::uint64_t joined = context_.joined.vector.at(origin);
     guard.check_room(from_.peer, context_.joined.vector.entries().size(), joined == 0 ? 1 : 0);
-    if (head.first > joined + 1 && !PHOENIX_PLANTED(vector_over_gap)) {
+    if (head.first > joined + 1) {
         throw_error(errc::protocol_violation, "joining a batch of node " + to_string(origin) +
                                                   ": expected number " + std::to_string(joined + 1) +
                                                   ", found " + std::to_string(head.first));
@@ -195,9 +193,6 @@ void batch_receiver::receive_part(net::monotonic_time now, const codec::received
             batch.frames.push_back(frame.share());
         }
         is_whole = batch.object.take(message.part, context_.options.frames.object_bytes_max, &context_.buffers);
-        if (PHOENIX_PLANTED(chunk_joined_in_part)) {
-            context_.joined.vector.advance(from_wire(message.head.origin), message.head.last);
-        }
     }
     if (is_whole) {
         end_parts(now);

@@ -168,9 +168,6 @@ transfer_target* incoming_transfer::find(const peer_link& from, std::uint64_t tr
 void incoming_transfer::acknowledge(net::monotonic_time now, const peer_link& from, std::uint64_t messages) {
     target_->progress = now;
     context_.out.send(from.id, codec::encode(codec::transfer_ack{target_->id(), messages}, context_.lowest));
-    if (PHOENIX_PLANTED(vector_before_last_chunk)) {
-        advance_vector(target_->has());
-    }
 }
 
 void incoming_transfer::advance_vector(const crdt::version_vector& has) {

@@ -28,7 +28,7 @@ struct joined_batches {
     /// Adds a batch that was joined, or one that this node has made.
     void append(const crdt::replica_id& origin, logged_batch batch) {
         const std::uint64_t joined = vector.at(origin);
-        PHOENIX_ASSERT((batch.first <= joined + 1 || PHOENIX_PLANTED(vector_over_gap)) && joined < batch.last,
+        PHOENIX_ASSERT(batch.first <= joined + 1 && joined < batch.last,
                        "a batch follows the earlier ones of its origin without a gap", joined, batch.first,
                        batch.last);
         for (const codec::frame& each : batch.frames) {

@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/gc/counter_pruner.hpp>
 
-#include <phoenix/config.hpp>
 
 #include <algorithm>
 
@@ -30,7 +29,7 @@ net::monotonic_time counter_pruner::serve(net::monotonic_time now) {
         step_ = is_needed() ? step::preparing : step::done;
     } else if (step_ == step::preparing) {
         prepare_some();
-    } else if (!context_.barrier.has_passed(request_) && !PHOENIX_PLANTED(folded_without_closing)) {
+    } else if (!context_.barrier.has_passed(request_)) {
         return net::no_deadline;
     } else if (context_.delta.acks().members().arrivals() != arrivals_) {
         ask();

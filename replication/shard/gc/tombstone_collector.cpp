@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/gc/tombstone_collector.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/crdt/bytes.hpp>
 
 #include <algorithm>
@@ -33,7 +32,7 @@ net::monotonic_time tombstone_collector::serve(net::monotonic_time now) {
     case step::first_barrier:
         if (is_known_to_all()) {
             stable_ = context_.delta.joined();
-            request_ = PHOENIX_PLANTED(forgotten_after_one_step) ? 0 : context_.barrier.ask();
+            request_ = context_.barrier.ask();
             step_ = step::second_barrier;
             return now;
         }
@@ -148,9 +147,6 @@ void tombstone_collector::ask_first() {
 }
 
 bool tombstone_collector::is_known_to_all() const {
-    if (PHOENIX_PLANTED(forgotten_after_one_step)) {
-        return context_.delta.acks().holders(stable_) >= context_.barrier.participants().size();
-    }
     return context_.barrier.has_passed(request_);
 }
 

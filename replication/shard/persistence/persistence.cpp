@@ -1,7 +1,6 @@
 #include <phoenix/replication/shard/persistence/persistence.hpp>
 
 #include <phoenix/codec/messages.hpp>
-#include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/error.hpp>
@@ -265,7 +264,7 @@ net::task<> persistence::until_durable() {
 void persistence::journal_progressed() {
     if (journal_->interruptions() != interruptions_seen_) {
         interruptions_seen_ = journal_->interruptions();
-        has_gap_ = is_interrupted_ = !PHOENIX_PLANTED(journal_gap_ignored);
+        has_gap_ = is_interrupted_ = true;
         present_ = {durable_.entries(), {}};
         next_.reset();
         if (std::exchange(overflows_seen_, journal_->overflows()) == journal_->overflows()) {

@@ -1,5 +1,4 @@
 // The functions of persistence that write snapshots.
-#include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -142,9 +141,7 @@ net::task<crdt::version_vector> persistence::end_snapshot() {
         append_members();
         append_clock();
     }
-    if (!PHOENIX_PLANTED(snapshot_ahead_of_journal)) {
         co_await journal_->until_durable(journal_->last());
-    }
     co_return covered;
 }
 

@@ -1,7 +1,6 @@
 #include <phoenix/replication/shard/persistence/recovery.hpp>
 
 #include <phoenix/codec/messages.hpp>
-#include <phoenix/config.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/core/error.hpp>
@@ -40,11 +39,11 @@ net::task<recovered_data> recovery::run() {
     }
     expect_own(found_.journal.owner);
     expect_known_types();
-    if (!covered_.leq(delta_.joined()) && !PHOENIX_PLANTED(snapshot_ahead_of_journal)) {
+    if (!covered_.leq(delta_.joined())) {
         restore_leftovers(covered_);
     }
     delta_.end_restore(changes, has);
-    found_.has_gap = found_.is_damaged || (found_.journal.has_gap && !PHOENIX_PLANTED(journal_gap_ignored));
+    found_.has_gap = found_.is_damaged || found_.journal.has_gap;
     const bool was_damaged = co_await exists(damage_mark(directory_));
     if (was_damaged && !found_.is_damaged) {
         report_damage("no peer has replaced the damaged part yet");

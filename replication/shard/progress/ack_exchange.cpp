@@ -184,9 +184,6 @@ void ack_exchange::send(net::monotonic_time now, peer_link& to) {
     to.has_told_all = tells_all;
     to.neighbours_revision = around_.revision();
     to.reported_phase = phase_;
-    if (PHOENIX_PLANTED(lost_ack) && joined_.revision() % 8 == 7) {
-        return;
-    }
     codec::report head = empty_report();
     head.asks = to.questions.take_probe();
     head.answers = to.questions.take_unanswered();
@@ -330,9 +327,6 @@ void ack_exchange::receive_relayed_row(net::monotonic_time now, peer_link& from,
 }
 
 void ack_exchange::correct_incarnation(const peer_link& to, const crdt::replica_id& latest) {
-    if (PHOENIX_PLANTED(later_life_untold)) {
-        return;
-    }
     codec::report message = empty_report();
     message.tells_more = !to.has_told_all;
     message.peers.emplace_back().about = to_wire(latest);

@@ -153,7 +153,7 @@ std::uint64_t barriers::answer_of(std::uint64_t node) const noexcept {
     if (known == others_.end() || !is_current(known->second.row.about)) {
         return 0;
     }
-    if (known->second.row.list != acks_.members().number() && !PHOENIX_PLANTED(other_list_counted)) {
+    if (known->second.row.list != acks_.members().number()) {
         return 0;
     }
     const std::vector<codec::vector_entry>& answers = known->second.row.answers;
@@ -178,9 +178,7 @@ void barriers::update_passed(net::monotonic_time now) {
         changes_seen_ = changes;
         std::uint64_t answered = own_.about == to_wire(self_) ? own_.asks : 0;
         for (const std::uint64_t node : participants()) {
-            if (!PHOENIX_PLANTED(collected_below_member) || answer_of(node) != 0) {
                 answered = std::min(answered, answer_of(node));
-            }
         }
         if (answered > passed_) {
             passed_ = answered;

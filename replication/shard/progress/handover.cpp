@@ -74,7 +74,7 @@ bool handover::is_everybody_stopping(const named_peers& named) const {
 
 bool handover::is_done(net::monotonic_time now, const named_peers& named) const {
     check();
-    return PHOENIX_PLANTED(stop_at_once) || due_ <= now || (wanted_.empty() && !has_leftovers_) ||
+    return due_ <= now || (wanted_.empty() && !has_leftovers_) ||
            is_delivered() || is_everybody_stopping(named);
 }
 

@@ -72,9 +72,7 @@ bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool
 }
 
 void life_cycle::open() {
-    if (!PHOENIX_PLANTED(violates_phase_order)) {
         loading_.reset();
-    }
     acks_.set_phase(node_phase::open);
 }
 

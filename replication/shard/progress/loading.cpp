@@ -100,9 +100,6 @@ bool loading::is_done(net::monotonic_time now, const named_peers& named, bool ne
         next_ = std::min(next_, links_due(named));
         return false;
     }
-    if (PHOENIX_PLANTED(open_while_empty)) {
-        return true;
-    }
     const auto owes_answer = [this](const auto& each) {
         return !each.second.has_answered() && !stalls_.is_stalled(each.second.peer.node);
     };

@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/progress/neighbourhood.hpp>
 
-#include <phoenix/config.hpp>
 
 #include <algorithm>
 #include <utility>
@@ -24,7 +23,7 @@ bool neighbourhood::is_linked(std::uint64_t node) const noexcept {
 
 bool neighbourhood::is_present(net::monotonic_time now, const known_peer& known) const {
     const std::uint64_t node = known.replica.node;
-    return PHOENIX_PLANTED(former_told_at_once) || is_linked(node) ||
+    return is_linked(node) ||
            (known.relayed && now - *known.relayed < absent_after) ||
            std::ranges::any_of(processes_, [&](const crdt::replica_id& each) {
                const known_peer* const peer = peers_.find(each);

@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
 
-#include <phoenix/config.hpp>
 
 #include <algorithm>
 #include <iterator>
@@ -48,7 +47,7 @@ std::vector<std::uint64_t> other_members(const peer_table& peers, const member_l
     std::ranges::copy(std::views::keys(peers.all()), std::back_inserter(all));
     std::erase_if(all, [&](std::uint64_t node) {
         return node == members.self() ||
-               (!members.is_listed(node) && !PHOENIX_PLANTED(removed_member_counts));
+               !members.is_listed(node);
     });
     std::ranges::sort(all);
     all.erase(std::ranges::unique(all).begin(), all.end());

@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/progress/relay.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/progress/vector_ack.hpp>
 
@@ -27,7 +26,7 @@ void relay::add_rows(net::monotonic_time now, probe_log& questions,
     }
     std::size_t used = 0;
     auto next = peers_.all().lower_bound(*next_);
-    while (next != peers_.all().end() && (used < page_entries || PHOENIX_PLANTED(former_told_at_once))) {
+    while (next != peers_.all().end() && used < page_entries) {
         const std::size_t before = rows.size();
         add_row(now, next->second, rows);
         if (rows.size() > before) {

@@ -149,7 +149,7 @@ bool watermarks::covers(const crdt::replica_id& origin, std::uint64_t number) co
 
 bool watermarks::is_stale_for(const link_state& link) const {
     return std::ranges::any_of(link.theirs, [this](const crdt::version_vector& mark) {
-        return sources_.is_stale_for(mark, acks_.joined()) && !PHOENIX_PLANTED(stale_node_feeds_others);
+        return sources_.is_stale_for(mark, acks_.joined());
     });
 }
 

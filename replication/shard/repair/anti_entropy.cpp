@@ -1,7 +1,6 @@
 #include <phoenix/replication/shard/repair/anti_entropy.hpp>
 
 #include <phoenix/codec/messages.hpp>
-#include <phoenix/config.hpp>
 #include <phoenix/replication/shard/repair/copy_vote.hpp>
 
 #include <algorithm>
@@ -312,7 +311,7 @@ void anti_entropy::replace_damaged_copies(protocol_output& out) {
             }
         }
         const std::optional<field_element> correct =
-            PHOENIX_PLANTED(corrupt_copy_spreads) ? std::optional(ours) : vote.majority();
+            vote.majority();
         if (!correct || *correct != ours) {
             out.log(net::log_level::warning, "copies_contradict",
                     "this node's copy of an object contradicts those of peers" + describe(name) +

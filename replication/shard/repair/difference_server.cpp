@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/repair/difference_server.hpp>
 
-#include <phoenix/config.hpp>
 
 #include <algorithm>
 #include <iterator>
@@ -47,7 +46,7 @@ bool difference_server::compare_sketches(const key_range& range) {
     sketch -= index_.sketch(range);
     const auto differing = sketch.decode(sums);
     if (!differing) {
-        return PHOENIX_PLANTED(sketch_overflow_trusted);
+        return false;
     }
     for (const auto& [name, state] : *differing) {
         // Only the sketch of a faulty peer has other names.

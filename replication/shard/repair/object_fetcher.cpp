@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/repair/object_fetcher.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/shard/store/invalid_entry.hpp>
@@ -144,8 +143,7 @@ difference object_fetcher::join(const codec::object_copy& copy) {
             wanted.why = purpose::exchange;
         }
         const bool is_replaced =
-            is_corrupt || (wanted.why == purpose::replace && wanted.correct == copy.hash && known) ||
-            (PHOENIX_PLANTED(deleted_key_revived) && known && index_.state(*known) == field_element());
+            is_corrupt || (wanted.why == purpose::replace && wanted.correct == copy.hash && known);
         if (is_replaced && object->changed() <= settled_) {
             objects_.restore(copy.type, key, copy.state);
             index_.set_replaced(*known);

@@ -51,7 +51,7 @@ void repair_link::begin_round(const codec::state_digest& ours, protocol_output& 
     earlier_ = std::exchange(differing_, {});
     std::erase_if(earlier_, [&, sent = server_.take_sent()](const auto& each) {
         const bool was_exchanged = sent.contains(each.first) && joined_.contains(each.first);
-        return !was_exchanged && !PHOENIX_PLANTED(difference_taken_for_contradiction);
+        return !was_exchanged;
     });
     joined_.clear();
     unknown_.clear();
@@ -117,7 +117,7 @@ std::optional<field_element> repair_link::state_of(field_element name) const {
     if (const auto found = differing_.find(name); found != differing_.end()) {
         return found->second.theirs;
     }
-    if (has_left_out_ && !PHOENIX_PLANTED(left_out_taken_for_equal)) {
+    if (has_left_out_) {
         return std::nullopt;
     }
     // The comparison found this object equal on both nodes. If the local copy has not changed since then, the index
@@ -142,8 +142,7 @@ repair_link::differences repair_link::contradictions() const {
 }
 
 std::uint64_t repair_link::last_settled() const noexcept {
-    return PHOENIX_PLANTED(change_on_its_way_repaired) ? context_.objects.changes()
-                                                       : context_.others.last_change_at(peer());
+    return context_.others.last_change_at(peer());
 }
 
 bool repair_link::is_settled(field_element name) const {

@@ -263,7 +263,7 @@ void state_index::set_value(std::size_t index, const digest256& value) {
     row& known = rows_.at(index);
     const field_element state(first_word(value));
     if (state != field_element()) {
-        tree_.insert(tree_key(PHOENIX_PLANTED(violates_digest) ? state : known.name), value);
+        tree_.insert(tree_key(known.name), value);
     } else if (known.state != field_element()) {
         tree_.erase(tree_key(known.name));
     }

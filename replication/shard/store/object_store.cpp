@@ -93,9 +93,7 @@ stored_object* object_store::change_from_bytes(const object_type& type, std::str
         }
         return nullptr;
     }
-    if (!PHOENIX_PLANTED(change_left_out_of_digest)) {
         note_change(object);
-    }
     note_removal(object, object.shows_nothing());
     return &object;
 }
@@ -354,7 +352,7 @@ void object_store::write(const stored_object& object, writer write, std::uint64_
 
 void object_store::note_pending(stored_object& object) {
     ++pending_changes_;
-    if (!object.is_pending_ || PHOENIX_PLANTED(violates_pending_list)) {
+    if (!object.is_pending_) {
         pending_.push_back(&object);
         object.is_pending_ = true;
     }

@@ -64,12 +64,10 @@ bool object_store::forget(std::size_t index, const crdt::byte_source& stable) {
     if (!is_bottom || object.is_pending_) {
         return false;
     }
-    if (!PHOENIX_PLANTED(numbers_start_at_1)) {
         crdt::used_numbers used = object.start();
         // Only a faulty peer can have made up such a dot. Starting above it could exhaust the dots of all objects.
         used.dots = used.dots <= number_max ? used.dots : 0;
         used_.raise(used);
-    }
     for (erasure_observer* const each : erasure_observers_) {
         each->erasing(object);
     }

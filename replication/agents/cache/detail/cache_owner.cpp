@@ -1,6 +1,5 @@
 #include <phoenix/replication/agents/cache/detail/cache_owner.hpp>
 
-#include <phoenix/config.hpp>
 
 #include <algorithm>
 #include <system_error>
@@ -71,7 +70,7 @@ std::optional<codec::cache_reply> cache_owner::update(net::monotonic_time now, l
     }
     waiting_update applied{request.key, shared_.store.last_lease(), from, request.id,
                            net::later(now, request.wait)};
-    if (now >= stale_until(applied) || PHOENIX_PLANTED(cache_invalidation_not_awaited)) {
+    if (now >= stale_until(applied)) {
         return codec::cache_reply{.id = request.id};
     }
     waiting_.push_back(std::move(applied));

@@ -194,8 +194,6 @@ std::vector<std::byte> applied_state::settle(std::span<const std::byte> fence) {
         const auto result = owner->second.results.find(which.number);
         if (result != owner->second.results.end()) {
             found = &result->second;
-        } else if (PHOENIX_PLANTED(settled_without_fence)) {
-            return encode_verdict(verdict::prevented, {}, {});
         } else {
             // From now on, a late copy of the operation finds this result, and is not applied.
             found = &owner->second.results.try_emplace(which.number).first->second;
@@ -292,11 +290,8 @@ void applied_state::reset() {
 void applied_state::write(crdt::byte_writer& out) const {
     out.write_varint(index_.value);
     out.write_varint(static_cast<std::uint64_t>(time_.count()));
-    out.write_varint(PHOENIX_PLANTED(snapshot_without_sessions) ? 0 : sessions_.size());
+    out.write_varint(sessions_.size());
     for (const auto& [id, each] : sessions_) {
-        if (PHOENIX_PLANTED(snapshot_without_sessions)) {
-            break;
-        }
         out.write_fixed64(id);
         out.write_varint(each.settled_before);
         out.write_varint(each.used.value);
