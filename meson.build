@@ -14,6 +14,7 @@ if get_option('unity') != 'off'
 endif
 
 threads = dependency('threads')
+fmt = dependency('fmt', version: '>=9.1')
 # Asio 1.22 does not detect that clang supports coroutines with libstdc++.
 asio = declare_dependency(compile_args: '-DASIO_HAS_CO_AWAIT=1', dependencies: threads)
 cxx.has_header('asio.hpp', required: true)
@@ -58,7 +59,7 @@ foreach folder : ['net', 'codec', 'crdt', 'replication']
     run_command('ln', '-sfn', meson.project_source_root() / folder, include_root / folder, check: true)
   endif
 endforeach
-phoenix_options = declare_dependency(include_directories: include_directories('include'))
+phoenix_options = declare_dependency(include_directories: include_directories('include'), dependencies: fmt)
 
 foreach folder : folders
   subdir(folder)

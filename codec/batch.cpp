@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include <delta_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -45,14 +46,14 @@ void check_runs(const entry_columns& columns) {
     for (std::size_t run = 0; run < columns.type_ends.size(); ++run) {
         const std::size_t from = run == 0 ? 0 : columns.type_ends[run - 1];
         if (columns.type_ends[run] <= from) [[unlikely]] {
-            refuse("entries.type_ends", "an end position above " + std::to_string(from),
+            refuse("entries.type_ends", fmt::format("an end position above {}", from),
                    columns.type_ends[run]);
         }
     }
     const std::size_t last = columns.type_ends.empty() ? 0 : columns.type_ends.back();
     if (last != count) [[unlikely]] {
         refuse("entries.type_ends",
-               "the last end position to be " + std::to_string(count) + " (the number of entries)", last);
+               fmt::format("the last end position to be {} (the number of entries)", count), last);
     }
 }
 
@@ -67,7 +68,7 @@ void check_keys(const entry_columns& columns, const limits& bounds) {
             if (index > run_begin) {
                 const std::size_t before = index == 1 ? 0 : columns.key_ends[index - 2];
                 if (compare(columns.keys.subspan(before, from - before), key) >= 0) [[unlikely]] {
-                    refuse("entries.keys[" + std::to_string(index) + "]",
+                    refuse(fmt::format("entries.keys[{}]", index),
                            "keys of a type in ascending order, each once",
                            "one that does not sort after the previous one");
                 }

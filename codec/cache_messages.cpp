@@ -3,6 +3,7 @@
 #include <phoenix/codec/detail/flat.hpp>
 
 #include <cache_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -22,7 +23,7 @@ namespace {
 template <class Enum>
 [[nodiscard]] Enum read_cache_enum(std::string_view index, std::uint8_t number, Enum last) {
     if (number > static_cast<std::uint8_t>(last)) {
-        detail::refuse(index, "at most " + std::to_string(static_cast<int>(last)), number);
+        detail::refuse(index, fmt::format("at most {}", static_cast<int>(last)), number);
     }
     return static_cast<Enum>(number);
 }

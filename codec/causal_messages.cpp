@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include <causal_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -31,8 +32,8 @@ void check_causal(const causal_state& message, const limits& bounds) {
     check_causal_vector("causal_state.covered", message.covered, bounds);
     detail::require_at_most("causal_state.error", bounds.text_bytes_max, message.error.size());
     if (message.offset > message.total_bytes || message.data.size() > message.total_bytes - message.offset) {
-        detail::refuse("causal_state.data", "a part within " + std::to_string(message.total_bytes) + " bytes",
-                       std::to_string(message.data.size()) + " bytes at " + std::to_string(message.offset));
+        detail::refuse("causal_state.data", fmt::format("a part within {} bytes", message.total_bytes),
+                       fmt::format("{} bytes at {}", message.data.size(), message.offset));
     }
     if (message.data.empty() && message.total_bytes > 0) {
         detail::refuse("causal_state.data", "at least one byte", "none");

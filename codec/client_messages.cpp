@@ -3,6 +3,7 @@
 #include <phoenix/codec/detail/flat.hpp>
 
 #include <client_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -11,7 +12,7 @@ namespace {
 template <class Enum>
 [[nodiscard]] Enum read_client_enum(std::string_view field, std::uint8_t number, Enum last) {
     if (number > static_cast<std::uint8_t>(last)) {
-        detail::refuse(field, "at most " + std::to_string(static_cast<int>(last)), number);
+        detail::refuse(field, fmt::format("at most {}", static_cast<int>(last)), number);
     }
     return static_cast<Enum>(number);
 }

@@ -4,6 +4,7 @@
 
 #include <limits>
 #include <string>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -165,11 +166,11 @@ report ack_expander::expand(std::span<const std::byte> payload, const limits& bo
         message.peers.push_back(read_row(in, bounds, so_far));
         if (row > 0 && message.peers[row].about <= message.peers[row - 1].about) {
             detail::refuse("compact_ack.about", "ascending identities",
-                           "another order at row " + std::to_string(row));
+                           fmt::format("another order at row {}", row));
         }
     }
     if (in.left() != 0) {
-        detail::refuse("compact_ack", "the end of the payload", std::to_string(in.left()) + " more bytes");
+        detail::refuse("compact_ack", "the end of the payload", fmt::format("{} more bytes", in.left()));
     }
     return message;
 }
@@ -216,14 +217,14 @@ detail::ack_slot& ack_expander::read_identity(detail::varint_reader& in) {
     const std::uint64_t code = in.read();
     if (code != 0 && code % 2 == 0) {
         if (code / 2 > slots_.size()) {
-            detail::refuse("compact_ack.identity", "a slot below " + std::to_string(slots_.size()),
+            detail::refuse("compact_ack.identity", fmt::format("a slot below {}", slots_.size()),
                            code / 2 - 1);
         }
         return slots_[code / 2 - 1];
     }
     // A new slot states its index. If a frame were lost, later slots would otherwise stand for wrong identities.
     if (code != 0 && code / 2 != slots_.size()) {
-        detail::refuse("compact_ack.identity", "the new slot " + std::to_string(slots_.size()), code / 2);
+        detail::refuse("compact_ack.identity", fmt::format("the new slot {}", slots_.size()), code / 2);
     }
     detail::require_at_most("compact_ack.identity", ack_slots_max - 1, code / 2);
     const std::uint64_t node = in.read();

@@ -1,4 +1,5 @@
 #include <phoenix/codec/error.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -31,7 +32,7 @@ public:
         case errc::malformed_state:
             return "malformed compressed state: use an intact copy";
         }
-        return "unknown error " + std::to_string(value);
+        return fmt::format("unknown error {}", value);
     }
 
     [[nodiscard]] bool equivalent(int value, const std::error_condition& condition) const noexcept override {

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstring>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -22,7 +23,7 @@ constexpr std::size_t initial_bytes = 256;
 
 template <class Number>
 [[nodiscard]] std::string found(Number value) {
-    return ", found " + std::to_string(static_cast<std::uint64_t>(value));
+    return fmt::format(", found {}", static_cast<std::uint64_t>(value));
 }
 
 } // namespace
@@ -38,7 +39,7 @@ void frame_reader::set_limits(const limits& bounds) {
 
 std::optional<received_frame> frame_reader::next(std::span<const std::byte>& data) {
     if (lost_) {
-        throw_error(errc::stream_lost, "byte " + std::to_string(position_) + " of the stream");
+        throw_error(errc::stream_lost, fmt::format("byte {} of the stream", position_));
     }
     if (delivered_) {
         release_frame();
@@ -79,15 +80,14 @@ frame_header frame_reader::checked_header(const std::byte* from) {
                "a known kind of frame, or an optional one (128 to 255)" + found(header.kind));
     } else if (header.lane != lane_of(header.kind)) [[unlikely]] {
         refuse(errc::malformed_frame, 5,
-               "lane " + std::to_string(static_cast<int>(lane_of(header.kind))) + " for " +
-                   std::string(to_string(header.kind)) + found(header.lane));
+               fmt::format("lane {} for {}{}", static_cast<int>(lane_of(header.kind)), to_string(header.kind), found(header.lane)));
     }
     if (header.flags != 0) [[unlikely]] {
         refuse(errc::malformed_frame, 7, "no flags" + found(header.flags));
     }
     if (header.length > frame_bytes_max_) [[unlikely]] {
         refuse(errc::limit_exceeded, 8,
-               "at most " + std::to_string(frame_bytes_max_) + " bytes of payload" + found(header.length));
+               fmt::format("at most {} bytes of payload{}", frame_bytes_max_, found(header.length)));
     }
     if (header.kind == frame_kind::packed) {
         check_packed(header);
@@ -99,8 +99,7 @@ frame_header frame_reader::checked_header(const std::byte* from) {
     }
     if (header.raw_length != header.length) [[unlikely]] {
         refuse(errc::malformed_frame, 12,
-               "raw_length to equal length (" + std::to_string(header.length) + ")" +
-                   found(header.raw_length));
+               fmt::format("raw_length to equal length ({}){}", header.length, found(header.raw_length)));
     }
     return header;
 }
@@ -118,8 +117,7 @@ void frame_reader::check_packed(const frame_header& header) {
     if (const std::uint64_t most = std::min<std::uint64_t>(compressed_block_max, possible);
         header.raw_length > most) [[unlikely]] {
         refuse(errc::limit_exceeded, 12,
-               "raw_length of at most " + std::to_string(most) + " for " + std::to_string(header.length) +
-                   " bytes of " + std::string(to_string(header.compression)) + found(header.raw_length));
+               fmt::format("raw_length of at most {} for {} bytes of {}{}", most, header.length, to_string(header.compression), found(header.raw_length)));
     }
 }
 
@@ -129,9 +127,7 @@ received_frame frame_reader::verified(const std::byte* data, const frame_header&
     const std::uint32_t crc = crc32c({data + sizeof header.crc, end - sizeof header.crc});
     if (crc != header.crc) [[unlikely]] {
         refuse(errc::bad_checksum, 0,
-               "checksum " + std::to_string(header.crc) + " of a frame of kind " +
-                   std::to_string(static_cast<int>(header.kind)) + " with " + std::to_string(header.length) +
-                   " bytes of payload" + found(crc));
+               fmt::format("checksum {} of a frame of kind {} with {} bytes of payload{}", header.crc, static_cast<int>(header.kind), header.length, found(crc)));
     }
     for (std::size_t at = end; at < whole; ++at) {
         if (data[at] != std::byte{0}) [[unlikely]] {
@@ -180,7 +176,7 @@ void frame_reader::release_frame() {
 
 void frame_reader::refuse(errc code, std::size_t at, const std::string& expected) {
     lost_ = true;
-    throw_error(code, "byte " + std::to_string(position_ + at) + " of the stream: expected " + expected);
+    throw_error(code, fmt::format("byte {} of the stream: expected {}", position_ + at, expected));
 }
 
 } // namespace phoenix::codec

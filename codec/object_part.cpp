@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include <delta_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -38,8 +39,8 @@ void check_part(std::string_view message, const object_part& part, const limits&
     }
     if (part.bytes.size() > part.total || part.offset > part.total - part.bytes.size()) [[unlikely]] {
         refuse(name + ".offset",
-               "a part that ends within the " + std::to_string(part.total) + " bytes of the object",
-               std::to_string(part.bytes.size()) + " bytes at offset " + std::to_string(part.offset));
+               fmt::format("a part that ends within the {} bytes of the object", part.total),
+               fmt::format("{} bytes at offset {}", part.bytes.size(), part.offset));
     }
 }
 

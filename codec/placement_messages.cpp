@@ -6,6 +6,7 @@
 #include <utility>
 
 #include <placement_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -14,7 +15,7 @@ namespace {
 template <class Enum>
 [[nodiscard]] Enum checked_enum(std::string_view index, std::uint8_t found, Enum last) {
     if (found > static_cast<std::uint8_t>(last)) {
-        detail::refuse(index, "at most " + std::to_string(static_cast<int>(last)), found);
+        detail::refuse(index, fmt::format("at most {}", static_cast<int>(last)), found);
     }
     return static_cast<Enum>(found);
 }
@@ -22,7 +23,7 @@ template <class Enum>
 void check_placement(const placement_copies& message) {
     for (const placement_copy& each : message.copies) {
         if (each.group >= message.groups) {
-            detail::refuse("placement_copies.copies", "a group below " + std::to_string(message.groups),
+            detail::refuse("placement_copies.copies", fmt::format("a group below {}", message.groups),
                            each.group);
         }
     }

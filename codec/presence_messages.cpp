@@ -3,6 +3,7 @@
 #include <phoenix/codec/detail/flat.hpp>
 
 #include <presence_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -21,13 +22,13 @@ void check_presence(std::span<const identity> neighbours) {
 
 void check_presence(const presence_page& message) {
     if (message.last > message.latest) {
-        detail::refuse("presence_page.last", "at most " + std::to_string(message.latest), message.last);
+        detail::refuse("presence_page.last", fmt::format("at most {}", message.latest), message.last);
     }
     std::uint64_t previous = 0;
     for (const presence_change& each : message.changes) {
         if (each.version <= previous || each.version > message.last) {
             detail::refuse("presence_page.changes",
-                           "ascending versions from 1 to " + std::to_string(message.last), each.version);
+                           fmt::format("ascending versions from 1 to {}", message.last), each.version);
         }
         if (each.room.empty() && !each.value.empty()) {
             detail::refuse("presence_page.values", "no bytes for a removal", each.value.size());

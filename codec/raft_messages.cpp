@@ -6,6 +6,7 @@
 #include <utility>
 
 #include <raft_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -38,7 +39,7 @@ void check_steps(const raft_steps& message) {
         }
     }
     if (entries != message.entries.size()) [[unlikely]] {
-        refuse("raft_steps.entries", std::to_string(entries) + " entries, as the steps say",
+        refuse("raft_steps.entries", fmt::format("{} entries, as the steps say", entries),
                message.entries.size());
     }
 }
@@ -123,7 +124,7 @@ raft_steps decode<raft_steps>(std::span<const std::byte> payload, const limits& 
     std::uint32_t from = 0;
     for (const flat_entry& each : entries) {
         if (each.end < from || each.end > data.size()) [[unlikely]] {
-            refuse("raft_steps.entries", "ascending ends of at most " + std::to_string(data.size()),
+            refuse("raft_steps.entries", fmt::format("ascending ends of at most {}", data.size()),
                    each.end);
         }
         message.entries.push_back({each.term, each.time, each.kind, data.subspan(from, each.end - from)});

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include <recording_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -53,7 +54,7 @@ void redact_inner_frames(std::span<const std::byte> frames, std::span<std::byte>
 template <class Table>
 [[nodiscard]] const Table& recording_table(frame_kind kind, const received_frame& received) {
     if (received.kind() != kind) {
-        detail::refuse("recording", "a frame of kind " + std::to_string(static_cast<int>(kind)),
+        detail::refuse("recording", fmt::format("a frame of kind {}", static_cast<int>(kind)),
                        static_cast<std::uint64_t>(received.kind()));
     }
     return detail::verified<Table>(kind, received.payload(), recording_limits);
@@ -63,7 +64,7 @@ template <class Table>
     const auto& flat = recording_table<wire::RecordingStart>(recording_start::kind, received);
     if (flat.format() != recording_format) {
         detail::refuse("recording.format", std::to_string(recording_format),
-                       std::to_string(flat.format()) + ": read the file with the release that wrote it");
+                       fmt::format("{}: read the file with the release that wrote it", flat.format()));
     }
     const auto ids = detail::column("recording.type_ids", flat.type_ids());
     const auto ends = detail::column("recording.type_name_ends", flat.type_name_ends());

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include <repair_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -161,9 +162,8 @@ void check_copies(const object_copies& message, const limits& bounds) {
     const std::size_t bytes = message.copies.front().state.size();
     if (bytes == 0 || bytes > message.total || message.offset > message.total - bytes) [[unlikely]] {
         refuse("object_copies.offset",
-               "a part of at least one byte within the " + std::to_string(message.total) +
-                   " bytes of the object",
-               std::to_string(bytes) + " bytes at offset " + std::to_string(message.offset));
+               fmt::format("a part of at least one byte within the {} bytes of the object", message.total),
+               fmt::format("{} bytes at offset {}", bytes, message.offset));
     }
 }
 

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include <session_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -29,7 +30,7 @@ template <std::size_t Size>
                                                   const flatbuffers::Vector<std::uint8_t>* values) {
     const auto found = bytes(values);
     if (found.size() != Size) {
-        refuse(index, std::to_string(Size) + " bytes", found.size());
+        refuse(index, fmt::format("{} bytes", Size), found.size());
     }
     std::array<std::byte, Size> taken;
     std::ranges::copy(found, taken.begin());
@@ -42,7 +43,7 @@ void check_hello(std::uint16_t wire_min, std::uint16_t wire_max, std::string_vie
         refuse("hello.wire_min", "1 or more", std::uint64_t{0});
     }
     if (wire_max < wire_min) {
-        refuse("hello.wire_max", "wire_min (" + std::to_string(wire_min) + ") or more", wire_max);
+        refuse("hello.wire_max", fmt::format("wire_min ({}) or more", wire_min), wire_max);
     }
     require_at_most("hello.cluster in bytes", bounds.name_bytes_max, cluster.size());
 }
@@ -63,10 +64,10 @@ void check_welcome(std::string_view software, std::uint32_t frame_bytes_max, std
     constexpr std::uint64_t least_frame = 1024;
     require_at_most("welcome.software in bytes", bounds.text_bytes_max, software.size());
     if (frame_bytes_max < least_frame) {
-        refuse("welcome.frame_bytes_max", std::to_string(least_frame) + " or more", frame_bytes_max);
+        refuse("welcome.frame_bytes_max", fmt::format("{} or more", least_frame), frame_bytes_max);
     }
     if (window_bytes < frame_bytes_max) {
-        refuse("welcome.window_bytes", "frame_bytes_max (" + std::to_string(frame_bytes_max) + ") or more",
+        refuse("welcome.window_bytes", fmt::format("frame_bytes_max ({}) or more", frame_bytes_max),
                window_bytes);
     }
     require_at_most("welcome.types", bounds.types_max, types.fingerprints.size());
@@ -85,7 +86,7 @@ void check_welcome(std::string_view software, std::uint32_t frame_bytes_max, std
 
 void check_packing(std::uint32_t compressions, std::uint32_t window_bytes) {
     if ((compressions & ~short_forms_bit) != 0 && window_bytes < compression_window_min) {
-        refuse("welcome.compression_window_bytes", std::to_string(compression_window_min) + " or more", window_bytes);
+        refuse("welcome.compression_window_bytes", fmt::format("{} or more", compression_window_min), window_bytes);
     }
 }
 

@@ -10,6 +10,7 @@
 #include <limits>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -189,8 +190,7 @@ frame batch_expander::expand(std::span<const std::byte> payload, batch_reference
         .origin = before.head.origin, .first = before.head.last + 1, .last = before.head.last + 1};
     if (!std::ranges::equal(in.read_bytes(sizeof(check_bytes)), check_of(head))) {
         detail::refuse("short_batch.check",
-                       "the successor of batch " + std::to_string(before.head.last) + " of node " +
-                           std::to_string(head.origin.node),
+                       fmt::format("the successor of batch {} of node {}", before.head.last, head.origin.node),
                        "another batch");
     }
     head.latest.wall_us = before.head.latest.wall_us ^ in.read_word();

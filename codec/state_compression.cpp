@@ -9,6 +9,7 @@
 #include <cstring>
 #include <string>
 #include <system_error>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -27,7 +28,7 @@ void expect_available(compression algorithm) {
         throw_error(
             errc::unsupported_compression,
             "expected a compression algorithm that this build has, found " +
-                (name.empty() ? "number " + std::to_string(static_cast<int>(algorithm)) : name) +
+                (name.empty() ? fmt::format("number {}", static_cast<int>(algorithm)) : name) +
                 ". Use a build of Phoenix with this algorithm, or compress with zlib, which every build has");
     }
 }
@@ -42,7 +43,7 @@ void append_state_field(std::vector<std::byte>& out, Number value) {
 /// Removes `count` bytes from the front of `in`, and returns them.
 [[nodiscard]] std::span<const std::byte> take_state_bytes(std::span<const std::byte>& in, std::size_t count) {
     if (in.size() < count) {
-        refuse_state("expected " + std::to_string(count) + " more bytes, found " + std::to_string(in.size()));
+        refuse_state(fmt::format("expected {} more bytes, found {}", count, in.size()));
     }
     const std::span<const std::byte> taken = in.first(count);
     in = in.subspan(count);
@@ -96,16 +97,14 @@ template <class Number>
         const auto expected =
             static_cast<std::uint32_t>(std::min<std::size_t>(length - state.size(), compressed_block_max));
         if (size > compressed_bytes_max(expected)) {
-            refuse_state("expected a block of at most " + std::to_string(compressed_bytes_max(expected)) +
-                         " bytes, found " + std::to_string(size));
+            refuse_state(fmt::format("expected a block of at most {} bytes, found {}", compressed_bytes_max(expected), size));
         }
         const std::span<const std::byte> block = take_state_bytes(in, size);
         try {
             const std::span<const std::byte> raw = stream->decompress(block, expected);
             state.insert(state.end(), raw.begin(), raw.end());
         } catch (const std::system_error&) {
-            refuse_state("expected " + std::to_string(expected) + " bytes compressed with " +
-                         std::string(to_string(algorithm)) + ", found an invalid block");
+            refuse_state(fmt::format("expected {} bytes compressed with {}, found an invalid block", expected, to_string(algorithm)));
         }
     }
     return state;
@@ -162,8 +161,7 @@ std::vector<std::byte> compress_state(std::span<const std::byte> state, compress
 
 std::vector<std::byte> decompress_state(std::span<const std::byte> compressed, std::size_t bytes_max) {
     if (compressed.size() < state_overhead_bytes) {
-        refuse_state("expected at least " + std::to_string(state_overhead_bytes) + " bytes, found " +
-                     std::to_string(compressed.size()));
+        refuse_state(fmt::format("expected at least {} bytes, found {}", state_overhead_bytes, compressed.size()));
     }
     std::span<const std::byte> in = take_state_bytes(compressed, compressed.size() - sizeof(std::uint32_t));
     const std::uint32_t checksum = crc32c(in);
@@ -172,20 +170,17 @@ std::vector<std::byte> decompress_state(std::span<const std::byte> compressed, s
     }
     // The checksum comes first, so that damage is never mistaken for a missing algorithm or a large state.
     if (const auto stored = take_state_field<std::uint32_t>(compressed); stored != checksum) {
-        refuse_state("expected the checksum " + std::to_string(stored) + ", found " +
-                     std::to_string(checksum));
+        refuse_state(fmt::format("expected the checksum {}, found {}", stored, checksum));
     }
     const auto algorithm = take_state_field<compression>(in);
     expect_available(algorithm);
     const auto length = take_state_field<std::uint64_t>(in);
     if (length > bytes_max) {
-        throw_error(errc::limit_exceeded, "decompressing a state: expected at most " +
-                                              std::to_string(bytes_max) + " bytes, found " +
-                                              std::to_string(length));
+        throw_error(errc::limit_exceeded, fmt::format("decompressing a state: expected at most {} bytes, found {}", bytes_max, length));
     }
     std::vector<std::byte> state = decompress_blocks(in, algorithm, length);
     if (!in.empty()) {
-        refuse_state("expected the end, found " + std::to_string(in.size()) + " more bytes");
+        refuse_state(fmt::format("expected the end, found {} more bytes", in.size()));
     }
     return state;
 }

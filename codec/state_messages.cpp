@@ -6,6 +6,7 @@
 #include <utility>
 
 #include <state_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -52,7 +53,7 @@ private:
 template <class Enum>
 [[nodiscard]] Enum read_state_enum(std::string_view index, std::uint8_t found, Enum last) {
     if (found > static_cast<std::uint8_t>(last)) {
-        detail::refuse(index, "at most " + std::to_string(static_cast<int>(last)), found);
+        detail::refuse(index, fmt::format("at most {}", static_cast<int>(last)), found);
     }
     return static_cast<Enum>(found);
 }
@@ -63,7 +64,7 @@ void check_declared_fields(std::span<const declared_field> fields) {
     for (std::size_t row = 0; row < fields.size(); ++row) {
         if (row > 0 && fields[row].name <= fields[row - 1].name) {
             detail::refuse("field_schema.fields", "ascending names",
-                           "a name out of order in row " + std::to_string(row));
+                           fmt::format("a name out of order in row {}", row));
         }
         bytes += fields[row].name.size() + fields[row].type.size() + fields[row].policy.size();
     }

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include <trace_generated.h>
+#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -13,7 +14,7 @@ namespace {
 
 void check_trace_id(std::string_view index, std::span<const std::byte> id, std::size_t size) {
     if (id.size() != size) {
-        detail::refuse(index, std::to_string(size) + " bytes", id.size());
+        detail::refuse(index, fmt::format("{} bytes", size), id.size());
     }
     if (std::ranges::all_of(id, [](std::byte each) { return each == std::byte{0}; })) {
         detail::refuse(index, "an id other than zero", "zero");

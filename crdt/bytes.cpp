@@ -1,6 +1,7 @@
 #include <phoenix/crdt/bytes.hpp>
 
 #include <xxhash.h>
+#include <fmt/format.h>
 
 namespace phoenix::crdt {
 
@@ -167,31 +168,30 @@ void byte_reader::fail_at(std::size_t offset, const std::string& expected) {
 }
 
 void byte_reader::refuse_bits(std::size_t offset, std::size_t bits, std::int64_t found) {
-    fail_at(offset, "a number of " + std::to_string(bits) + " bits, found " + std::to_string(found));
+    fail_at(offset, fmt::format("a number of {} bits, found {}", bits, found));
 }
 
 void byte_reader::refuse_version(std::uint8_t found) {
     fail_at(0,
-            "bytes of version " + std::to_string(bytes_version) + ", found version " + std::to_string(found));
+            fmt::format("bytes of version {}, found version {}", bytes_version, found));
 }
 
 void byte_reader::refuse_number(std::size_t offset, const char* what, std::uint64_t max,
                                 std::uint64_t found) {
     fail_at(offset,
-            std::string(what) + " of at most " + std::to_string(max) + ", found " + std::to_string(found));
+            fmt::format("{} of at most {}, found {}", what, max, found));
 }
 
 void byte_reader::refuse_count(std::size_t offset, const char* what, std::uint64_t found) const {
-    fail_at(offset, std::string("no more ") + what + " than fit into the remaining " +
-                        std::to_string(remaining()) + " bytes, found " + std::to_string(found));
+    fail_at(offset, fmt::format("no more {} than fit into the remaining {} bytes, found {}", what, remaining(), found));
 }
 
 void byte_reader::refuse_size(std::size_t wanted) const {
-    fail(std::to_string(wanted) + " more bytes, found " + std::to_string(remaining()));
+    fail(fmt::format("{} more bytes, found {}", wanted, remaining()));
 }
 
 void byte_reader::refuse_rest() const {
-    fail("the end, found " + std::to_string(remaining()) + " more bytes");
+    fail(fmt::format("the end, found {} more bytes", remaining()));
 }
 
 std::uint64_t hash_bytes(std::span<const std::byte> data) noexcept {

@@ -4,6 +4,7 @@
 #include <bit>
 #include <numeric>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::crdt {
 
@@ -35,7 +36,7 @@ void causal_context::insert(const replica_id& replica, std::uint64_t first, std:
                    "dots are numbered from 1, and an interval does not end before it starts", first, last);
     if (last > detail::max_counter) {
         throw_error(errc::limit_exceeded,
-                    "causal context: expected a counter of at most 2^47 - 1, found " + std::to_string(last));
+                    fmt::format("causal context: expected a counter of at most 2^47 - 1, found {}", last));
     }
     entries_[slot_of(replica)].known.insert(interval{first, last});
 }
@@ -224,7 +225,7 @@ causal_context causal_context::read(byte_reader& in) {
     const std::size_t start = in.position();
     const std::size_t replicas = in.read_count(5, "replicas");
     if (replicas > detail::max_replicas) {
-        byte_reader::fail_at(start, "at most 65535 replicas, found " + std::to_string(replicas));
+        byte_reader::fail_at(start, fmt::format("at most 65535 replicas, found {}", replicas));
     }
     for (std::size_t i = 0; i < replicas; ++i) {
         const std::size_t at = in.position();

@@ -1,4 +1,5 @@
 #include <phoenix/crdt/error.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::crdt {
 
@@ -25,7 +26,7 @@ public:
         case errc::invalid_operation:
             return "invalid operation";
         }
-        return "unknown error " + std::to_string(value);
+        return fmt::format("unknown error {}", value);
     }
 
     [[nodiscard]] bool equivalent(int value, const std::error_condition& condition) const noexcept override {
@@ -58,7 +59,7 @@ void throw_error(errc code, const std::string& what) {
 }
 
 decode_error::decode_error(errc code, std::size_t offset, const std::string& expected)
-    : std::system_error(code, "at byte " + std::to_string(offset) + ": expected " + expected),
+    : std::system_error(code, fmt::format("at byte {}: expected {}", offset, expected)),
       offset_(offset) {}
 
 } // namespace phoenix::crdt

@@ -5,6 +5,7 @@
 #include <charconv>
 #include <iterator>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::crdt {
 
@@ -45,14 +46,13 @@ void explanation::add_gone(const causal_context& context, const causal_context& 
             if (last > first) {
                 run.push_back({replica, last});
             }
-            add(verdict::gone, {}, "writes removed or superseded: " + std::to_string(last - first + 1),
+            add(verdict::gone, {}, fmt::format("writes removed or superseded: {}", last - first + 1),
                 std::move(run));
         });
 }
 
 std::string to_string(const dot& d) {
-    return std::to_string(d.replica.node) + "." + std::to_string(d.replica.incarnation) + ":" +
-           std::to_string(d.counter);
+    return fmt::format("{}.{}:{}", d.replica.node, d.replica.incarnation, d.counter);
 }
 
 std::string to_string(const explanation& facts) {
@@ -82,14 +82,10 @@ std::string to_string(const explanation& facts) {
 std::string to_json(const explanation& facts) {
     std::string text;
     for (const explanation::entry& each : facts.entries) {
-        text += "{\"where\":" + quoted_text(each.where) + ",\"outcome\":\"" + to_string(each.outcome) +
-                "\",\"value\":" + quoted_text(each.value) + ",\"why\":" + quoted_text(each.why) +
-                ",\"dots\":[";
+        text += fmt::format("{{\"where\":{},\"outcome\":\"{}\",\"value\":{},\"why\":{},\"dots\":[", quoted_text(each.where), to_string(each.outcome), quoted_text(each.value), quoted_text(each.why));
         for (std::size_t i = 0; i < each.dots.size(); ++i) {
             const dot& by = each.dots[i];
-            text += (i > 0 ? "," : "") + ("{\"node\":" + std::to_string(by.replica.node)) +
-                    ",\"incarnation\":" + std::to_string(by.replica.incarnation) +
-                    ",\"counter\":" + std::to_string(by.counter) + "}";
+            text += fmt::format("{}{},\"incarnation\":{},\"counter\":{}}}", i > 0 ? "," : "", fmt::format("{{\"node\":{}", by.replica.node), by.replica.incarnation, by.counter);
         }
         text += "]}\n";
     }

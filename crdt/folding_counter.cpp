@@ -4,6 +4,7 @@
 
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::crdt {
 
@@ -32,8 +33,7 @@ folding_counter folding_counter::count(const char* call, const replica_id& here,
     folding_counter delta;
     if (units > 0 && shares_.add(here, lane, units, above_, delta.shares_) == 0) {
         throw_error(errc::counter_overflow,
-                    std::string(call) + " by " + std::to_string(amount) +
-                        ": expected a total of at most 2^64 - 1: count in a larger unit");
+                    fmt::format("{} by {}: expected a total of at most 2^64 - 1: count in a larger unit", call, amount));
     }
     return delta;
 }

@@ -1,4 +1,5 @@
 #include <phoenix/crdt/pn_counter.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::crdt {
 
@@ -29,8 +30,7 @@ void pn_counter::explain(explanation& facts) const {
         const detail::wide_sum share = detail::wide_sum(each.total[plus]) - each.total[minus];
         facts.path.push_back(detail::replica_text(each.key));
         facts.add(explanation::verdict::stands, std::to_string(detail::saturated(share)),
-                  "added " + std::to_string(each.total[plus]) + ", took " +
-                      std::to_string(each.total[minus]));
+                  fmt::format("added {}, took {}", each.total[plus], each.total[minus]));
         facts.path.pop_back();
     }
 }
@@ -43,9 +43,7 @@ pn_counter pn_counter::change(const char* call, const replica_id& here, std::siz
     const detail::wide_sum then = index == plus ? now + amount : now - amount;
     // If concurrent changes have taken the value out of range, a change back towards the range is still accepted.
     if (amount > 0 && then != detail::saturated(then) && (then > 0) == (index == plus)) {
-        throw_error(errc::counter_overflow, std::string(call) + ": expected a value within 64 bits, found " +
-                                                std::to_string(value()) + " and a change by " +
-                                                std::to_string(amount) + ": count in a larger unit");
+        throw_error(errc::counter_overflow, fmt::format("{}: expected a value within 64 bits, found {} and a change by {}: count in a larger unit", call, value(), amount));
     }
     return raise(here, index, amount == 0 ? 0 : raised);
 }

@@ -5,6 +5,7 @@
 #include <string>
 #include <type_traits>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::crdt {
 
@@ -161,14 +162,13 @@ void resettable_counter_store::explain(explanation& facts, const causal_context&
     for_each_share([&](compact_dot under, const counter_share& share) {
         const counter_share rest = unreset(share);
         facts.add(is_reset(share) ? explanation::verdict::loses : explanation::verdict::stands,
-                  "+" + std::to_string(rest.plus) + " -" + std::to_string(rest.minus),
-                  "the part of +" + std::to_string(share.plus) + " -" + std::to_string(share.minus) +
-                      " that was not reset",
+                  fmt::format("+{} -{}", rest.plus, rest.minus),
+                  fmt::format("the part of +{} -{} that was not reset", share.plus, share.minus),
                   {context.expand(under)});
     });
     for (const auto& [under, floors] : floors_) {
         facts.add(explanation::verdict::stands, {},
-                  "a reset (replicas whose totals it has seen: " + std::to_string(floors.all.size()) + ")",
+                  fmt::format("a reset (replicas whose totals it has seen: {})", floors.all.size()),
                   {context.expand(under)});
     }
 }
@@ -176,8 +176,7 @@ void resettable_counter_store::explain(explanation& facts, const causal_context&
 void resettable_counter_store::editor::count(const char* what, std::int64_t amount,
                                              std::int64_t counter_share::* side) {
     if (amount < 0) {
-        throw_error(errc::negative_amount, std::string(what) + ": expected an amount of at least 0, found " +
-                                               std::to_string(amount));
+        throw_error(errc::negative_amount, fmt::format("{}: expected an amount of at least 0, found {}", what, amount));
     }
     if (amount == 0) {
         return;
@@ -195,9 +194,7 @@ void resettable_counter_store::editor::count(const char* what, std::int64_t amou
         }
     }
     if (amount > std::numeric_limits<std::int64_t>::max() - share.*side) {
-        throw_error(errc::counter_overflow, std::string(what) + " by " + std::to_string(amount) +
-                                                ": the total would exceed 2^63 - 1; it is " +
-                                                std::to_string(share.*side) + " now");
+        throw_error(errc::counter_overflow, fmt::format("{} by {}: the total would exceed 2^63 - 1; it is {} now", what, amount, share.*side));
     }
     share.*side += amount;
 

@@ -12,6 +12,7 @@
 #include <exception>
 #include <string_view>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -42,7 +43,7 @@ task<std::vector<endpoint>> resolve(std::string host, std::uint16_t port) {
 
 host_and_port host_and_port::parse(std::string_view text) {
     const auto refuse = [&](const char* expected) {
-        throw_error(errc::invalid_endpoint, "\"" + std::string(text) + "\": expected " + expected);
+        throw_error(errc::invalid_endpoint, fmt::format("\"{}\": expected {}", text, expected));
     };
     const std::size_t colon = text.rfind(':');
     if (colon == std::string_view::npos || colon == 0) {

@@ -1,6 +1,7 @@
 #include <phoenix/net/cpu_set.hpp>
 
 #include <phoenix/net/detail/require_option.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -31,7 +32,7 @@ std::string cpu_set::to_string() const {
             ++cpu;
         }
         text += (text.empty() ? "" : ",") + std::to_string(first);
-        text += cpu > first ? "-" + std::to_string(cpu) : "";
+        text += cpu > first ? fmt::format("-{}", cpu) : "";
     }
     return text;
 }

@@ -9,6 +9,7 @@
 
 #include <arpa/inet.h>
 #include <net/if.h>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -33,9 +34,9 @@ std::optional<Number> decimal(std::string_view text) noexcept {
 std::string in_quotes(std::string_view text) {
     constexpr std::size_t limit = 160;
     if (text.size() <= limit) {
-        return "\"" + std::string(text) + "\"";
+        return fmt::format("\"{}\"", text);
     }
-    return "\"" + std::string(text.substr(0, limit)) + "...\" (" + std::to_string(text.size()) + " bytes)";
+    return fmt::format("\"{}...\" ({} bytes)", std::string(text.substr(0, limit)), text.size());
 }
 
 [[noreturn]] void refuse(std::string_view found, const char* reason) {
@@ -249,8 +250,7 @@ endpoint endpoint::from_native(const sockaddr* address, socklen_t size) {
         return out;
     }
     throw_error(errc::invalid_endpoint,
-                "native address of family " + std::to_string(family) + " and " + std::to_string(size) +
-                    " bytes: expected a complete address of AF_INET, AF_INET6 or AF_UNIX");
+                fmt::format("native address of family {} and {} bytes: expected a complete address of AF_INET, AF_INET6 or AF_UNIX", family, size));
 }
 
 address_family endpoint::family() const noexcept {

@@ -18,6 +18,7 @@
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -63,21 +64,17 @@ void expect_open(const shared_core& file) {
 void expect_writable(const shared_core& file, const char* what) {
     expect_open(file);
     if (file->sync_failure) {
-        throw_error(file->sync_failure, std::string(what) + " " + file->path +
-                                            ": an earlier synchronization failed, so earlier data may be "
-                                            "lost although it can still be read: "
-                                            "write the data to a new file");
+        throw_error(file->sync_failure, fmt::format("{} {}: an earlier synchronization failed, so earlier data may be lost although it can still be read: write the data to a new file", what, file->path));
     }
 }
 
 [[noreturn]] void fail(const shared_core& file, int result, const char* what) {
-    throw_error(detail::result_error(result), std::string(what) + " " + file->path);
+    throw_error(detail::result_error(result), fmt::format("{} {}", what, file->path));
 }
 
 [[noreturn]] void fail(const shared_core& file, int result, const char* what, std::uint64_t offset,
                        std::uint64_t bytes) {
-    throw_error(detail::result_error(result), std::string(what) + " " + std::to_string(bytes) + " bytes at " +
-                                                  std::to_string(offset) + " of " + file->path);
+    throw_error(detail::result_error(result), fmt::format("{} {} bytes at {} of {}", what, bytes, offset, file->path));
 }
 
 /// Rejects ranges beyond `offset_max`. The kernel's offsets are signed, so it would misinterpret such a range.

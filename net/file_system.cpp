@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -19,7 +20,7 @@ task<> run_on_path(op_kind kind, const char* what, std::string path) {
     detail::op_awaiter<path_op> running(kind, argument);
     const int result = co_await detail::uninterrupted(running);
     if (result < 0) {
-        throw_error(detail::result_error(result), std::string(what) + " " + path);
+        throw_error(detail::result_error(result), fmt::format("{} {}", what, path));
     }
 }
 
@@ -32,7 +33,7 @@ task<> rename_file(std::string from, std::string to) {
     detail::op_awaiter<rename_op> renaming(from_path, to_path);
     const int result = co_await detail::uninterrupted(renaming);
     if (result < 0) {
-        throw_error(detail::result_error(result), "rename " + from + " to " + to);
+        throw_error(detail::result_error(result), fmt::format("rename {} to {}", from, to));
     }
 }
 
@@ -53,7 +54,7 @@ task<std::vector<std::string>> list_directory(std::string path) {
     detail::op_awaiter<list_directory_op> listing(detail::path_argument(what, path));
     const int result = co_await listing;
     if (result < 0) {
-        throw_error(detail::result_error(result), std::string(what) + " " + path);
+        throw_error(detail::result_error(result), fmt::format("{} {}", what, path));
     }
     std::ranges::sort(listing.names);
     co_return std::move(listing.names);

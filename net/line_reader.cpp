@@ -5,6 +5,7 @@
 
 #include <cerrno>
 #include <span>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -16,7 +17,7 @@ task<std::optional<std::string_view>> line_reader::next() {
         const std::string_view part = rest_.substr(0, end);
         if (part.size() > bytes_max_ - begun_.size()) {
             throw_error(make_error(EMSGSIZE),
-                        "read a line of at most " + std::to_string(bytes_max_) + " bytes");
+                        fmt::format("read a line of at most {} bytes", bytes_max_));
         }
         if (end != std::string_view::npos) {
             rest_.remove_prefix(end + 1);

@@ -17,6 +17,7 @@
 
 #include <poll.h>
 #include <unistd.h>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -152,7 +153,7 @@ void log_options::validate() const {
     }
     detail::require_option_in_range(owner, "messages_per_window", messages_per_window, 1, messages_max);
     if (window < window_min || window > window_max) {
-        detail::refuse_option(owner, "window", std::to_string(window.count()) + " ns", "1 ms to 24 h");
+        detail::refuse_option(owner, "window", fmt::format("{} ns", window.count()), "1 ms to 24 h");
     }
     detail::require_option_in_range(owner, "max_keys", max_keys, 1, keys_max);
 }

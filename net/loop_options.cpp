@@ -2,6 +2,7 @@
 
 #include <phoenix/net/cpu_set.hpp>
 #include <phoenix/net/detail/require_option.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -16,7 +17,7 @@ void loop_options::validate() const {
     detail::require_option_in_range(owner, "write_block_bytes", write_block_bytes, 1024, 1 << 20);
     detail::require_option_in_range(owner, "ring_entries", ring_entries, 8, 32'768);
     if (busy_poll < std::chrono::seconds(0) || busy_poll > std::chrono::hours(24)) {
-        detail::refuse_option(owner, "busy_poll", std::to_string(busy_poll.count()) + " ns", "0 to 24 h");
+        detail::refuse_option(owner, "busy_poll", fmt::format("{} ns", busy_poll.count()), "0 to 24 h");
     }
     detail::require_option_in_range(owner, "cpu", cpu.value_or(0), 0, cpu_set::cpu_max);
 }

@@ -8,6 +8,7 @@
 #include <new>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -19,8 +20,8 @@ constexpr std::string_view options_name = "serve_options";
 
 void require_duration(std::string_view field, nanoseconds value, nanoseconds low, nanoseconds high) {
     if (value < low || value > high) {
-        detail::refuse_option(options_name, field, std::to_string(value.count()) + " ns",
-                              std::to_string(low.count()) + " to " + std::to_string(high.count()) + " ns");
+        detail::refuse_option(options_name, field, fmt::format("{} ns", value.count()),
+                              fmt::format("{} to {} ns", low.count(), high.count()));
     }
 }
 
@@ -86,7 +87,7 @@ nanoseconds server::pause_after(const std::error_code& refusal) {
     const nanoseconds pause = pause_;
     pause_ = std::min(2 * pause, options_.longest_pause);
     loop_.log(log_level::warning, "net.serve", "accept_failed",
-              "accept failed, next attempt in " + std::to_string(pause / 1us) + " us: " + refusal.message());
+              fmt::format("accept failed, next attempt in {} us: {}", pause / 1us, refusal.message()));
     return pause;
 }
 

@@ -18,6 +18,7 @@
 
 #include <sched.h>
 #include <sys/socket.h>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -55,7 +56,7 @@ void install_handler(int signal) {
     action.sa_flags = SA_RESTART;
     ::sigemptyset(&action.sa_mask);
     if (::sigaction(signal, &action, nullptr) != 0) {
-        throw_error(make_error(errno), "handle the signal " + std::to_string(signal));
+        throw_error(make_error(errno), fmt::format("handle the signal {}", signal));
     }
 }
 

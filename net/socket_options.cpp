@@ -6,6 +6,7 @@
 #include <limits>
 #include <string>
 #include <string_view>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -23,7 +24,7 @@ void in_range(std::string_view owner, std::string_view field, std::int64_t value
               std::int64_t high, std::string_view unit = "") {
     if (value < low || value > high) {
         detail::refuse_option(owner, field, std::to_string(value).append(unit),
-                              std::to_string(low) + " to " + std::to_string(high).append(unit));
+                              fmt::format("{} to {}", low, std::to_string(high).append(unit)));
     }
 }
 
@@ -33,9 +34,8 @@ void size_in_range(std::string_view owner, std::string_view field, std::size_t v
         return;
     }
     if (value < static_cast<std::size_t>(low) || value > static_cast<std::size_t>(high)) {
-        detail::refuse_option(owner, field, std::to_string(value) + " bytes",
-                              std::string(zero_is_default ? "0 (the kernel's default) or " : "") +
-                                  std::to_string(low) + " to " + std::to_string(high) + " bytes");
+        detail::refuse_option(owner, field, fmt::format("{} bytes", value),
+                              fmt::format("{}{} to {} bytes", zero_is_default ? "0 (the kernel's default) or " : "", low, high));
     }
 }
 

@@ -4,6 +4,7 @@
 #include <phoenix/net/error.hpp>
 
 #include <system_error>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -32,7 +33,7 @@ task<> stream::read_exactly(std::span<std::byte> out) {
             const std::span<std::byte> rest = out.subspan(filled);
             const std::size_t taken = co_await read(rest);
             if (taken == 0) {
-                throw_error(errc::end_of_stream, "expected " + std::to_string(rest.size()) + " more bytes");
+                throw_error(errc::end_of_stream, fmt::format("expected {} more bytes", rest.size()));
             }
             filled += taken;
         }

@@ -10,6 +10,7 @@
 #include <iterator>
 #include <span>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -46,8 +47,7 @@ constexpr std::string_view base64_digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghij
     for (std::size_t at = 0; at < text.size(); ++at) {
         const std::size_t digit = base64_digits.find(text[at]);
         if (digit == std::string_view::npos) {
-            refuse_token("expected only letters, digits, - and _, found another character at offset " +
-                         std::to_string(at));
+            refuse_token(fmt::format("expected only letters, digits, - and _, found another character at offset {}", at));
         }
         bits = bits << 6 | static_cast<std::uint32_t>(digit);
         count += 6;
@@ -85,8 +85,7 @@ std::string causal_token::to_string() const {
 
 causal_token causal_token::parse(std::string_view text) {
     if (text.size() > text_bytes_max) {
-        refuse_token("expected at most " + std::to_string(text_bytes_max) + " characters, found " +
-                     std::to_string(text.size()));
+        refuse_token(fmt::format("expected at most {} characters, found {}", text_bytes_max, text.size()));
     }
     const std::vector<std::byte> bytes = from_base64(text);
     const auto content = std::span(bytes).first(bytes.size() - std::min(bytes.size(), token_checksum_bytes));
@@ -105,8 +104,7 @@ causal_token causal_token::parse(std::string_view text) {
 
 causal_token causal_token::read(crdt::byte_reader& in) {
     if (const std::uint8_t format = in.read_byte(); format != token_format) {
-        refuse_token("expected format " + std::to_string(token_format) + ", found " + std::to_string(format) +
-                     ": the token may be from a later release");
+        refuse_token(fmt::format("expected format {}, found {}: the token may be from a later release", token_format, format));
     }
     causal_token token;
     token.cluster_ = in.read_fixed64();

@@ -2,21 +2,22 @@
 
 #include <algorithm>
 #include <chrono>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
 namespace {
 
 [[nodiscard]] std::string count_in_words(std::uint64_t count, const char* one, const char* several) {
-    return std::to_string(count) + " " + (count == 1 ? one : several);
+    return fmt::format("{} {}", count, count == 1 ? one : several);
 }
 
 [[nodiscard]] std::string age_in_words(net::nanoseconds age) {
     const auto milliseconds = age / std::chrono::milliseconds(1);
     if (milliseconds < 1000) {
-        return std::to_string(milliseconds) + " ms";
+        return fmt::format("{} ms", milliseconds);
     }
-    return std::to_string(milliseconds / 1000) + "." + std::to_string(milliseconds / 100 % 10) + " s";
+    return fmt::format("{}.{} s", milliseconds / 1000, milliseconds / 100 % 10);
 }
 
 } // namespace
@@ -42,10 +43,9 @@ std::string_view to_string(member_route route) noexcept {
 }
 
 std::string to_string(const member_lag& lag) {
-    std::string text = "node " + std::to_string(lag.node);
+    std::string text = fmt::format("node {}", lag.node);
     if (lag.changes > 0) {
-        text += " is " + count_in_words(lag.changes, "change", "changes") + " and " + age_in_words(lag.age) +
-                " behind";
+        text += fmt::format(" is {} and {} behind", count_in_words(lag.changes, "change", "changes"), age_in_words(lag.age));
     }
     if (lag.differing_objects > 0) {
         text += lag.changes > 0 ? ", and" : "";
@@ -60,15 +60,13 @@ std::string to_string(const member_lag& lag) {
 }
 
 std::string to_string(const cluster_lag& lag) {
-    const std::string self = "node " + std::to_string(lag.self);
+    const std::string self = fmt::format("node {}", lag.self);
     if (lag.members.empty()) {
         return self + " is the only member\n";
     }
-    std::string text = std::to_string(lag.up_to_date()) + " of " +
-                       count_in_words(lag.members.size(), "other member", "other members") +
-                       (lag.up_to_date() == 1 ? " has" : " have") + " everything that " + self + " has\n";
+    std::string text = fmt::format("{} of {}{} everything that {} has\n", lag.up_to_date(), count_in_words(lag.members.size(), "other member", "other members"), lag.up_to_date() == 1 ? " has" : " have", self);
     if (lag.missing_batches > 0) {
-        text += self + " lacks " + count_in_words(lag.missing_batches, "batch", "batches") + " of changes\n";
+        text += fmt::format("{} lacks {} of changes\n", self, count_in_words(lag.missing_batches, "batch", "batches"));
     }
     for (const member_lag& each : lag.members) {
         text += to_string(each) + "\n";

@@ -1,4 +1,5 @@
 #include <phoenix/replication/consistency_level.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -32,9 +33,7 @@ bool consistency_level::is_met_by(bool has_self, std::size_t others, std::size_t
 }
 
 std::string to_string(const acknowledgements& result) {
-    return std::string(result.is_met ? "level met" : "level not met") + ": acknowledged by " +
-           list_nodes(result.nodes) + "; missing " + list_nodes(result.missing) +
-           (result.knows_members ? "" : "; this node does not know all members yet");
+    return fmt::format("{}: acknowledged by {}; missing {}{}", result.is_met ? "level met" : "level not met", list_nodes(result.nodes), list_nodes(result.missing), result.knows_members ? "" : "; this node does not know all members yet");
 }
 
 } // namespace phoenix::replication

@@ -17,6 +17,7 @@
 #include <algorithm>
 #include <functional>
 #include <system_error>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -209,8 +210,7 @@ std::string member_service::parts::diagnose() const {
         return "this node has not saved the latest list yet";
     }
     if (list.number == 0 && initial_members() != 0) {
-        return "no linked peer has a member list: check that the nodes 1 to " + std::to_string(initial_members()) +
-               " run, and see their logs";
+        return fmt::format("no linked peer has a member list: check that the nodes 1 to {} run, and see their logs", initial_members());
     }
     if (list.number == 0) {
         return "no linked peer has a member list: found one, or check the peers of this node";
@@ -321,9 +321,7 @@ net::task<list_outcome> member_service::until_joined(net::nanoseconds timeout) {
             return list_outcome::rejected("this node was told to leave: restart it to join again");
         }
         if (!has_room_for(list, self)) {
-            return list_outcome::rejected("the list is full: it holds at most " +
-                                          std::to_string(list_members_max) + " members, and " +
-                                          std::to_string(list_rows_max) + " nodes with the former members");
+            return list_outcome::rejected(fmt::format("the list is full: it holds at most {} members, and {} nodes with the former members", list_members_max, list_rows_max));
         }
         if (has_member(list, self) && find_row(list, self)->address == with.options.address) {
             return list_outcome::committed(list.number);
@@ -367,7 +365,7 @@ net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
 
 net::task<list_outcome> member_service::remove(std::uint64_t node, departure kind, net::nanoseconds timeout) {
     const list_exchange& lists = parts_->exchange;
-    const std::string name = "node " + std::to_string(node);
+    const std::string name = fmt::format("node {}", node);
     if (node == lists.self() || lists.list_at(node)) {
         co_return list_outcome::rejected(name +
                                          " is running, and would join again: let it leave, or stop it");

@@ -1,17 +1,18 @@
 #include <phoenix/codec/detail/checks.hpp>
 
 #include <phoenix/codec/error.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::codec::detail {
 
 namespace {
 
 [[nodiscard]] std::string text_of(const identity& each) {
-    return std::to_string(each.node) + "/" + std::to_string(each.incarnation);
+    return fmt::format("{}/{}", each.node, each.incarnation);
 }
 
 [[nodiscard]] std::string row(std::string_view position, std::size_t index) {
-    return std::string(position) + "[" + std::to_string(index) + "]";
+    return fmt::format("{}[{}]", position, index);
 }
 
 [[nodiscard]] std::string more_than(const std::string& before) {
@@ -31,21 +32,19 @@ void refuse(std::string_view index, std::string_view expected, std::uint64_t fou
 }
 
 void refuse_limit(std::string_view index, std::uint64_t most, std::uint64_t found) {
-    throw_error(errc::limit_exceeded, std::string(index) + ": expected at most " + std::to_string(most) +
-                                          ", found " + std::to_string(found));
+    throw_error(errc::limit_exceeded, fmt::format("{}: expected at most {}, found {}", index, most, found));
 }
 
 void require_ends(std::string_view index, std::span<const std::uint32_t> ends, std::size_t size) {
     for (std::size_t i = 1; i < ends.size(); ++i) {
         if (ends[i] < ends[i - 1]) [[unlikely]] {
-            refuse(row(index, i), std::to_string(ends[i - 1]) + " or more", ends[i]);
+            refuse(row(index, i), fmt::format("{} or more", ends[i - 1]), ends[i]);
         }
     }
     const std::size_t last = ends.empty() ? 0 : ends.back();
     if (last != size) [[unlikely]] {
         refuse(index,
-               "the last end position to be " + std::to_string(size) +
-                   " (the size of the column that the positions divide)",
+               fmt::format("the last end position to be {} (the size of the column that the positions divide)", size),
                last);
     }
 }

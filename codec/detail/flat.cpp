@@ -3,6 +3,7 @@
 #include <phoenix/codec/error.hpp>
 
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::codec::detail {
 
@@ -76,12 +77,12 @@ flatbuffers::Verifier make_verifier(frame_kind kind, std::span<const std::byte> 
 
 void refuse_buffer(frame_kind kind, std::size_t size) {
     refuse(to_string(kind), "a valid FlatBuffer of this kind",
-           std::to_string(size) + " bytes that do not form one");
+           fmt::format("{} bytes that do not form one", size));
 }
 
 void require_aligned(std::string_view index, const void* at, std::size_t alignment) {
     if (reinterpret_cast<std::uintptr_t>(at) % alignment != 0) [[unlikely]] {
-        refuse(index, "elements aligned to " + std::to_string(alignment) + " bytes", "misaligned ones");
+        refuse(index, fmt::format("elements aligned to {} bytes", alignment), "misaligned ones");
     }
 }
 

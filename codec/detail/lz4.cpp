@@ -1,6 +1,7 @@
 // lz4: blocks in the LZ4 block format. Each block may refer to the window, which is the data just before the block.
 #include <phoenix/codec/detail/methods.hpp>
 #include <phoenix/config.hpp>
+#include <fmt/format.h>
 
 #if PHOENIX_HAS_LZ4
 
@@ -87,7 +88,7 @@ public:
             static_cast<int>(raw_length), history_.begin(), static_cast<int>(history_.used()));
         if (size != static_cast<int>(raw_length)) {
             refuse_block(compression::lz4, raw_length,
-                         size < 0 ? "damaged or longer data" : std::to_string(size) + " bytes");
+                         size < 0 ? "damaged or longer data" : fmt::format("{} bytes", size));
         }
         history_.set_used(history_.used() + raw_length);
         return {reinterpret_cast<const std::byte*>(to), raw_length};

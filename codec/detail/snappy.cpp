@@ -1,6 +1,7 @@
 // Snappy: each block is compressed alone, since the format has no window.
 #include <phoenix/codec/detail/methods.hpp>
 #include <phoenix/config.hpp>
+#include <fmt/format.h>
 
 #if PHOENIX_HAS_SNAPPY
 
@@ -32,7 +33,7 @@ public:
         const auto* const from = reinterpret_cast<const char*>(packed.data());
         std::size_t size = 0;
         if (!::snappy::GetUncompressedLength(from, packed.size(), &size) || size != raw_length) {
-            refuse_block(compression::snappy, raw_length, std::to_string(size) + " bytes");
+            refuse_block(compression::snappy, raw_length, fmt::format("{} bytes", size));
         }
         out_.resize(std::max<std::size_t>(out_.size(), raw_length));
         if (!::snappy::RawUncompress(from, packed.size(), reinterpret_cast<char*>(out_.data()))) {

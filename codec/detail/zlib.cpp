@@ -9,6 +9,7 @@
 #include <array>
 #include <new>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::codec::detail {
 
@@ -84,7 +85,7 @@ public:
         }
         if (state_.avail_out != spare_bytes) {
             refuse_block(compression::zlib, raw_length,
-                         std::to_string(raw_length + spare_bytes - state_.avail_out) + " bytes");
+                         fmt::format("{} bytes", raw_length + spare_bytes - state_.avail_out));
         }
         return {out_.data(), raw_length};
     }

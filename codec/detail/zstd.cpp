@@ -1,6 +1,7 @@
 // zstd: one endless frame of the Zstandard format for each direction, at level 1. Each block is flushed.
 #include <phoenix/codec/detail/methods.hpp>
 #include <phoenix/config.hpp>
+#include <fmt/format.h>
 
 #if PHOENIX_HAS_ZSTD
 
@@ -75,7 +76,7 @@ public:
         }
         if (from.pos != from.size || to.pos != raw_length) {
             refuse_block(compression::zstd, raw_length,
-                         from.pos != from.size ? "a longer block" : std::to_string(to.pos) + " bytes");
+                         from.pos != from.size ? "a longer block" : fmt::format("{} bytes", to.pos));
         }
         return {out_.data(), raw_length};
     }

@@ -9,6 +9,7 @@
 #include <string>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::crdt::conflict {
 
@@ -54,9 +55,7 @@ public:
                 return way_back();
             }
         }
-        throw_error(errc::limit_exceeded, "expected lists that differ by at most " +
-                                              std::to_string(edits_max) +
-                                              " edits, found more: raise edits_max, or keep lists shorter");
+        throw_error(errc::limit_exceeded, fmt::format("expected lists that differ by at most {} edits, found more: raise edits_max, or keep lists shorter", edits_max));
     }
 
 private:

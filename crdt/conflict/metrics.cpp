@@ -12,6 +12,7 @@
 #include <numeric>
 #include <optional>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::crdt::conflict {
 
@@ -72,7 +73,7 @@ verdict sum(const std::vector<const metric_counter*>& counters, const metric_cou
         throw_error(errc::counter_overflow, "expected a total within 64 bits, found a larger one");
     }
     return verdict::resolved(metric_counter{static_cast<std::int64_t>(total)},
-                             "the total of " + std::to_string(counters.size()) + " counters");
+                             fmt::format("the total of {} counters", counters.size()));
 }
 
 /// Returns the histogram `grown` minus `ancestor`. If the histogram was reset in between, returns all its counts.
@@ -101,7 +102,7 @@ verdict merge(const std::vector<const metric_histogram*>& histograms, const metr
         parts.push_back(ancestor != nullptr ? news(*each, *ancestor) : *each);
     }
     return verdict::resolved(merged(parts),
-                             "the total of " + std::to_string(histograms.size()) + " histograms");
+                             fmt::format("the total of {} histograms", histograms.size()));
 }
 
 verdict unite(const std::vector<const metric_set*>& sets) {
@@ -109,7 +110,7 @@ verdict unite(const std::vector<const metric_set*>& sets) {
     for (const metric_set* const each : sets) {
         all.elements.insert(each->elements.begin(), each->elements.end());
     }
-    return verdict::resolved(std::move(all), "the union of " + std::to_string(sets.size()) + " sets");
+    return verdict::resolved(std::move(all), fmt::format("the union of {} sets", sets.size()));
 }
 
 template <class Kind>
@@ -122,14 +123,12 @@ const Kind* ancestor_of(const context<metric>& about) {
 void metric_histogram::validate() const {
     if (counts.size() != bounds.size() + 1) {
         throw_error(errc::invalid_operation,
-                    "metric_histogram: expected " + std::to_string(bounds.size() + 1) + " counts for " +
-                        std::to_string(bounds.size()) + " bounds, found " + std::to_string(counts.size()));
+                    fmt::format("metric_histogram: expected {} counts for {} bounds, found {}", bounds.size() + 1, bounds.size(), counts.size()));
     }
     for (std::size_t i = 0; i < bounds.size(); ++i) {
         if (!std::isfinite(bounds[i]) || (i > 0 && !(bounds[i - 1] < bounds[i]))) {
             throw_error(errc::invalid_operation,
-                        "metric_histogram: expected finite bounds in ascending order, found " +
-                            std::to_string(bounds[i]) + " at index " + std::to_string(i));
+                        fmt::format("metric_histogram: expected finite bounds in ascending order, found {} at index {}", bounds[i], i));
         }
     }
     (void)std::accumulate(counts.begin(), counts.end(), std::uint64_t(0), sum_of);
@@ -188,9 +187,7 @@ std::string to_string(const metric& shown) {
         std::string text;
         for (std::size_t i = 0; i < histogram->counts.size(); ++i) {
             text +=
-                (i > 0 ? ", " : "") +
-                (i < histogram->bounds.size() ? "up to " + std::to_string(histogram->bounds[i]) : "above") +
-                ": " + std::to_string(histogram->counts[i]);
+                fmt::format("{}{}: {}", i > 0 ? ", " : "", i < histogram->bounds.size() ? fmt::format("up to {}", histogram->bounds[i]) : "above", histogram->counts[i]);
         }
         return text;
     }

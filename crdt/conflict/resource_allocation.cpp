@@ -8,6 +8,7 @@
 #include <limits>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::crdt::conflict {
 
@@ -22,16 +23,14 @@ void add(std::int64_t& total, std::int64_t amount) {
 
 void expect_positive(const std::string& name, std::int64_t amount) {
     if (amount < 1) {
-        throw_error(errc::invalid_operation, "expected claims of 1 or more, found " + std::to_string(amount) +
-                                                 " for " + quoted_text(name) +
-                                                 ": omit names that claim nothing");
+        throw_error(errc::invalid_operation, fmt::format("expected claims of 1 or more, found {} for {}: omit names that claim nothing", amount, quoted_text(name)));
     }
 }
 
 void expect_available(std::int64_t available) {
     if (available < 0) {
         throw_error(errc::negative_amount,
-                    "expected 0 or more units to be available, found " + std::to_string(available));
+                    fmt::format("expected 0 or more units to be available, found {}", available));
     }
 }
 
@@ -92,7 +91,7 @@ claims claims::read(byte_reader& in) {
 std::string to_string(const claims& shown) {
     std::string text;
     for (const auto& [name, amount] : shown.amounts) {
-        text += (text.empty() ? "" : ", ") + name + " " + std::to_string(amount);
+        text += fmt::format("{}{} {}", text.empty() ? "" : ", ", name, amount);
     }
     return text;
 }
@@ -100,8 +99,7 @@ std::string to_string(const claims& shown) {
 void resource_options::validate() const {
     if (available && *available < 0) {
         throw_error(errc::negative_amount,
-                    "resource_options: expected the field `available` to be at least 0, found " +
-                        std::to_string(*available));
+                    fmt::format("resource_options: expected the field `available` to be at least 0, found {}", *available));
     }
 }
 
@@ -135,8 +133,7 @@ strategy<claims> resource_allocation(const resource_options& options) {
                 claims granted = share(asked, available);
                 return outcome<claims>::resolved(
                     std::move(granted),
-                    std::to_string(sum) + " asked for, " + std::to_string(available) +
-                        " available: " + (sum <= available ? "all granted" : "scaled in proportion"));
+                    fmt::format("{} asked for, {} available: {}", sum, available, sum <= available ? "all granted" : "scaled in proportion"));
             }};
 }
 

@@ -12,6 +12,7 @@
 #include <type_traits>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::crdt::conflict {
 
@@ -59,10 +60,9 @@ std::string reason_of(const fork<Number>& counts) {
     std::string ancestor = "the ancestor";
     if constexpr (std::is_integral_v<Number>) {
         ancestor =
-            counts.ancestor != nullptr ? "the ancestor's " + std::to_string(*counts.ancestor) : ancestor;
+            counts.ancestor != nullptr ? fmt::format("the ancestor's {}", *counts.ancestor) : ancestor;
     }
-    return (counts.ancestor != nullptr ? ancestor + " plus the changes in " : "the sum of ") +
-           std::to_string(counts.siblings.size()) + " counts";
+    return fmt::format("{}{} counts", counts.ancestor != nullptr ? ancestor + " plus the changes in " : "the sum of ", counts.siblings.size());
 }
 
 said sum(const fork<std::int64_t>& counts) {
@@ -115,9 +115,9 @@ said merge_sets(const context<value>& about) {
                                        [&](const value::set* each) { return !each->contains(element); });
         });
     }
-    std::string why = "the union of " + std::to_string(sets->siblings.size()) + " sets";
+    std::string why = fmt::format("the union of {} sets", sets->siblings.size());
     if (merged.size() < all) {
-        why += " without removed elements (" + std::to_string(all - merged.size()) + ")";
+        why += fmt::format(" without removed elements ({})", all - merged.size());
     }
     return said::resolved(value(std::move(merged)), std::move(why));
 }
@@ -131,8 +131,7 @@ said merge_all_lists(const context<value>& about, std::size_t edits_max) {
         lists->ancestor != nullptr ? *lists->ancestor : common_subsequence(lists->siblings, edits_max),
         lists->siblings, edits_max);
     return said::resolved(value(std::move(merged)),
-                          "the changes of " + std::to_string(lists->siblings.size()) + " lists to " +
-                              (lists->ancestor != nullptr ? "their ancestor" : "their common subsequence"));
+                          fmt::format("the changes of {} lists to {}", lists->siblings.size(), lists->ancestor != nullptr ? "their ancestor" : "their common subsequence"));
 }
 
 const value* find(const value::map* entries, const std::string& key) {
@@ -198,13 +197,12 @@ class reasons {
 public:
     void add(const std::string& key, const std::string& why) {
         if (++count_ <= shown_max) {
-            text_ += "; " + quoted_text(key) + ": " + why;
+            text_ += fmt::format("; {}: {}", quoted_text(key), why);
         }
     }
 
     [[nodiscard]] std::string text() const {
-        return std::to_string(count_) + " keys in conflict" + text_ +
-               (count_ > shown_max ? "; and " + std::to_string(count_ - shown_max) + " more" : "");
+        return fmt::format("{} keys in conflict{}{}", count_, text_, count_ > shown_max ? fmt::format("; and {} more", count_ - shown_max) : "");
     }
 
 private:
@@ -238,7 +236,7 @@ said merge_maps(const context<value>& about, const map_rules& rules) {
         const strategy<value>& rule = own != rules.by_key.end() ? own->second : rules.otherwise;
         const said found = decide(rule, at.about);
         if (!found) {
-            return said::unresolved("key " + quoted_text(key) + ": " + found.why());
+            return said::unresolved(fmt::format("key {}: {}", quoted_text(key), found.why()));
         }
         if (at.about.siblings.size() > 1) {
             why.add(key, found.why());
@@ -260,7 +258,7 @@ void expect_function(const std::string& field, const strategy<value>& rule) {
 void list_options::validate() const {
     if (edits_max < 1 || edits_max > 10'000) {
         throw_error(errc::invalid_operation,
-                    "list_options: expected edits_max of 1 to 10000, found " + std::to_string(edits_max));
+                    fmt::format("list_options: expected edits_max of 1 to 10000, found {}", edits_max));
     }
 }
 

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <limits>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::crdt::conflict {
 
@@ -33,8 +34,7 @@ std::string joined(const Items& items, Show show) {
 void value::expect_signed(std::uint64_t number) {
     if (number > static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max())) {
         throw_error(errc::invalid_operation,
-                    "conflict::value: expected a number of at most 2^63 - 1, found " +
-                        std::to_string(number));
+                    fmt::format("conflict::value: expected a number of at most 2^63 - 1, found {}", number));
     }
 }
 
@@ -45,8 +45,7 @@ value::value(Items items, std::size_t deepest) : depth_(static_cast<std::uint8_t
     }
     if (depth_ > depth_max) {
         throw_error(errc::limit_exceeded,
-                    "expected at most " + std::to_string(depth_max) +
-                        " levels of nesting, found one more: store the parts as separate values");
+                    fmt::format("expected at most {} levels of nesting, found one more: store the parts as separate values", depth_max));
     }
     held_ = std::make_shared<const Items>(std::move(items));
 }
@@ -107,7 +106,7 @@ value value::read(byte_reader& in, std::size_t depth) {
     const auto found =
         static_cast<kind>(in.read_varint(static_cast<std::uint64_t>(kind::map), "a kind number"));
     if (found >= kind::list && depth == depth_max) {
-        byte_reader::fail_at(start, "at most " + std::to_string(depth_max) + " levels of nesting");
+        byte_reader::fail_at(start, fmt::format("at most {} levels of nesting", depth_max));
     }
     switch (found) {
     case kind::integer:

@@ -1,6 +1,7 @@
 #include <phoenix/crdt/core/replica_totals.hpp>
 
 #include <limits>
+#include <fmt/format.h>
 
 namespace phoenix::crdt::detail {
 
@@ -43,23 +44,20 @@ replica_id read_replica(byte_reader& in, const replica_id* previous) {
 }
 
 std::string replica_text(const replica_id& replica) {
-    return std::to_string(replica.node) + "." + std::to_string(replica.incarnation);
+    return fmt::format("{}.{}", replica.node, replica.incarnation);
 }
 
 std::uint64_t unsigned_amount(const char* call, std::int64_t amount) {
     if (amount < 0) {
         throw_error(errc::negative_amount,
-                    std::string(call) + ": expected an amount of 0 or more, found " + std::to_string(amount));
+                    fmt::format("{}: expected an amount of 0 or more, found {}", call, amount));
     }
     return static_cast<std::uint64_t>(amount);
 }
 
 std::uint64_t raised_total(const char* call, std::uint64_t total, std::uint64_t amount) {
     if (amount > highest - total) {
-        throw_error(errc::counter_overflow, std::string(call) +
-                                                ": expected a total of at most 2^64 - 1, found " +
-                                                std::to_string(total) + " and " + std::to_string(amount) +
-                                                " more: count in a larger unit, or use a new counter");
+        throw_error(errc::counter_overflow, fmt::format("{}: expected a total of at most 2^64 - 1, found {} and {} more: count in a larger unit, or use a new counter", call, total, amount));
     }
     return total + amount;
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <fmt/format.h>
 
 namespace phoenix::crdt::detail {
 
@@ -140,9 +141,7 @@ void rights_matrix::explain(explanation& facts) const {
         const auto [received, given] = flow_of(each);
         facts.path.push_back(replica_text(each));
         facts.add(explanation::verdict::stands, std::to_string(rights(each)),
-                  "rights: minted " + std::to_string(total[minted]) + ", received " +
-                      std::to_string(saturated(received)) + ", gave " + std::to_string(saturated(given)) +
-                      ", spent " + std::to_string(total[spent]));
+                  fmt::format("rights: minted {}, received {}, gave {}, spent {}", total[minted], saturated(received), saturated(given), total[spent]));
         facts.path.pop_back();
     }
 }
@@ -176,9 +175,7 @@ std::vector<replica_id> rights_matrix::replicas() const {
 
 void rights_matrix::require(const char* call, const replica_id& here, std::uint64_t amount) const {
     if (const std::uint64_t held = rights(here); amount > held) {
-        throw_error(errc::insufficient_rights, std::string(call) + ": expected an amount of at most " +
-                                                   std::to_string(held) + " (the rights of replica " +
-                                                   replica_text(here) + "), found " + std::to_string(amount));
+        throw_error(errc::insufficient_rights, fmt::format("{}: expected an amount of at most {} (the rights of replica {}), found {}", call, held, replica_text(here), amount));
     }
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <fmt/format.h>
 
 namespace phoenix::crdt::detail {
 
@@ -85,7 +86,7 @@ std::vector<bool> read_replicas(byte_reader& in, causal_context& context) {
     const std::size_t start = in.position();
     const std::size_t count = in.read_count(3, "replicas");
     if (count > max_replicas) {
-        byte_reader::fail_at(start, "at most 65535 replicas, found " + std::to_string(count));
+        byte_reader::fail_at(start, fmt::format("at most 65535 replicas, found {}", count));
     }
     replica_id previous;
     for (std::size_t i = 0; i < count; ++i) {

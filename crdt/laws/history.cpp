@@ -1,4 +1,5 @@
 #include <phoenix/crdt/laws/history.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::crdt::laws {
 
@@ -20,16 +21,16 @@ history random_history(random_source& random, std::size_t replicas, std::size_t 
 std::string to_string(const history& steps) {
     std::string text;
     for (const step& each : steps) {
-        const std::string who = "  replica " + std::to_string(each.replica);
+        const std::string who = fmt::format("  replica {}", each.replica);
         switch (each.what) {
         case step::kind::mutate:
-            text += who + " mutates, seed " + std::to_string(each.seed) + "\n";
+            text += fmt::format("{} mutates, seed {}\n", who, each.seed);
             break;
         case step::kind::deliver:
-            text += who + " joins a delta, seed " + std::to_string(each.seed) + "\n";
+            text += fmt::format("{} joins a delta, seed {}\n", who, each.seed);
             break;
         case step::kind::merge:
-            text += who + " joins the state of replica " + std::to_string(each.peer) + "\n";
+            text += fmt::format("{} joins the state of replica {}\n", who, each.peer);
             break;
         }
     }

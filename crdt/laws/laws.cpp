@@ -6,6 +6,7 @@
 #include <numeric>
 #include <optional>
 #include <string>
+#include <fmt/format.h>
 
 namespace phoenix::crdt::laws::detail {
 
@@ -47,7 +48,7 @@ outcome run(const any_subject& of, const history& steps, std::size_t replicas) {
 }
 
 std::string shown(const char* name, const any_state& state) {
-    return std::string("  ") + name + " = " + state.show() + "\n";
+    return fmt::format("  {} = {}\n", name, state.show());
 }
 
 any_state joined(any_state a, const any_state& b) {
@@ -95,7 +96,7 @@ law about_states(const any_subject& of, const char* name, states_judge judge) {
                               const any_state& c = one();
                               finding found = judge(subject, a, b, c);
                               if (found) {
-                                  *found += "\n" + shown("a", a) + shown("b", b) + shown("c", c);
+                                  *found += fmt::format("\n{}{}{}", shown("a", a), shown("b", b), shown("c", c));
                               }
                               return found;
                           });
@@ -112,7 +113,7 @@ law about_changes(const any_subject& of, const char* name,
             const any_state delta = subject.mutate(after, replica_number(here), random);
             finding found = judge(before, delta, after);
             if (found) {
-                *found += "\n" + shown("before", before) + shown("delta", delta) + shown("after", after);
+                *found += fmt::format("\n{}{}{}", shown("before", before), shown("delta", delta), shown("after", after));
             }
             return found;
         });
@@ -178,9 +179,9 @@ finding judge_order_of(const std::vector<std::size_t>& order, state expected, of
     std::string text =
         "  expected: the same state for every order of the deltas, found another state for order";
     for (const std::size_t index : order) {
-        text += " " + std::to_string(index);
+        text += fmt::format(" {}", index);
     }
-    return text + "\n" + shown("in the original order", expected) + shown("in that order", reached);
+    return fmt::format("{}\n{}{}", text, shown("in the original order", expected), shown("in that order", reached));
 }
 
 finding judge_every_order(of_type of, const outcome& states, random_source& random) {
@@ -235,8 +236,7 @@ finding judge_damaged(of_type /*of*/, const outcome& states, random_source& rand
         damaged[random.below(damaged.size())] ^= static_cast<std::byte>(1 + random.below(255));
         try {
             if (whole.decode(damaged).encode() != damaged) {
-                return "  expected: decode_error, or a state whose encoding is exactly these bytes: " +
-                       hex(damaged) + "\n" + shown("undamaged", whole);
+                return fmt::format("  expected: decode_error, or a state whose encoding is exactly these bytes: {}\n{}", hex(damaged), shown("undamaged", whole));
             }
         } catch (const decode_error&) {
             continue;

@@ -3,6 +3,7 @@
 #include <phoenix/crdt/error.hpp>
 
 #include <algorithm>
+#include <fmt/format.h>
 
 namespace phoenix::crdt::laws {
 
@@ -44,8 +45,7 @@ law_result check_one(const law& each, const options& settings) {
         }
         result.holds = false;
         const history least = shortest(each, tried, settings.replicas, seed, *found);
-        result.counterexample = "  after these steps (case " + std::to_string(result.cases) + " of seed " +
-                                std::to_string(settings.seed) + ")\n" + to_string(least) + *found;
+        result.counterexample = fmt::format("  after these steps (case {} of seed {})\n{}{}", result.cases, settings.seed, to_string(least), *found);
         break;
     }
     return result;
@@ -66,7 +66,7 @@ std::string to_string(const report& results) {
     std::string text;
     for (const law_result& each : results.laws) {
         text +=
-            each.law + (each.holds ? ": holds, " + std::to_string(each.cases) + " cases\n" : ": BROKEN\n");
+            each.law + (each.holds ? fmt::format(": holds, {} cases\n", each.cases) : ": BROKEN\n");
         if (!each.holds) {
             text += each.counterexample + "\n";
         }
@@ -78,7 +78,7 @@ void options::validate() const {
     const auto expect_positive = [](const char* field, std::size_t value) {
         if (value == 0) {
             throw_error(errc::invalid_operation,
-                        std::string("laws::options: expected ") + field + " to be at least 1, found 0");
+                        fmt::format("laws::options: expected {} to be at least 1, found 0", field));
         }
     };
     expect_positive("cases", cases);

@@ -40,6 +40,7 @@
 
 #include <fcntl.h>
 #include <unistd.h>
+#include <fmt/format.h>
 
 namespace {
 
@@ -281,15 +282,12 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
                             [&run](const auto& write) { run_client_write(run, write); });
     options.announce(
         net::log_level::info, "started",
-        "node " + std::to_string(options.id) + ", incarnation " + std::to_string(self.self().incarnation) +
-            ", driver " + std::string(here.driver_name()) +
-            "; listens for peers: " + to_string(self.status().listens) + ", for clients: " + doors.describe());
+        fmt::format("node {}, incarnation {}, driver {}; listens for peers: {}, for clients: {}", options.id, self.self().incarnation, here.driver_name(), to_string(self.status().listens), doors.describe()));
     const std::size_t clients_wanted = options.clients.clients_max;
     fit_into_descriptors(options.clients, !options.ports.tls.empty());
     if (options.clients.clients_max < clients_wanted) {
         here.log(net::log_level::warning, "resp.server", "few_descriptors",
-                 "serving at most " + std::to_string(options.clients.clients_max) + " clients instead of " +
-                     std::to_string(clients_wanted) + ": raise RLIMIT_NOFILE (ulimit -n)");
+                 fmt::format("serving at most {} clients instead of {}: raise RLIMIT_NOFILE (ulimit -n)", options.clients.clients_max, clients_wanted));
     }
     if (options.peers.empty()) {
         constexpr auto margin = std::chrono::seconds(1);

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include <sys/socket.h>
+#include <fmt/format.h>
 
 namespace phoenix::net::detail {
 
@@ -294,8 +295,7 @@ void* hosting_context(loop& guest, std::string_view name) {
     void* const context =
         found != nullptr && found->capabilities().hosted ? found->backend().context_if(name) : nullptr;
     if (context == nullptr) {
-        throw_error(errc::not_supported, "expected a loop inside the program's " + std::string(name) +
-                                             ": create the loop from make_asio_driver(context)");
+        throw_error(errc::not_supported, fmt::format("expected a loop inside the program's {}: create the loop from make_asio_driver(context)", name));
     }
     return context;
 }

@@ -7,6 +7,7 @@
 #include <system_error>
 
 #include <netdb.h>
+#include <fmt/format.h>
 
 namespace phoenix::net::detail {
 
@@ -68,7 +69,7 @@ void check_lookup_result(const std::string& host, int result) {
         throw_error(resolve_error(result), "resolve " + host);
     }
     if (result != 0) {
-        throw_error(resolve_error(result), "resolve " + host + ": " + ::gai_strerror(result));
+        throw_error(resolve_error(result), fmt::format("resolve {}: {}", host, ::gai_strerror(result)));
     }
 }
 

@@ -9,6 +9,7 @@
 #include <netinet/tcp.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <fmt/format.h>
 
 namespace phoenix::net::detail {
 
@@ -16,7 +17,7 @@ namespace {
 
 void set(int fd, int level, int option, int value, const char* name) {
     if (::setsockopt(fd, level, option, &value, sizeof value) != 0) {
-        throw_error(make_error(errno), std::string("setsockopt ") + name + " to " + std::to_string(value));
+        throw_error(make_error(errno), fmt::format("setsockopt {} to {}", name, value));
     }
 }
 

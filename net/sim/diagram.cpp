@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <ostream>
 #include <string_view>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -31,7 +32,7 @@ std::string script_string(std::string_view text) {
 }
 
 std::string number(std::uint64_t value) {
-    return "," + std::to_string(value);
+    return fmt::format(",{}", value);
 }
 
 } // namespace
@@ -53,9 +54,7 @@ diagram::diagram(std::ostream& out, const diagram_heading& heading) : out_(out) 
 }
 
 void diagram::add(const journal_entry& told) {
-    std::string row = "[" + std::to_string(told.at.count()) + "," + script_string(to_string(told.what)) +
-                      number(told.node) + number(told.peer) + number(told.number) + "," +
-                      std::to_string(told.duration.count());
+    std::string row = fmt::format("[{},{}{}{}{},{}", told.at.count(), script_string(to_string(told.what)), number(told.node), number(told.peer), number(told.number), told.duration.count());
     if (told.is_message()) {
         row += number(told.bytes) + number(told.connection);
     } else {

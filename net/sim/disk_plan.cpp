@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -42,7 +43,7 @@ void disk_plan::validate() const {
                                       {"tail", tail},
                                       {"stall", stall}}) {
         if (value < nanoseconds(0) || value > longest) {
-            detail::refuse_option(owner, name, std::to_string(value.count()) + " ns", "0 to 1 h");
+            detail::refuse_option(owner, name, fmt::format("{} ns", value.count()), "0 to 1 h");
         }
     }
     constexpr std::uint64_t all = 1'000'000;

@@ -1,6 +1,7 @@
 #include <phoenix/net/sim/disk_statistics.hpp>
 
 #include <array>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -29,7 +30,7 @@ std::string disk_statistics::describe_faults_since(const disk_statistics& before
     std::string text;
     for (const named& each : all) {
         if (const std::uint64_t more = this->*each.count - before.*each.count; more > 0) {
-            text += (text.empty() ? "" : ", ") + std::string(each.name) + ": " + std::to_string(more);
+            text += fmt::format("{}{}: {}", text.empty() ? "" : ", ", each.name, more);
         }
     }
     return text;

@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -34,7 +35,7 @@ constexpr std::array<std::pair<std::string_view, fault_rate fault_plan::*>, 11> 
 
 void require_time(std::string_view name, nanoseconds value) {
     if (value < 0ns || value > longest_time) {
-        detail::refuse_option(owner, name, std::to_string(value.count()) + " ns", "0 to 24 h");
+        detail::refuse_option(owner, name, fmt::format("{} ns", value.count()), "0 to 24 h");
     }
 }
 
@@ -43,7 +44,7 @@ void require_rate(const std::string& name, const fault_rate& rate) {
     require_time(name + ".shortest", rate.shortest);
     require_time(name + ".longest", rate.longest);
     if (rate.shortest > rate.longest) {
-        detail::refuse_option(owner, name + ".shortest", std::to_string(rate.shortest.count()) + " ns",
+        detail::refuse_option(owner, name + ".shortest", fmt::format("{} ns", rate.shortest.count()),
                               "not more than " + name + ".longest");
     }
 }

@@ -2,6 +2,7 @@
 
 #include <array>
 #include <cstdio>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -22,7 +23,7 @@ std::string in_milliseconds(nanoseconds time) {
 }
 
 std::string connection_of(std::uint64_t number) {
-    return "connection " + std::to_string(number);
+    return fmt::format("connection {}", number);
 }
 
 } // namespace
@@ -60,9 +61,7 @@ std::string details_of(const journal_entry& told) {
     case happening::sent:
     case happening::arrived:
     case happening::lost:
-        return "message " + number + ", " + std::to_string(told.bytes) + " bytes, " +
-               connection_of(told.connection) +
-               (told.what == happening::sent ? "" : ", after " + in_milliseconds(told.duration));
+        return fmt::format("message {}, {} bytes, {}{}", number, told.bytes, connection_of(told.connection), told.what == happening::sent ? "" : ", after " + in_milliseconds(told.duration));
     case happening::file:
         return text + ", after " + in_milliseconds(told.duration);
     case happening::calm:
@@ -75,7 +74,7 @@ std::string details_of(const journal_entry& told) {
 std::string to_line(const journal_entry& told) {
     const std::string who = told.node == 0   ? ""
                             : told.peer == 0 ? std::to_string(told.node)
-                                             : std::to_string(told.node) + " > " + std::to_string(told.peer);
+                                             : fmt::format("{} > {}", told.node, told.peer);
     std::array<char, 80> columns;
     const int size = std::snprintf(columns.data(), columns.size(), "%12.6f  %-7s %-12s  ",
                                    std::chrono::duration<double>(told.at).count(), who.c_str(),

@@ -9,6 +9,7 @@
 #include <functional>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -174,8 +175,7 @@ void node::journal(log_options& said) {
         if (own) {
             own(record);
         }
-        const std::string text = std::string(to_string(record.level)) + " " + std::string(record.component) +
-                                 ": " + std::string(record.message);
+        const std::string text = fmt::format("{} {}: {}", to_string(record.level), record.component, record.message);
         around_.tell({.what = happening::logged, .node = number_, .text = text});
     };
 }

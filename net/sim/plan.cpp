@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -34,7 +35,7 @@ void plan::validate() const {
                                       {"restart_after", restart_after},
                                       {"connect_timeout", connect_timeout}}) {
         if (value < nanoseconds(0) || value > longest) {
-            detail::refuse_option(owner, name, std::to_string(value.count()) + " ns", "0 to 1 h");
+            detail::refuse_option(owner, name, fmt::format("{} ns", value.count()), "0 to 1 h");
         }
     }
     for (const auto& [name, value] :
@@ -42,7 +43,7 @@ void plan::validate() const {
           {"retransmit_timeout", retransmit_timeout},
           {"retransmit_max", retransmit_max}}) {
         if (value <= nanoseconds(0) || value > longest) {
-            detail::refuse_option(owner, name, std::to_string(value.count()) + " ns",
+            detail::refuse_option(owner, name, fmt::format("{} ns", value.count()),
                                   "more than 0, at most 1 h");
         }
     }

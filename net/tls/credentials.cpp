@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <set>
 #include <span>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -27,7 +28,7 @@ constexpr std::uint64_t pem_bytes_max = std::uint64_t{16} << 20;
     // A file that is being replaced may be empty for a moment. An empty list of revocations would revoke nothing.
     if (filled == 0) {
         throw_error(tls_errc::invalid_credentials,
-                    "reading " + path + ": expected 1 byte to 16 MiB, found " + std::to_string(size));
+                    fmt::format("reading {}: expected 1 byte to 16 MiB, found {}", path, size));
     }
     text.resize(filled);
     co_return text;

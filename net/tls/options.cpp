@@ -1,6 +1,7 @@
 #include <phoenix/net/tls/options.hpp>
 
 #include <phoenix/net/detail/require_option.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -8,11 +9,11 @@ void tls_options::validate() const {
     using namespace std::chrono_literals;
     constexpr std::string_view owner = "tls_options";
     if (handshake_timeout < 1ms || handshake_timeout > 1h) {
-        detail::refuse_option(owner, "handshake_timeout", std::to_string(handshake_timeout.count()) + " ms",
+        detail::refuse_option(owner, "handshake_timeout", fmt::format("{} ms", handshake_timeout.count()),
                               "1 ms to 1 h");
     }
     if (linger < 0ms || linger > 1h) {
-        detail::refuse_option(owner, "linger", std::to_string(linger.count()) + " ms", "0 to 1 h");
+        detail::refuse_option(owner, "linger", fmt::format("{} ms", linger.count()), "0 to 1 h");
     }
     detail::require_option_in_range(owner, "records_per_key", records_per_key, 32, std::uint64_t{1} << 24);
     detail::require_option_in_range(owner, "protocols.size()", protocols.size(), 0, 64);

@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <new>
 #include <system_error>
+#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -86,7 +87,7 @@ tls_connection& opened(const shared_connection& connection) {
             const std::size_t taken = co_await read_into(from, out.subspan(filled));
             if (taken == 0) {
                 throw_error(errc::end_of_stream,
-                            "expected " + std::to_string(out.size() - filled) + " more bytes");
+                            fmt::format("expected {} more bytes", out.size() - filled));
             }
             filled += taken;
         }
@@ -269,7 +270,7 @@ task<tls_stream> tls_stream::shake_hands(stream socket, std::shared_ptr<detail::
         if (e.code() == errc::timed_out) {
             throw_error(tls_errc::handshake_timed_out, "TLS handshake with " + peer);
         }
-        throw_error(e.code(), "TLS handshake with " + peer + (cause.empty() ? "" : ": ") + cause);
+        throw_error(e.code(), fmt::format("TLS handshake with {}{}{}", peer, cause.empty() ? "" : ": ", cause));
     }
     co_return made;
 }

@@ -13,6 +13,7 @@
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <unistd.h>
+#include <fmt/format.h>
 
 namespace phoenix::net::detail {
 
@@ -30,7 +31,7 @@ constexpr std::size_t huge_page_bytes = std::size_t{2} << 20;
 constexpr std::uint32_t first_buffers = 16;
 
 [[noreturn]] void refuse(int error, const char* step) {
-    throw_error(make_error(error), std::string(step) + ": " + explain_ring_refusal(error));
+    throw_error(make_error(error), fmt::format("{}: {}", step, explain_ring_refusal(error)));
 }
 
 [[nodiscard]] std::size_t stride_for(std::size_t buffer_bytes) noexcept {
@@ -67,7 +68,7 @@ std::string explain_ring_refusal(int error) {
         ::getrlimit(RLIMIT_MEMLOCK, &limit);
         const std::string now = limit.rlim_cur == RLIM_INFINITY
                                     ? std::string("unlimited")
-                                    : std::to_string(limit.rlim_cur / 1024) + " KiB";
+                                    : fmt::format("{} KiB", limit.rlim_cur / 1024);
         return "a memory limit is too low: raise RLIMIT_MEMLOCK (ulimit -l; LimitMEMLOCK= in systemd), "
                "which is now " +
                now +

@@ -18,6 +18,7 @@
 #include <span>
 #include <tuple>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -62,9 +63,7 @@ public:
         auto reply = codec::decode<codec::merkle_reply>(received.payload(), node_.limits());
         const std::size_t expected = request->prefixes.size() * merkle_tree::fanout * request->hash_bytes;
         if (reply.hashes.size() != expected) {
-            throw_error(errc::protocol_violation, "comparing two nodes: expected " +
-                                                      std::to_string(expected) + " bytes of hashes, found " +
-                                                      std::to_string(reply.hashes.size()));
+            throw_error(errc::protocol_violation, fmt::format("comparing two nodes: expected {} bytes of hashes, found {}", expected, reply.hashes.size()));
         }
         co_return reply;
     }
@@ -232,8 +231,7 @@ private:
 
 net::task<comparison> compare_nodes(admin_client* first, admin_client* second, const type_registry* types) {
     if (first->node() == second->node()) {
-        throw_error(errc::invalid_options, "comparing two nodes: expected two different nodes, found node " +
-                                               std::to_string(first->node().node) + " at both addresses");
+        throw_error(errc::invalid_options, fmt::format("comparing two nodes: expected two different nodes, found node {} at both addresses", first->node().node));
     }
     comparer both(*first, *second, *types);
     comparison found = co_await both.run();

@@ -6,6 +6,7 @@
 #include <phoenix/replication/core/error.hpp>
 
 #include <system_error>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -43,8 +44,7 @@ namespace {
 net::task<> conflict_client::connect(net::endpoint where) {
     co_await visitor_.connect(where);
     if ((visitor_.features() & codec::feature::conflicts) == 0) {
-        throw_error(errc::refused, "expected a node with fields, but node " +
-                                       std::to_string(visitor_.node().node) + " has none");
+        throw_error(errc::refused, fmt::format("expected a node with fields, but node {} has none", visitor_.node().node));
     }
 }
 
@@ -52,8 +52,7 @@ net::task<conflict_list> conflict_client::list() {
     const codec::frame request = codec::encode(codec::conflict_request{}, visitor_.limits());
     const codec::conflict_reply reply = co_await ask_about_conflicts(&visitor_, request);
     if (reply.outcome != codec::conflict_outcome::done) {
-        throw_error(errc::unavailable, "node " + std::to_string(visitor_.node().node) +
-                                           " cannot list its conflicts: " + reply.reason);
+        throw_error(errc::unavailable, fmt::format("node {} cannot list its conflicts: {}", visitor_.node().node, reply.reason));
     }
     conflict_list found;
     for (const codec::listed_conflict& each : reply.conflicts) {

@@ -1,6 +1,7 @@
 #include <phoenix/replication/agents/policy.hpp>
 
 #include <array>
+#include <fmt/format.h>
 
 namespace phoenix::replication::agents {
 
@@ -24,7 +25,7 @@ std::string to_string(const policy& value) {
     text.append(", factor ").append(std::to_string(value.factor()));
     text.append(", ").append(to_string(value.conflicts()));
     text.append(", ").append(to_string(value.durability()));
-    return text + (value.ttl() ? ", TTL " + std::to_string(value.ttl()->count()) + " ms" : ", no TTL");
+    return text + (value.ttl() ? fmt::format(", TTL {} ms", value.ttl()->count()) : ", no TTL");
 }
 
 } // namespace phoenix::replication::agents

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <string_view>
+#include <fmt/format.h>
 
 namespace phoenix::replication::agents {
 
@@ -20,7 +21,7 @@ constexpr std::size_t kind_bytes_max = 64;
     if (field.type.size() <= shown_max) {
         return "field:" + field.type;
     }
-    return "field:" + field.type.substr(0, shown_max) + "#" + std::to_string(crdt::bytes_hash(field.type));
+    return fmt::format("field:{}#{}", field.type.substr(0, shown_max), crdt::bytes_hash(field.type));
 }
 
 } // namespace
@@ -41,10 +42,7 @@ void schema::check_kind(const std::string& name, std::type_index type) const {
     }
     for (const kind& each : kinds_) {
         if (each.name == name || each.type == type) {
-            throw_error(errc::invalid_options, "adding the kind " + name +
-                                                   ": expected a new name and a new struct, found those of " +
-                                                   each.name +
-                                                   ": add each kind once, and open() it for each agent");
+            throw_error(errc::invalid_options, fmt::format("adding the kind {}: expected a new name and a new struct, found those of {}: add each kind once, and open() it for each agent", name, each.name));
         }
     }
 }
@@ -67,8 +65,7 @@ void schema::insert(std::string name, const field_base& member, detail::field_tr
     made->values.strategy = detail::field_access::strategy(member);
     traits.has_strategy = static_cast<bool>(made->values.strategy.decide);
     if (const char* const advice = detail::find_violation(made->declared, traits)) {
-        throw_error(errc::invalid_options, "the field " + made->name + " has the policy \"" +
-                                               to_string(made->declared) + "\": " + advice);
+        throw_error(errc::invalid_options, fmt::format("the field {} has the policy \"{}\": {}", made->name, to_string(made->declared), advice));
     }
     if (traits.has_strategy) {
         made->declared = made->declared.with_conflicts(conflict_strategy::custom);
@@ -78,8 +75,7 @@ void schema::insert(std::string name, const field_base& member, detail::field_tr
         made->stored = &made->cells->register_in(types_, cell_type_name(*made, traits.is_crdt));
     } catch (const std::system_error&) {
         throw_error(errc::invalid_options,
-                    "the field " + made->name + ": another type has the name " + made->type +
-                        ", too: give one of them a `static constexpr std::string_view type_name`");
+                    fmt::format("the field {}: another type has the name {}, too: give one of them a `static constexpr std::string_view type_name`", made->name, made->type));
     }
     fields_.push_back(std::move(made));
 }

@@ -17,6 +17,7 @@
 #include <optional>
 #include <tuple>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::causal {
 
@@ -88,14 +89,10 @@ void causal_service::expect_fits(std::size_t payload_bytes) const {
     const std::size_t bytes =
         codec::causal_overhead_bytes + codec::causal_operation::bytes(entries, payload_bytes);
     if (bytes > frame_bytes_max_) {
-        throw_error(errc::limit_exceeded, "publishing an operation: expected a message of at most " +
-                                              std::to_string(frame_bytes_max_) + " bytes, found " +
-                                              std::to_string(bytes));
+        throw_error(errc::limit_exceeded, fmt::format("publishing an operation: expected a message of at most {} bytes, found {}", frame_bytes_max_, bytes));
     }
     if (constexpr std::size_t entries_max = codec::limits{}.vector_entries_max; entries > entries_max) {
-        throw_error(errc::limit_exceeded, "publishing an operation: expected at most " +
-                                              std::to_string(entries_max) + " origins, found " +
-                                              std::to_string(entries));
+        throw_error(errc::limit_exceeded, fmt::format("publishing an operation: expected at most {} origins, found {}", entries_max, entries));
     }
 }
 
@@ -283,8 +280,7 @@ std::string causal_service::leaving_obstacle() const {
     bool has_peer = false;
     for (const auto& [id, link] : parts_->shared.links) {
         if (link.report && !parts_->to_hand_over.leq(link.report->delivered)) {
-            return "node " + std::to_string(link.peer.node) +
-                   " has not delivered all causal operations of this node";
+            return fmt::format("node {} has not delivered all causal operations of this node", link.peer.node);
         }
         has_peer = has_peer || link.report;
     }

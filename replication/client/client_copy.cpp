@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -40,9 +41,7 @@ void client_copy::assemble(codec::client_objects& message) {
                                                       ", found another entry or none");
         }
         if (partial_->state.size() + entries[0].state.size() > object_bytes_max_) {
-            throw_error(errc::protocol_violation, "expected at most " + std::to_string(object_bytes_max_) +
-                                                      " bytes of " + quote_key(partial_->key) +
-                                                      ", found more");
+            throw_error(errc::protocol_violation, fmt::format("expected at most {} bytes of {}, found more", object_bytes_max_, quote_key(partial_->key)));
         }
         partial_->state.insert(partial_->state.end(), entries[0].state.begin(), entries[0].state.end());
         entries[0] = std::move(*partial_);

@@ -7,6 +7,7 @@
 #include <string>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -68,8 +69,7 @@ void client_server::link_down(net::monotonic_time /*now*/, link_id link) noexcep
 void client_server::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
     const auto found = links_.find(link);
     if (found == links_.end()) {
-        throw_error(errc::protocol_violation, "expected " + std::string(codec::to_string(frame.kind())) +
-                                                  " only from a client, found another sender");
+        throw_error(errc::protocol_violation, fmt::format("expected {} only from a client, found another sender", codec::to_string(frame.kind())));
     }
     client_link& sender = found->second;
     if (frame.kind() == codec::frame_kind::client_write) {
@@ -93,13 +93,10 @@ void client_server::receive(net::monotonic_time now, link_id link, const codec::
 void client_server::receive_write(net::monotonic_time now, client_link& link,
                                   const codec::client_write& write) {
     if (write.number <= link.last_write) {
-        throw_error(errc::protocol_violation, "expected a write with a number above " +
-                                                  std::to_string(link.last_write) + ", found " +
-                                                  std::to_string(write.number));
+        throw_error(errc::protocol_violation, fmt::format("expected a write with a number above {}, found {}", link.last_write, write.number));
     }
     if (link.results.size() >= codec::client_write::in_flight_max) {
-        throw_error(errc::protocol_violation, "expected at most " + std::to_string(link.results.size()) +
-                                                  " writes without a result: wait for results");
+        throw_error(errc::protocol_violation, fmt::format("expected at most {} writes without a result: wait for results", link.results.size()));
     }
     link.last_write = write.number;
     unsent_result& added = link.results.emplace_back(unsent_result{apply(write)});

@@ -3,6 +3,7 @@
 #include <phoenix/replication/core/identity.hpp>
 
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -101,10 +102,7 @@ void copy_stream::check_limits(const unsent_entry& entry) const {
     constexpr std::size_t overhead = codec::client_objects::fixed_bytes + codec::copy_entry::fixed_bytes + 1;
     const auto expect = [&](const std::string& part, std::uint64_t limit, std::uint64_t size) {
         if (size > limit) {
-            throw_error(errc::limit_exceeded, "sending " + quote_key(entry.key) +
-                                                  " to a client: expected a " + part + " of at most " +
-                                                  std::to_string(limit) + " bytes, found " +
-                                                  std::to_string(size) + ": raise the client's limits");
+            throw_error(errc::limit_exceeded, fmt::format("sending {} to a client: expected a {} of at most {} bytes, found {}: raise the client's limits", quote_key(entry.key), part, limit, size));
         }
     };
     expect("key", std::min<std::size_t>(bounds_.key_bytes_max, bounds_.frame_bytes_max - overhead),
@@ -164,8 +162,7 @@ void copy_stream::acknowledge(std::uint64_t frames) {
     const std::uint64_t sent = acknowledged_ + unacknowledged_.size();
     if (frames < acknowledged_ || frames > sent) {
         throw_error(errc::protocol_violation,
-                    "expected an acknowledgement of " + std::to_string(acknowledged_) + " to " +
-                        std::to_string(sent) + " frames, found " + std::to_string(frames));
+                    fmt::format("expected an acknowledgement of {} to {} frames, found {}", acknowledged_, sent, frames));
     }
     for (; acknowledged_ < frames; ++acknowledged_) {
         unacknowledged_bytes_ -= unacknowledged_.front();

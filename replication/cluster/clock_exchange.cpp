@@ -8,6 +8,7 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -297,9 +298,7 @@ void clock_exchange::warn_of_adoption(microseconds amount) {
     warnings_.push_back(
         {net::log_level::warning,
          "time_adopted",
-         "this node's clock was " + std::to_string(seconds) +
-             (amount.count() < 0 ? " s ahead of" : " s behind") +
-             " the cluster time, which the node has adopted: check the clocks of the machines",
+         fmt::format("this node's clock was {}{} the cluster time, which the node has adopted: check the clocks of the machines", seconds, amount.count() < 0 ? " s ahead of" : " s behind"),
          {{"seconds", seconds}}});
 }
 
@@ -312,9 +311,7 @@ void clock_exchange::warn_if_provisional(net::monotonic_time now, const clock_po
     warnings_.push_back(
         {net::log_level::warning,
          "time_provisional",
-         "the cluster time is provisional, so no expired object is deleted: expected a majority of " +
-             std::to_string(poll.expected) + " clocks to agree, found no such majority among the " +
-             std::to_string(compared) + " within reach: start the missing nodes, or set the clocks",
+         fmt::format("the cluster time is provisional, so no expired object is deleted: expected a majority of {} clocks to agree, found no such majority among the {} within reach: start the missing nodes, or set the clocks", poll.expected, compared),
          {{"compared", compared}, {"members", std::uint64_t{poll.expected}}}});
 }
 

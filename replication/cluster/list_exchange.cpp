@@ -13,6 +13,7 @@
 #include <exception>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -20,15 +21,12 @@ namespace {
 
 [[nodiscard]] std::string describe_exclusion(const codec::raft_member_list& list, std::uint64_t self,
                                              std::uint64_t peer) {
-    return "member list " + std::to_string(list.number) + " of node " + std::to_string(self) +
-           " does not contain node " + std::to_string(has_member(list, self) ? peer : self);
+    return fmt::format("member list {} of node {} does not contain node {}", list.number, self, has_member(list, self) ? peer : self);
 }
 
 [[nodiscard]] std::string describe_refusal(const codec::raft_member_list& list, std::uint64_t self,
                                            std::uint64_t peer) {
-    return describe_exclusion(list, self, peer) + ". Node " + std::to_string(peer) +
-           " does not take part in agreed lists: restart it with a member_service (phoenix-peer "
-           "--agreed-members)";
+    return fmt::format("{}. Node {} does not take part in agreed lists: restart it with a member_service (phoenix-peer --agreed-members)", describe_exclusion(list, self, peer), peer);
 }
 
 } // namespace
@@ -89,9 +87,7 @@ void list_exchange::adopt(codec::raft_member_list list, protocol_output& out) {
     node_->adopt(current_);
     if (current_.number != 0) {
         out.log(net::log_level::info, "member_list_adopted",
-                "member list " + std::to_string(current_.number) + " has " +
-                    std::to_string(count_members(current_)) + " members" +
-                    (has_member(current_, self_) ? "" : ", but not this node"),
+                fmt::format("member list {} has {} members{}", current_.number, count_members(current_), has_member(current_, self_) ? "" : ", but not this node"),
                 {{"list", current_.number}, {"members", count_members(current_)}});
     }
     if (was_member && has_left_with_last_disk()) {
@@ -127,7 +123,7 @@ void list_exchange::update_dialling() {
 
 std::string list_exchange::bootstrap_obstacle() const {
     if (latest_.number != 0) {
-        return "the cluster already has member list " + std::to_string(latest_.number);
+        return fmt::format("the cluster already has member list {}", latest_.number);
     }
     // A node that cannot be reached may have a list, and this node may be a member that has lost its disk.
     if (const std::string missing = node_->missing_peers(); !missing.empty()) {
@@ -139,8 +135,7 @@ std::string list_exchange::bootstrap_obstacle() const {
     }
     for (const std::uint64_t node : all) {
         if (list_at(node) != std::uint64_t{0}) {
-            return "node " + std::to_string(node) +
-                   " is not linked to this node, or does not take part in agreed member lists";
+            return fmt::format("node {} is not linked to this node, or does not take part in agreed member lists", node);
         }
     }
     // All members see the same candidates, so only one of them founds a list, even if all try at once.
@@ -149,8 +144,7 @@ std::string list_exchange::bootstrap_obstacle() const {
         founder = link.theirs && link.theirs->can_vote ? std::min(founder, link.node) : founder;
     }
     if (founder != self_) {
-        return "only node " + std::to_string(founder) +
-               " can found the list, since it has the lowest id among the members that can vote";
+        return fmt::format("only node {} can found the list, since it has the lowest id among the members that can vote", founder);
     }
     return {};
 }
@@ -187,8 +181,7 @@ void list_exchange::link_up(net::monotonic_time /*now*/, link_id link, const lin
     if (!takes_part && !may_link(peer.replica.node)) {
         throw handshake_refused(close_reason::not_member,
                                 has_adopted_ ? describe_refusal(current_, self_, peer.replica.node)
-                                             : "node " + std::to_string(self_) +
-                                                   " has not read its member list from disk yet");
+                                             : fmt::format("node {} has not read its member list from disk yet", self_));
     }
     links_[link] = {.node = peer.replica.node,
                     .takes_part = takes_part,
@@ -219,10 +212,7 @@ void list_exchange::receive(net::monotonic_time /*now*/, link_id link, const cod
 void list_exchange::check_number(link_id link, std::uint64_t cluster_id, std::uint64_t number) const {
     if ((cluster_id == 0) != (number == 0) || number > latest_.number + list_lead_max) {
         throw_error(errc::protocol_violation,
-                    "expected node " + std::to_string(links_.at(link).node) +
-                        " to name no member list, or one with a founding id and a number from 1 to " +
-                        std::to_string(latest_.number + list_lead_max) + ", found " +
-                        std::to_string(cluster_id) + " and " + std::to_string(number));
+                    fmt::format("expected node {} to name no member list, or one with a founding id and a number from 1 to {}, found {} and {}", links_.at(link).node, latest_.number + list_lead_max, cluster_id, number));
     }
 }
 
@@ -281,9 +271,7 @@ void list_exchange::serve(link_id id, link_state& link, protocol_output& out) {
         return;
     }
     if (is_foreign(link)) {
-        const std::string why = "node " + std::to_string(link.node) +
-                                " has a member list that was founded separately. Keep one list, and restart "
-                                "the nodes of the other with empty directories";
+        const std::string why = fmt::format("node {} has a member list that was founded separately. Keep one list, and restart the nodes of the other with empty directories", link.node);
         if (!std::exchange(link.has_logged_bootstrap, true)) {
             out.log(net::log_level::error, "member_list_founded_twice", why, {{"peer", link.node}});
         }
@@ -361,10 +349,7 @@ void list_exchange::receive_request(link_id link, const codec::list_request& mes
     if (const std::uint64_t sender = links_.at(link).node;
         wanted.is_member() && (wanted.is_dismissed || (!message.is_relayed && wanted.node != sender))) {
         throw_error(errc::protocol_violation,
-                    "expected node " + std::to_string(sender) +
-                        " to request a removal or its own membership, found " +
-                        (wanted.is_dismissed ? "a dismissed member, node " : "the membership of node ") +
-                        std::to_string(wanted.node));
+                    fmt::format("expected node {} to request a removal or its own membership, found {}{}", sender, wanted.is_dismissed ? "a dismissed member, node " : "the membership of node ", wanted.node));
     }
     if (current_.number == 0 || message.cluster_id != current_.cluster_id) {
         return;
@@ -532,12 +517,12 @@ std::string list_exchange::handover_obstacle() const {
     text = "too few members have all data of this node";
     for (const std::uint64_t node : other_members(others_->peers(), others_->members())) {
         if (!others_->members().has_all_for(node, self_)) {
-            text += "; node " + std::to_string(node) + " lacks a type or has lower limits";
+            text += fmt::format("; node {} lacks a type or has lower limits", node);
         }
     }
     for (const std::uint64_t node : other_disks()) {
         if (is_in_second_round_ && to_hand_over_ && !is_on_disk_of(node)) {
-            text += "; node " + std::to_string(node) + " has not confirmed that the data is on its disk";
+            text += fmt::format("; node {} has not confirmed that the data is on its disk", node);
         }
     }
     return text;

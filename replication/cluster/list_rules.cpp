@@ -10,6 +10,7 @@
 #include <optional>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -122,11 +123,9 @@ bool is_member_address(const std::string& address) {
 
 void check_row(const codec::list_row& row) {
     const std::string action =
-        "reading the row of node " + std::to_string(row.node) + " in the member list: ";
+        fmt::format("reading the row of node {} in the member list: ", row.node);
     if (std::max(row.revision, row.listing) > number_max) {
-        throw_error(errc::protocol_violation, action + "expected numbers of at most " +
-                                                  std::to_string(number_max) + ", found " +
-                                                  std::to_string(std::max(row.revision, row.listing)));
+        throw_error(errc::protocol_violation, fmt::format("{}expected numbers of at most {}, found {}", action, number_max, std::max(row.revision, row.listing)));
     }
     if (!is_member_address(row.address) || (!row.is_member() && !row.address.empty())) {
         throw_error(errc::protocol_violation,
@@ -139,15 +138,10 @@ void check_list(const codec::raft_member_list& list) {
     if (list.cluster_id == 0 || list.number > number_max || count_members(list) == 0 ||
         count_members(list) > list_members_max) {
         throw_error(errc::protocol_violation,
-                    "reading a member list: expected a founding id, a number of at most " +
-                        std::to_string(number_max) + " and 1 to " + std::to_string(list_members_max) +
-                        " members, found " + std::to_string(list.cluster_id) + ", " +
-                        std::to_string(list.number) + " and " + std::to_string(count_members(list)));
+                    fmt::format("reading a member list: expected a founding id, a number of at most {} and 1 to {} members, found {}, {} and {}", number_max, list_members_max, list.cluster_id, list.number, count_members(list)));
     }
     if (const std::uint32_t expected = codec::checksum_of(list); list.checksum != expected) {
-        throw_error(errc::protocol_violation, "reading member list " + std::to_string(list.number) +
-                                                  ": expected the checksum " + std::to_string(expected) +
-                                                  ", found " + std::to_string(list.checksum));
+        throw_error(errc::protocol_violation, fmt::format("reading member list {}: expected the checksum {}, found {}", list.number, expected, list.checksum));
     }
 }
 

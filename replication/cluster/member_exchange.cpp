@@ -9,6 +9,7 @@
 #include <string>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -76,31 +77,22 @@ void member_exchange::check_rows(std::span<const codec::member> rows) const {
     for (const codec::member& each : rows) {
         limits_of(each).validate();
         if (each.incarnation > number_max || each.listing > number_max) {
-            throw_error(errc::protocol_violation, "adding node " + std::to_string(each.node) +
-                                                      " to the members: expected numbers of at most " +
-                                                      std::to_string(number_max) + ", found incarnation " +
-                                                      std::to_string(each.incarnation) + " and listing " +
-                                                      std::to_string(each.listing));
+            throw_error(errc::protocol_violation, fmt::format("adding node {} to the members: expected numbers of at most {}, found incarnation {} and listing {}", each.node, number_max, each.incarnation, each.listing));
         }
         if (!each.uncovered.empty() && each.uncovered.back().origin.incarnation > number_max) {
             throw_error(errc::protocol_violation,
-                        "adding uncovered batches of node " + std::to_string(each.node) +
-                            ": expected incarnations of at most " + std::to_string(number_max));
+                        fmt::format("adding uncovered batches of node {}: expected incarnations of at most {}", each.node, number_max));
         }
         const auto known = members_.rows().find(each.node);
         nodes += known == members_.rows().end() ? 1 : 0;
         if (known != members_.rows().end() && known->second.incarnation == each.incarnation &&
             std::max(joined_size(known->second.types, each.types),
                      joined_size(known->second.skipped, each.skipped)) > frames_.types_max) {
-            throw_error(errc::limit_exceeded, "adding types of node " + std::to_string(each.node) +
-                                                  ": expected at most " + std::to_string(frames_.types_max) +
-                                                  " (frames.types_max)");
+            throw_error(errc::limit_exceeded, fmt::format("adding types of node {}: expected at most {} (frames.types_max)", each.node, frames_.types_max));
         }
     }
     if (nodes > members_.rows().size() && nodes > nodes_max_ + 1) {
-        throw_error(errc::limit_exceeded, "adding nodes to the members: expected at most " +
-                                              std::to_string(nodes_max_) + " others (nodes_max), found " +
-                                              std::to_string(nodes - 1));
+        throw_error(errc::limit_exceeded, fmt::format("adding nodes to the members: expected at most {} others (nodes_max), found {}", nodes_max_, nodes - 1));
     }
 }
 
@@ -177,9 +169,7 @@ void member_exchange::restore(const codec::member& row) {
     limits_of(row).validate();
     // The clock may be wrong at a start, so the limit for incarnations is the highest of any time.
     if (row.incarnation > incarnation_max_at(number_max) || row.listing > number_max / 2) {
-        throw_error(errc::protocol_violation, "expected numbers that a node can reach, found incarnation " +
-                                                  std::to_string(row.incarnation) + " and listing " +
-                                                  std::to_string(row.listing));
+        throw_error(errc::protocol_violation, fmt::format("expected numbers that a node can reach, found incarnation {} and listing {}", row.incarnation, row.listing));
     }
     merge(row);
 }

@@ -1,4 +1,5 @@
 #include <phoenix/replication/core/error.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -55,7 +56,7 @@ public:
         case errc::invalid_token:
             return "invalid token";
         }
-        return "unknown error " + std::to_string(value);
+        return fmt::format("unknown error {}", value);
     }
 
     [[nodiscard]] bool equivalent(int value, const std::error_condition& condition) const noexcept override {

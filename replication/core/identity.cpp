@@ -1,4 +1,5 @@
 #include <phoenix/replication/core/identity.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -11,7 +12,7 @@ namespace {
 } // namespace
 
 std::string to_string(const crdt::replica_id& replica) {
-    return std::to_string(replica.node) + "/" + std::to_string(replica.incarnation);
+    return fmt::format("{}/{}", replica.node, replica.incarnation);
 }
 
 std::vector<codec::vector_entry> to_wire(const crdt::version_vector& has) {

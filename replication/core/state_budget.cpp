@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <string>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -48,9 +49,7 @@ void state_budget::dequeue(link_id link) noexcept {
 void state_budget::check_progress(net::nanoseconds idle) const {
     if (!queue_.empty() && idle > idle_max) {
         throw_error(errc::limit_exceeded,
-                    "expected progress with a large object within " + std::to_string(idle_max.count()) +
-                        " s, since clients wait for memory, found none: read faster, or raise the member's "
-                        "session.client_bytes_max");
+                    fmt::format("expected progress with a large object within {} s, since clients wait for memory, found none: read faster, or raise the member's session.client_bytes_max", idle_max.count()));
     }
 }
 

@@ -16,6 +16,7 @@
 #include <chrono>
 #include <span>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -64,9 +65,7 @@ void warn_of_unknown_types(net::loop& loop, const type_registry& types, const se
         if (!std::ranges::binary_search(known, type->id()) &&
             !std::ranges::binary_search(known, type->previous_id())) {
             loop.log(net::log_level::warning, client_component, "type_unknown_to_member",
-                     "node " + std::to_string(member.replica.node) + " does not know the type \"" +
-                         type->name() +
-                         "\", so its objects read as empty: compare the names and versions of the types",
+                     fmt::format("node {} does not know the type \"{}\", so its objects read as empty: compare the names and versions of the types", member.replica.node, type->name()),
                      {{"peer", member.replica.node}, {"type", type->name()}});
         }
     }
@@ -380,8 +379,7 @@ std::string client_impl::describe_obstacle() const {
 void client_impl::receive_result(codec::client_result result) {
     const auto found = writes_.find(result.number);
     if (found == writes_.end()) {
-        throw_error(errc::protocol_violation, "expected the result of an unanswered write, found number " +
-                                                  std::to_string(result.number));
+        throw_error(errc::protocol_violation, fmt::format("expected the result of an unanswered write, found number {}", result.number));
     }
     found->second->result = std::move(result);
     found->second->ended.set();

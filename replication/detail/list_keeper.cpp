@@ -12,6 +12,7 @@
 #include <system_error>
 #include <tuple>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -141,9 +142,7 @@ net::task<list_outcome> list_keeper::commit_first(net::nanoseconds timeout) {
         }
     }
     if (first.rows.size() > list_rows_max || count_members(first) > list_members_max) {
-        co_return list_outcome::rejected("expected at most " + std::to_string(list_members_max) +
-                                         " members, and " + std::to_string(list_rows_max) +
-                                         " nodes with the former members");
+        co_return list_outcome::rejected(fmt::format("expected at most {} members, and {} nodes with the former members", list_members_max, list_rows_max));
     }
     first.cluster_id = first.group = status().members.cluster_id;
     first.number = 1;

@@ -18,6 +18,7 @@
 #include <functional>
 #include <span>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -232,8 +233,7 @@ net::task<> node_impl::recover() {
     }
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(loop_.now() - began);
     loop_.log(net::log_level::info, node_component, "restored",
-              "restored " + std::to_string(objects_.size()) + " objects from disk in " +
-                  std::to_string(took.count()) + " ms",
+              fmt::format("restored {} objects from disk in {} ms", objects_.size(), took.count()),
               {{"node", objects_.self().node}, {"objects", objects_.size()}, {"milliseconds", took.count()}});
 }
 
@@ -271,8 +271,7 @@ net::task<> node_impl::caught_up() {
         co_await has_loaded_.wait();
     } while (!has_loaded_.is_set());
     if (!delta_.acks().has_opened()) {
-        throw_error(errc::stopping, "node " + std::to_string(objects_.self().node) +
-                                        " stops before it has caught up with its peers");
+        throw_error(errc::stopping, fmt::format("node {} stops before it has caught up with its peers", objects_.self().node));
     }
 }
 
@@ -392,9 +391,7 @@ void node_impl::advance_life() {
     }
     if (const std::uint64_t left = life_.undelivered()) {
         loop_.log(disk_ ? net::log_level::info : net::log_level::warning, node_component, "undelivered",
-                  "stopping with " + std::to_string(left) + (left == 1 ? " batch" : " batches") +
-                      " of changes that no linked peer has: " +
-                      (disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
+                  fmt::format("stopping with {}{} of changes that no linked peer has: {}", left, left == 1 ? " batch" : " batches", disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
                   {{"node", objects_.self().node}, {"batches", left}});
     }
     if (delta_.has_unsendable_changes() || delta_.has_unpublished_state()) {

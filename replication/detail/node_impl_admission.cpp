@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <string>
+#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -67,8 +68,7 @@ void node_impl::record_loading_progress(const session& from, codec::frame_kind k
 void node_impl::log_stalled_peers() {
     for (const auto& [node, fault] : life_.skipped_peers()) {
         loop_.log(net::log_level::warning, node_component, "loading_stalled",
-                  "loading ends without node " + std::to_string(node) + ", which is linked but " +
-                      std::string(fault) + ": it may have more data, so check its log",
+                  fmt::format("loading ends without node {}, which is linked but {}: it may have more data, so check its log", node, fault),
                   {{"node", objects_.self().node}, {"peer", node}, {"reason", std::string(fault)}});
     }
 }

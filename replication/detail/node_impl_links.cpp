@@ -10,6 +10,7 @@
 #include <new>
 #include <set>
 #include <string>
+#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -58,11 +59,9 @@ void node_impl::log_skipped_types(const session& from) {
         if (!std::ranges::binary_search(announced, type)) {
             const object_type* const known = types_.find(type);
             loop_.log(net::log_level::warning, node_component, "type_skipped",
-                      "skipped data from node " + to_string(from.peer().replica) +
-                          (known != nullptr ? " of type " + quote_key(known->name()) +
+                      fmt::format("skipped data from node {}{}: give this node the types and limits of its peers", to_string(from.peer().replica), known != nullptr ? " of type " + quote_key(known->name()) +
                                                   ", which exceeds this node's limits or version"
-                                            : " of the unknown type " + type_to_string(type)) +
-                          ": give this node the types and limits of its peers",
+                                            : " of the unknown type " + type_to_string(type)),
                       {{"node", objects_.self().node}, {"peer", from.peer().replica.node}, {"type", type}});
         }
     }
@@ -138,13 +137,12 @@ void node_impl::check_fenced() {
 }
 
 void node_impl::trace(const session& from, const codec::received_frame& frame) {
-    const std::string sender = " from node " + std::to_string(from.peer().replica.node);
+    const std::string sender = fmt::format(" from node {}", from.peer().replica.node);
     if (frame.kind() == codec::frame_kind::batch) {
         const codec::batch_head head =
             codec::batch_view::read(frame.payload(), delta_.options().frames).head();
         loop_.log(net::log_level::trace, node_component, "batch_received",
-                  "batch " + to_string(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
-                      std::to_string(head.last) + sender);
+                  fmt::format("batch {}:{}..{}{}", to_string(from_wire(head.origin)), head.first, head.last, sender));
     } else if (frame.kind() != codec::frame_kind::batch_ack && frame.kind() != codec::frame_kind::report) {
         loop_.log(net::log_level::trace, node_component, "frame_received",
                   std::string(codec::to_string(frame.kind())) + sender);
@@ -246,8 +244,7 @@ void node_impl::renew_if_due() {
         return;
     }
     const std::string why = identity_.rival() != 0
-                                ? "peers have named incarnation " + std::to_string(identity_.rival()) +
-                                      " of this node, but no such process shows signs of life"
+                                ? fmt::format("peers have named incarnation {} of this node, but no such process shows signs of life", identity_.rival())
                                 : "peers have reported batches that this process has not made: one of them "
                                   "is faulty, or this machine was reverted to a snapshot";
     begin_incarnation(incarnation_above(identity_.rival()));
@@ -262,7 +259,7 @@ void node_impl::renew_if_due() {
     }
     work_.set();
     loop_.log(net::log_level::warning, node_component, "new_incarnation",
-              why + "; the node continues in incarnation " + std::to_string(objects_.self().incarnation),
+              fmt::format("{}; the node continues in incarnation {}", why, objects_.self().incarnation),
               {{"node", objects_.self().node}, {"incarnation", objects_.self().incarnation}});
 }
 
@@ -277,10 +274,7 @@ std::uint64_t node_impl::incarnation_above(std::uint64_t highest) {
 void node_impl::overtake(std::uint64_t highest) {
     begin_incarnation(incarnation_above(highest));
     loop_.log(net::log_level::warning, node_component, "new_incarnation",
-              "node " + std::to_string(objects_.self().node) + " already ran in incarnation " +
-                  std::to_string(highest) +
-                  ": the clock may have been set back; the node continues in incarnation " +
-                  std::to_string(objects_.self().incarnation),
+              fmt::format("node {} already ran in incarnation {}: the clock may have been set back; the node continues in incarnation {}", objects_.self().node, highest, objects_.self().incarnation),
               {{"node", objects_.self().node}, {"incarnation", objects_.self().incarnation}});
 }
 
@@ -305,10 +299,7 @@ void node_impl::stop_writing(std::uint64_t later) {
     presence_->set_fenced(true);
     objects_.freeze(errc::fenced);
     loop_.log(net::log_level::error, node_component, "overtaken",
-              "another process runs as node " + std::to_string(objects_.self().node) + " in incarnation " +
-                  std::to_string(later) +
-                  ": this process accepts no writes while the other one runs, but its peers still get the "
-                  "earlier ones; give each process an id of its own",
+              fmt::format("another process runs as node {} in incarnation {}: this process accepts no writes while the other one runs, but its peers still get the earlier ones; give each process an id of its own", objects_.self().node, later),
               {{"node", objects_.self().node}, {"incarnation", later}});
 }
 

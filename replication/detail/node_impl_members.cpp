@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -108,7 +109,7 @@ void node_impl::log_blocked_loading(const std::vector<target_status>& targets) {
     const std::string missing = describe_missing(targets);
     const std::string why =
         source_ == nullptr
-            ? "node " + std::to_string(refused_by_) + " has refused it as a non-member"
+            ? fmt::format("node {} has refused it as a non-member", refused_by_)
             : "it has no member list, and these peers may have one: " +
                   (missing.empty() ? "those whose addresses lead back to this node" : missing) +
                   "; start them, or remove them from this node's peers";

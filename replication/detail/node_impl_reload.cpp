@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -38,9 +39,7 @@ void node_impl::begin_handover(std::uint64_t to) {
     work_.set();
     loop_.log(
         net::log_level::warning, node_component, "stale",
-        "node " + std::to_string(to) +
-            " has forgotten removals that this node has missed: this node hands over its changes, and then " +
-            (is_fenced_ ? "must be restarted with an id of its own" : "loads again"),
+        fmt::format("node {} has forgotten removals that this node has missed: this node hands over its changes, and then {}", to, is_fenced_ ? "must be restarted with an id of its own" : "loads again"),
         {{"node", objects_.self().node}, {"peer", to}});
 }
 
@@ -55,8 +54,7 @@ void node_impl::reload() {
     ++reloads_;
     work_.set();
     loop_.log(net::log_level::info, node_component, "reloading",
-              "a peer has all changes of this node: loading again in incarnation " +
-                  std::to_string(objects_.self().incarnation),
+              fmt::format("a peer has all changes of this node: loading again in incarnation {}", objects_.self().incarnation),
               {{"node", objects_.self().node}, {"incarnation", objects_.self().incarnation}});
 }
 

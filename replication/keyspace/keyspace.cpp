@@ -5,6 +5,7 @@
 #include <phoenix/replication/keyspace/rendezvous.hpp>
 
 #include <algorithm>
+#include <fmt/format.h>
 
 namespace phoenix::replication::placement {
 
@@ -25,8 +26,7 @@ namespace {
             return copies;
         }
     }
-    throw_error(errc::invalid_options, expected + "that " + std::to_string(space.factor) +
-                                           " nodes can meet (space_options::factor)");
+    throw_error(errc::invalid_options, fmt::format("{}that {} nodes can meet (space_options::factor)", expected, space.factor));
 }
 
 [[nodiscard]] acknowledgements acknowledged_in(const codec::placement_reply& reply, std::uint32_t copies,

@@ -13,6 +13,7 @@
 #include <map>
 #include <optional>
 #include <tuple>
+#include <fmt/format.h>
 
 namespace phoenix::replication::placement {
 
@@ -157,7 +158,7 @@ void placement_service::receive(net::monotonic_time now, link_id link, const cod
         detail::space_machine* const space = parts_->find(id);
         if (space == nullptr) {
             throw_error(errc::protocol_violation,
-                        "expected a key space that this node has announced, found " + std::to_string(id));
+                        fmt::format("expected a key space that this node has announced, found {}", id));
         }
         return *space;
     };

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -76,10 +77,7 @@ void entry_table::apply(codec::presence_page page, const observer& changed) {
     if (page.latest < next_fetch().target || page.last <= start ||
         (!page.changes.empty() && page.changes.front().version <= start)) {
         throw_error(errc::protocol_violation,
-                    "presence_page: expected changes after version " + std::to_string(start) +
-                        " from a copy of at least version " + std::to_string(next_fetch().target) +
-                        ", found changes up to " + std::to_string(page.last) + " from version " +
-                        std::to_string(page.latest));
+                    fmt::format("presence_page: expected changes after version {} from a copy of at least version {}, found changes up to {} from version {}", start, next_fetch().target, page.last, page.latest));
     }
     target_ = page.latest;
     if (page.is_reset) {

@@ -16,6 +16,7 @@
 #include <phoenix/replication/cluster/member_list.hpp>
 #include <array>
 #include <tuple>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -87,26 +88,20 @@ void presence_service::close() noexcept {
 
 void presence_service::expect_room_for(std::size_t room, std::size_t value, std::size_t replaced_bytes) {
     if (own().has_left) {
-        throw_error(errc::stopping, "presence: node " + std::to_string(self_.node) + " is stopping");
+        throw_error(errc::stopping, fmt::format("presence: node {} is stopping", self_.node));
     }
     if (is_fenced_) {
-        throw_error(errc::fenced, "presence: a later process runs as node " + std::to_string(self_.node));
+        throw_error(errc::fenced, fmt::format("presence: a later process runs as node {}", self_.node));
     }
     if (frames_.frame_bytes_max < codec::presence_frame_bytes_min) {
-        throw_error(errc::invalid_options, "presence: expected limits::frame_bytes_max to be at least " +
-                                               std::to_string(codec::presence_frame_bytes_min) + ", found " +
-                                               std::to_string(frames_.frame_bytes_max));
+        throw_error(errc::invalid_options, fmt::format("presence: expected limits::frame_bytes_max to be at least {}, found {}", codec::presence_frame_bytes_min, frames_.frame_bytes_max));
     }
     if (room + value > codec::presence_entry_bytes_max) {
-        throw_error(errc::limit_exceeded, "presence: expected a room and a value of at most " +
-                                              std::to_string(codec::presence_entry_bytes_max) +
-                                              " bytes together, found " + std::to_string(room + value));
+        throw_error(errc::limit_exceeded, fmt::format("presence: expected a room and a value of at most {} bytes together, found {}", codec::presence_entry_bytes_max, room + value));
     }
     const std::size_t needed = own().entries.bytes() - replaced_bytes + entry_table::bytes_of(room, value);
     if (needed > options_.own_bytes_max) {
-        throw_error(errc::limit_exceeded, "presence: expected this node's entries to take at most " +
-                                              std::to_string(options_.own_bytes_max) + " bytes, found " +
-                                              std::to_string(needed) + " (presence_options::own_bytes_max)");
+        throw_error(errc::limit_exceeded, fmt::format("presence: expected this node's entries to take at most {} bytes, found {} (presence_options::own_bytes_max)", options_.own_bytes_max, needed));
     }
 }
 
@@ -411,8 +406,7 @@ void presence_service::receive(net::monotonic_time now, link_id link, const code
     } else if (from.requests.size() < presence_requests_max) {
         from.requests.push_back(codec::decode<codec::presence_fetch>(frame.payload(), frames_));
     } else {
-        throw_error(errc::limit_exceeded, "expected at most " + std::to_string(presence_requests_max) +
-                                              " unanswered presence_fetch messages, found more");
+        throw_error(errc::limit_exceeded, fmt::format("expected at most {} unanswered presence_fetch messages, found more", presence_requests_max));
     }
 }
 
@@ -535,8 +529,7 @@ void presence_service::fetch(net::monotonic_time now, const crdt::replica_id& id
             // The present copy would never learn of removals.
             drop_entries(id, owner);
             out.log(net::log_level::warning, "presence_refused",
-                    "the presence entries of node " + to_string(id) + " are not shown: their " +
-                        std::to_string(bytes) + " bytes do not fit into presence_options::others_bytes_max",
+                    fmt::format("the presence entries of node {} are not shown: their {} bytes do not fit into presence_options::others_bytes_max", to_string(id), bytes),
                     {{"peer", id.node}, {"bytes", bytes}});
         }
         return;

@@ -11,6 +11,7 @@
 #include <array>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -35,7 +36,7 @@ std::optional<std::vector<std::byte>> decompress_block(std::span<const std::byte
         return codec::decompress_state(compressed, bytes_max);
     } catch (const std::system_error& e) {
         if (e.code() == codec::errc::unsupported_compression) {
-            throw_error(errc::unsupported_format, "reading " + path + ": " + e.what());
+            throw_error(errc::unsupported_format, fmt::format("reading {}: {}", path, e.what()));
         }
         return std::nullopt;
     }

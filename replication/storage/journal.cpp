@@ -11,6 +11,7 @@
 #include <array>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -72,7 +73,7 @@ std::uint64_t journal::append(record_kind kind, std::unique_ptr<large_payload> p
 void journal::limit_backlog(std::size_t bytes) {
     if (queued_bytes_ > 0 && queued_bytes_ + bytes > options_.backlog_bytes_max + repeated_bytes_) {
         overflows_ += is_full() ? 0 : 1;
-        interrupt("more than " + std::to_string(options_.backlog_bytes_max) + " bytes wait to be written");
+        interrupt(fmt::format("more than {} bytes wait to be written", options_.backlog_bytes_max));
     }
 }
 
@@ -151,8 +152,7 @@ net::task<> journal::until_durable(std::uint64_t number) {
     while (durable_ < number) {
         co_await has_progressed_.wait();
         if (interruptions_ != interruptions) {
-            throw_error(errc::not_durable, "waiting for record " + std::to_string(number) +
-                                               " of the journal in " + folder_ + ", which was interrupted");
+            throw_error(errc::not_durable, fmt::format("waiting for record {} of the journal in {}, which was interrupted", number, folder_));
         }
     }
 }
@@ -308,7 +308,7 @@ void journal::note_durable() {
 
 void journal::interrupt(const std::string& why) {
     loop_.log(net::log_level::error, journal_component, "journal_interrupted",
-              "the journal in " + folder_ + " was interrupted, and continues after the next snapshot: " + why,
+              fmt::format("the journal in {} was interrupted, and continues after the next snapshot: {}", folder_, why),
               {{"directory", folder_}, {"reason", why}});
     queue_.clear();
     queued_bytes_ = 0;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <cstring>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -70,9 +71,7 @@ std::optional<segment_begin> read_segment_begin(std::span<const std::byte> segme
     std::memcpy(&payload, found->payload.data(), sizeof(payload));
     if (payload.format != format) {
         throw_error(errc::unsupported_format,
-                    "reading a journal: expected format " + std::to_string(format) + ", found " +
-                        std::to_string(payload.format) +
-                        ". Use the release of Phoenix that wrote this directory, or start with an empty one");
+                    fmt::format("reading a journal: expected format {}, found {}. Use the release of Phoenix that wrote this directory, or start with an empty one", format, payload.format));
     }
     segment_begin begin;
     begin.first = found->number;

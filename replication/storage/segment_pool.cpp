@@ -11,6 +11,7 @@
 #include <span>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -239,7 +240,7 @@ net::task<> segment_pool::delete_unwanted() {
 }
 
 net::task<journal_file> segment_pool::allocate(std::uint64_t bytes) {
-    journal_file made{folder_ + "/segment-" + std::to_string(++files_made_), bytes};
+    journal_file made{fmt::format("{}/segment-{}", folder_, ++files_made_), bytes};
     net::file_options options;
     options.access = net::file_access::read_write;
     options.creation = net::file_creation::must_be_new;

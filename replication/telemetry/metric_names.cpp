@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <fmt/format.h>
 
 namespace phoenix::replication::telemetry {
 
@@ -36,7 +37,7 @@ constexpr auto is_printable_ascii = [](char each) {
 
 [[noreturn]] void refuse_metric(std::string_view expected, std::string_view name) {
     throw_error(errc::invalid_options,
-                "a metric: expected " + std::string(expected) + ", found \"" + printable_label(name) + "\"");
+                fmt::format("a metric: expected {}, found \"{}\"", expected, printable_label(name)));
 }
 
 } // namespace

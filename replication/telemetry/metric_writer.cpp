@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <limits>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::telemetry {
 
@@ -22,7 +23,7 @@ void histogram_scale::validate() const {
     }
     if (!is_positive(divisor)) {
         throw_error(errc::invalid_options,
-                    "histogram_scale: expected a positive divisor, found " + std::to_string(divisor));
+                    fmt::format("histogram_scale: expected a positive divisor, found {}", divisor));
     }
 }
 
@@ -57,9 +58,7 @@ metric_family& metric_writer::family(metric_type type, std::string_view name, st
         // finish() moves the key into the family.
         index = families_.emplace_hint(index, name, metric_family{{}, std::string(help), type, {}});
     } else if (index->second.type != type) {
-        throw_error(errc::invalid_options, "a metric: expected " + index->first + " to be a " +
-                                               std::string(to_string(index->second.type)) + ", found a " +
-                                               std::string(to_string(type)));
+        throw_error(errc::invalid_options, fmt::format("a metric: expected {} to be a {}, found a {}", index->first, to_string(index->second.type), to_string(type)));
     }
     return index->second;
 }

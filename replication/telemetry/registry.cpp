@@ -5,6 +5,7 @@
 #include <phoenix/replication/telemetry/metric_names.hpp>
 
 #include <exception>
+#include <fmt/format.h>
 
 namespace phoenix::replication::telemetry {
 
@@ -15,9 +16,7 @@ Instrument& registry::add(std::string name, owned_family&& described, label_set 
     normalize(labels);
     auto& [known_name, family] = *owned_.try_emplace(std::move(name), std::move(described)).first;
     if (family.type != type) {
-        throw_error(errc::invalid_options, "a metric: expected " + known_name + " to be a " +
-                                               std::string(to_string(family.type)) + ", found a " +
-                                               std::string(to_string(type)));
+        throw_error(errc::invalid_options, fmt::format("a metric: expected {} to be a {}, found a {}", known_name, to_string(family.type), to_string(type)));
     }
     return std::get<Instrument>(
         family.series.try_emplace(std::move(labels), std::in_place_type<Instrument>).first->second);

@@ -10,6 +10,7 @@
 #include <limits>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -143,9 +144,7 @@ void write_tracer::advance(net::monotonic_time now, protocol_output& out) {
     expire(now);
     if (const std::uint64_t refused = std::exchange(refused_, 0)) {
         out.log(net::log_level::warning, "trace_limit",
-                std::to_string(refused) +
-                    " writes of other nodes are not traced here: raise trace_options::writes_max, or "
-                    "sample fewer writes",
+                fmt::format("{} writes of other nodes are not traced here: raise trace_options::writes_max, or sample fewer writes", refused),
                 {{"writes", refused}});
     }
     set_active(held() > 0);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <string_view>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -17,7 +18,7 @@ using codec::admission_terms;
         return type_id_of(each.name, each.fingerprint);
     });
     return "expected the type " +
-           (found != judge.types.end() ? '"' + found->name + '"' : "with the id " + std::to_string(id)) +
+           (found != judge.types.end() ? '"' + found->name + '"' : fmt::format("with the id {}", id)) +
            " in the version that all members have, found no such type";
 }
 
@@ -42,8 +43,7 @@ using codec::admission_terms;
           compared_limit{"entries_max", shared.entries_max, offered.entries_max},
           compared_limit{"key_bytes_max", shared.key_bytes_max, offered.key_bytes_max}}) {
         if (each.found != 0 && each.found < each.expected) {
-            return "expected " + std::string(each.name) + " of at least " + std::to_string(each.expected) +
-                   ", found " + std::to_string(each.found);
+            return fmt::format("expected {} of at least {}, found {}", each.name, each.expected, each.found);
         }
     }
     return {};
@@ -101,14 +101,14 @@ std::string find_objection(const admission_party& judge, const admission_party& 
     if (restriction.empty()) {
         return {};
     }
-    const std::string name = "node " + std::to_string(judge.node);
+    const std::string name = fmt::format("node {}", judge.node);
     const std::string option = "set admits_restrictive_nodes (--admit-restrictive-nodes) on ";
     const std::string advice = is_other_program(judge.welcome, applicant.welcome)
                                    ? "the nodes have no type in common, so check the address and the cluster "
                                      "name. To link them anyway, which stops all writes, " +
                                          option + "both"
                                    : "use the same types and limits, or " + option + name;
-    return name + " refuses node " + std::to_string(applicant.node) + ": " + restriction + ": " + advice;
+    return fmt::format("{} refuses node {}: {}: {}", name, applicant.node, restriction, advice);
 }
 
 } // namespace phoenix::replication

@@ -11,6 +11,7 @@
 #include <chrono>
 #include <system_error>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -117,7 +118,7 @@ void certificate_watch::renew_one_link() {
         if (secured != nullptr && secured->is_outdated() && !each->peer().is_admin_client()) {
             renewed_peer_ = each->peer().replica.node;
             host_.close(*each, close_reason::replaced,
-                        "node " + std::to_string(state_.who.self.node) + " has a new certificate");
+                        fmt::format("node {} has a new certificate", state_.who.self.node));
             return;
         }
     }
@@ -142,8 +143,7 @@ void certificate_watch::check_own_certificate() {
     const net::nanoseconds ahead = state_.who.security.expiry_warning;
     if (const std::string later = state_.credentials->defect_at(here.wall_now() + ahead); !later.empty()) {
         here.log(net::log_level::warning, session_component, "certificate_expiring",
-                 "unless the credentials are renewed, peers will refuse this node within " +
-                     std::to_string(ahead / 1h) + " h. The error will then be: " + later,
+                 fmt::format("unless the credentials are renewed, peers will refuse this node within {} h. The error will then be: {}", ahead / 1h, later),
                  {{"node", state_.who.self.node}, {"reason", later}});
     }
 }

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -75,7 +76,7 @@ net::task<dial_result> dialer::connect_in_hurry() {
         }
     }
     dial_result result;
-    result.failure = "no session within " + std::to_string(deadline / std::chrono::milliseconds(1)) + " ms";
+    result.failure = fmt::format("no session within {} ms", deadline / std::chrono::milliseconds(1));
     co_return result;
 }
 
@@ -97,7 +98,7 @@ void dialer::apply(const dial_result& result) {
 
 void dialer::log(const dial_result& result) {
     const std::string address = address_.to_string();
-    const std::string where = name_ == address ? address : name_ + " (" + address + ")";
+    const std::string where = name_ == address ? address : fmt::format("{} ({})", name_, address);
     if (result.is_self) {
         loop_.log(last_.is_self ? net::log_level::debug : net::log_level::info, session_component,
                   "dialled_self",
@@ -116,7 +117,7 @@ void dialer::log(const dial_result& result) {
                          (compares_text && result.failure != last_.failure);
     const net::log_level level = result.refusal ? net::log_level::warning : net::log_level::info;
     loop_.log(is_news ? level : net::log_level::debug, session_component, "dial_failed",
-              "no link to " + where + ", retrying: " + result.failure,
+              fmt::format("no link to {}, retrying: {}", where, result.failure),
               {{"node", sessions_.self()},
                {"address", address},
                {"reason", result.failure},

@@ -14,6 +14,7 @@
 #include <map>
 #include <set>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -164,7 +165,7 @@ net::task<> discovery::resolve_targets(net::scope& children, entry& service) {
     std::set<std::string> listed;
     for (const net::service_record& each : records) {
         if (listed.size() < addresses_max) {
-            listed.insert(each.target + ":" + std::to_string(each.port));
+            listed.insert(fmt::format("{}:{}", each.target, each.port));
         }
     }
     for (entry& each : service.targets) {
@@ -196,7 +197,7 @@ net::task<> discovery::follow_target(entry& service, std::list<entry>::iterator 
 void discovery::set_failure(entry& which, std::string why) {
     const bool is_news = why != which.failure;
     loop_.log(is_news ? net::log_level::info : net::log_level::debug, session_component, "resolve_failed",
-              "no address for " + which.name + ", retrying: " + why,
+              fmt::format("no address for {}, retrying: {}", which.name, why),
               {{"address", which.name}, {"reason", why}});
     if (is_news) {
         which.failure = std::move(why);
@@ -206,8 +207,7 @@ void discovery::set_failure(entry& which, std::string why) {
 
 void discovery::warn_of_too_many(const entry& which) {
     loop_.log(net::log_level::warning, session_component, "too_many_addresses",
-              which.name + " has too many addresses: only " + std::to_string(addresses_max) +
-                  " of them are dialled",
+              fmt::format("{} has too many addresses: only {} of them are dialled", which.name, addresses_max),
               {{"address", which.name}});
 }
 

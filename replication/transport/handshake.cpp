@@ -10,6 +10,7 @@
 #include <string_view>
 #include <utility>
 #include <phoenix/replication/transport/link_credentials.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -18,7 +19,7 @@ namespace {
 constexpr std::size_t secret_bytes_min = 16;
 
 [[nodiscard]] std::string describe_versions(std::uint16_t lowest, std::uint16_t highest) {
-    return std::to_string(lowest) + (lowest != highest ? " to " + std::to_string(highest) : "");
+    return std::to_string(lowest) + (lowest != highest ? fmt::format(" to {}", highest) : "");
 }
 
 } // namespace
@@ -99,8 +100,7 @@ std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
     }
     static constexpr std::string_view names[] = {"hello", "proof", "welcome", "nothing"};
     throw handshake_refused(close_reason::protocol_violation,
-                            "expected " + std::string(names[static_cast<std::size_t>(expected_)]) +
-                                ", found " + std::string(codec::to_string(frame.kind())));
+                            fmt::format("expected {}, found {}", names[static_cast<std::size_t>(expected_)], codec::to_string(frame.kind())));
 }
 
 std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
@@ -110,20 +110,14 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     if (theirs.wire_min > codec::wire_version_max || theirs.wire_max < codec::wire_version_min) {
         const bool is_older = theirs.wire_max < codec::wire_version_min;
         throw handshake_refused(close_reason::wire_version,
-                                "expected version " +
-                                    describe_versions(codec::wire_version_min, codec::wire_version_max) +
-                                    ", found " + describe_versions(theirs.wire_min, theirs.wire_max) +
-                                    ": upgrade " + describe(is_older ? theirs.self.node : options_.self.node));
+                                fmt::format("expected version {}, found {}: upgrade {}", describe_versions(codec::wire_version_min, codec::wire_version_max), describe_versions(theirs.wire_min, theirs.wire_max), describe(is_older ? theirs.self.node : options_.self.node)));
     }
     if (theirs.cluster != options_.cluster) {
-        throw handshake_refused(close_reason::other_cluster, "expected the cluster \"" + options_.cluster +
-                                                                 "\", found \"" + theirs.cluster + "\"");
+        throw handshake_refused(close_reason::other_cluster, fmt::format("expected the cluster \"{}\", found \"{}\"", options_.cluster, theirs.cluster));
     }
     if (theirs.self.node == 0 || theirs.self.incarnation == 0) {
         throw handshake_refused(close_reason::protocol_violation,
-                                "expected a node id and an incarnation of at least 1, found " +
-                                    std::to_string(theirs.self.node) + " and " +
-                                    std::to_string(theirs.self.incarnation));
+                                fmt::format("expected a node id and an incarnation of at least 1, found {} and {}", theirs.self.node, theirs.self.incarnation));
     }
     // Refuses reflection attacks, in which a peer sends this side's own messages back.
     if (theirs.nonce == at_.nonce) {
@@ -131,8 +125,7 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     }
     if (theirs.self.node == options_.self.node) {
         throw handshake_refused(close_reason::own_node,
-                                "node " + std::to_string(options_.self.node) +
-                                    " found a peer with its own id: give each node an id of its own",
+                                fmt::format("node {} found a peer with its own id: give each node an id of its own", options_.self.node),
                                 theirs.self.incarnation);
     }
     if (side_ == side::dialer && peer_.is_admin_client()) {
@@ -154,15 +147,14 @@ std::string handshake::describe(std::uint64_t node) {
     if (node == codec::client_node) {
         return "the client";
     }
-    return node == codec::admin_node ? "the visitor" : "node " + std::to_string(node);
+    return node == codec::admin_node ? "the visitor" : fmt::format("node {}", node);
 }
 
 std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     const auto theirs = codec::decode<codec::proof>(frame.payload(), options_.frames);
     if (!accept_mac(theirs.mac)) {
         throw handshake_refused(close_reason::wrong_proof,
-                                describe(options_.self.node) + " does not accept the secret that " +
-                                    describe(peer_.replica.node) + " used: give all nodes the same secret");
+                                fmt::format("{} does not accept the secret that {} used: give all nodes the same secret", describe(options_.self.node), describe(peer_.replica.node)));
     }
     expected_ = expected::welcome;
     const std::uint64_t highest = peer_.is_admin_client() ? 0 : highest_incarnation_of_(peer_.replica.node);
@@ -170,9 +162,7 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     // Once it has loaded, it is accepted, because it may have batches that the other nodes lack.
     if (peer_.replica.incarnation < highest && their_time_us_ == 0) {
         throw handshake_refused(close_reason::fenced,
-                                "expected an incarnation of node " + std::to_string(peer_.replica.node) +
-                                    " of at least " + std::to_string(highest) + ", found " +
-                                    std::to_string(peer_.replica.incarnation),
+                                fmt::format("expected an incarnation of node {} of at least {}, found {}", peer_.replica.node, highest, peer_.replica.incarnation),
                                 highest);
     }
     if (admit_) {
@@ -280,9 +270,7 @@ void handshake::check_certificate(const codec::hello& theirs) const {
     const std::vector<std::string>& found = at_.channel->peer_names;
     if (std::ranges::find(found, claimed) == found.end()) {
         throw handshake_refused(close_reason::wrong_certificate,
-                                "expected the URI " + claimed +
-                                    " among the certificate's alternative names, found " +
-                                    describe_uris(found));
+                                fmt::format("expected the URI {} among the certificate's alternative names, found {}", claimed, describe_uris(found)));
     }
 }
 
@@ -293,17 +281,14 @@ void handshake::agree_on_protection(const codec::hello& theirs) {
         uses_secret_ = !options_.secret.empty() && (theirs.features & codec::hello_feature::no_secret) == 0;
         if (!uses_secret_ && !options_.secret.empty() && !options_.security.is_secret_optional) {
             throw handshake_refused(close_reason::unprotected,
-                                    self + " requires the secret in addition to a certificate, and " + peer +
-                                        " has none: give it the secret, or make the secret optional");
+                                    fmt::format("{} requires the secret in addition to a certificate, and {} has none: give it the secret, or make the secret optional", self, peer));
         }
         return;
     }
     authenticates_frames_ =
         (hello_features() & theirs.features & codec::hello_feature::frame_authentication) != 0;
     if (!authenticates_frames_ && options_.security.frames == frame_authentication::required) {
-        throw handshake_refused(close_reason::unprotected, self + " requires authenticated frames, and " +
-                                                               peer +
-                                                               " does not offer them: turn them on there");
+        throw handshake_refused(close_reason::unprotected, fmt::format("{} requires authenticated frames, and {} does not offer them: turn them on there", self, peer));
     }
 }
 

@@ -12,6 +12,7 @@
 #include <system_error>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -105,8 +106,7 @@ net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side
         // since it may apply only to the old incarnation.
         met.welcomed.reset();
         met.failure = std::make_exception_ptr(
-            handshake_refused(close_reason::replaced, "node " + std::to_string(who_.self.node) +
-                                                          " began another incarnation during the handshake"));
+            handshake_refused(close_reason::replaced, fmt::format("node {} began another incarnation during the handshake", who_.self.node)));
     }
     if (met.failure && with.state) {
         for (const codec::frame& each : parting_after(*with.state, met.failure)) {
@@ -231,8 +231,7 @@ void handshaker::stranger::evict() noexcept {
 void handshaker::evict_oldest_unauthenticated() {
     ++counters_.evicted;
     loop_.log(net::log_level::warning, session_component, "handshake_evicted",
-              "more than " + std::to_string(options_.unauthenticated_max) +
-                  " accepted connections have not finished their handshake: the oldest is closed");
+              fmt::format("more than {} accepted connections have not finished their handshake: the oldest is closed", options_.unauthenticated_max));
     stranger& oldest = *unauthenticated_.front();
     unauthenticated_.pop_front();
     oldest.evict();

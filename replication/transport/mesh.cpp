@@ -4,6 +4,7 @@
 #include <phoenix/net/with_scope.hpp>
 
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -32,7 +33,7 @@ void mesh::set_self(const crdt::replica_id& self) {
                    self.node, state_.who.self.node);
     state_.who.self = self;
     host_.close_all(close_reason::replaced,
-                    "node " + std::to_string(self.node) + " began another incarnation");
+                    fmt::format("node {} began another incarnation", self.node));
 }
 
 } // namespace phoenix::replication

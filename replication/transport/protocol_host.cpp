@@ -8,6 +8,7 @@
 #include <exception>
 #include <utility>
 #include <variant>
+#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -47,8 +48,7 @@ void protocol_host::add(protocol& added) {
         const bool is_known = number >= first_own_kind || !codec::to_string(kind).empty();
         if (number < first_kind || !is_known || by_kind_[number] != nullptr) {
             throw_error(errc::invalid_options,
-                        "adding a protocol: expected unused frame kinds of 192 or above, found " +
-                            std::to_string(number));
+                        fmt::format("adding a protocol: expected unused frame kinds of 192 or above, found {}", number));
         }
     }
     protocols_.push_back({&added});
@@ -113,13 +113,11 @@ void protocol_host::receive(net::monotonic_time now, const session& from, const 
     protocol* const owner = by_kind_[static_cast<std::uint8_t>(frame.kind())];
     if (owner != nullptr && from.peer().is_admin_client() && !owner->serves_admin_clients()) {
         throw_error(errc::protocol_violation,
-                    "expected only questions from a visitor, found a frame of kind " +
-                        std::to_string(static_cast<int>(frame.kind())));
+                    fmt::format("expected only questions from a visitor, found a frame of kind {}", static_cast<int>(frame.kind())));
     }
     if (is_held_back && owner != nullptr && !owner->serves_non_members()) {
         throw_error(errc::protocol_violation,
-                    "expected no data before both nodes have admitted each other, found a frame of kind " +
-                        std::to_string(static_cast<int>(frame.kind())));
+                    fmt::format("expected no data before both nodes have admitted each other, found a frame of kind {}", static_cast<int>(frame.kind())));
     }
     if (owner != nullptr) {
         received_by_kind_[static_cast<std::uint8_t>(frame.kind())].add(
@@ -127,8 +125,7 @@ void protocol_host::receive(net::monotonic_time now, const session& from, const 
         owner->receive(now, link_of(from), frame);
     } else if (!codec::is_optional(frame.kind())) {
         throw_error(errc::protocol_violation,
-                    "expected a frame of a protocol that this node has, found kind " +
-                        std::to_string(static_cast<int>(frame.kind())));
+                    fmt::format("expected a frame of a protocol that this node has, found kind {}", static_cast<int>(frame.kind())));
     }
 }
 
@@ -168,10 +165,7 @@ void protocol_host::flush(const closer& close, traffic& sent) {
         if (bytes_max != 0 && bytes > bytes_max) {
             // The peer would close the session on receiving this frame, and that would affect all protocols.
             loop_.log(net::log_level::error, node_component, "frame_too_large",
-                      "a frame of kind " + std::to_string(static_cast<int>(each.frame.kind())) +
-                          " is not sent: node " + std::to_string(to->peer().replica.node) +
-                          " accepts at most " + std::to_string(bytes_max) + " bytes, found " +
-                          std::to_string(bytes),
+                      fmt::format("a frame of kind {} is not sent: node {} accepts at most {} bytes, found {}", static_cast<int>(each.frame.kind()), to->peer().replica.node, bytes_max, bytes),
                       {{"node", node_}, {"peer", to->peer().replica.node}, {"bytes", std::uint64_t{bytes}}});
             continue;
         }

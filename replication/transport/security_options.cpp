@@ -2,6 +2,7 @@
 
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/replication/core/options_check.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -51,7 +52,7 @@ std::string certified_name(std::string_view cluster, std::uint64_t node) {
     if (node == codec::client_node) {
         return name + "/client";
     }
-    return name + (node == codec::admin_node ? "/visitor" : "/node/" + std::to_string(node));
+    return name + (node == codec::admin_node ? "/visitor" : fmt::format("/node/{}", node));
 }
 
 } // namespace phoenix::replication

@@ -14,6 +14,7 @@
 #include <exception>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -80,13 +81,11 @@ void session::send(codec::frame frame) {
     (frame.on() == codec::lane::control ? control_ : bulk_).push(std::move(frame));
     has_output_.set();
     if (control_.bytes > options_.control_bytes_max) {
-        end(session_closed(close_reason::too_slow, "more than " + std::to_string(options_.control_bytes_max) +
-                                                       " bytes of control frames were left unread"));
+        end(session_closed(close_reason::too_slow, fmt::format("more than {} bytes of control frames were left unread", options_.control_bytes_max)));
     }
     if (bulk_.bytes > bulk_window_ && bulk_.bytes - bulk_window_ > options_.bulk_bytes_max) {
         end(session_closed(close_reason::too_slow,
-                           "more than " + std::to_string(bulk_window_ + options_.bulk_bytes_max) +
-                               " bytes of bulk frames were left unread"));
+                           fmt::format("more than {} bytes of bulk frames were left unread", bulk_window_ + options_.bulk_bytes_max)));
     }
     PHOENIX_ASSERT(ending_ || control_.bytes <= options_.control_bytes_max,
                    "the backlog of control frames stays within its limit", control_.bytes,
@@ -341,8 +340,7 @@ net::task<> session::watch(session_receiver& receiver) {
         if (now - heard_ >= options_.silence_max || (is_hurried && now - heard_ >= recovery * 2 / 5)) {
             // end() is not used, since a silent peer would not read the reason.
             throw session_closed(close_reason::too_slow,
-                                 "nothing came from the peer for " +
-                                     std::to_string((now - heard_) / std::chrono::milliseconds(1)) + " ms");
+                                 fmt::format("nothing came from the peer for {} ms", (now - heard_) / std::chrono::milliseconds(1)));
         }
         // An idle link gets further pings, so that a healthy peer is never silent for long.
         if (!is_hurried || now - pinged_ >= options_.ping_interval ||

@@ -7,6 +7,7 @@
 #include <optional>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -64,7 +65,7 @@ net::task<> session_acceptor::accept(std::unique_ptr<transport> connection) {
 void session_acceptor::log_failure(const greeting& met, const transport& connection,
                                    const std::string& address) {
     const std::string why = net::message_of(met.failure);
-    const std::string text = "no session with " + address + ": " + why;
+    const std::string text = fmt::format("no session with {}: {}", address, why);
     const auto error = failure_as<std::system_error>(met.failure);
     const bool is_timeout = error && error->code() == net::errc::timed_out;
     if (connection.received_bytes() == 0 && !is_timeout) {
@@ -82,7 +83,7 @@ void session_acceptor::log_failure(const greeting& met, const transport& connect
 
 void session_acceptor::record_refusal(const greeting& met, const std::string& address) {
     const handshake_refused& refusal = met.refusal.value();
-    const std::string text = "no session with " + address + ": " + refusal.what();
+    const std::string text = fmt::format("no session with {}: {}", address, refusal.what());
     if (met.is_self || met.is_duplicate()) {
         state_.loop.log(net::log_level::debug, session_component, "link_duplicate", text,
                         {{"node", state_.who.self.node}, {"address", address}, {"reason", refusal.what()}});

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <exception>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -91,8 +92,7 @@ std::optional<handshake_refused> session_host::admit(session& added) {
     ++state_.counters.sessions;
     state_.loop.log(added.peer().is_admin_client() ? net::log_level::debug : net::log_level::info,
                     session_component, "link_up",
-                    "session with node " + to_string(peer) + " at " + added.address() +
-                        (added.side() == handshake::side::dialer ? ", dialled" : ", accepted"),
+                    fmt::format("session with node {} at {}{}", to_string(peer), added.address(), added.side() == handshake::side::dialer ? ", dialled" : ", accepted"),
                     {{"node", state_.who.self.node},
                      {"peer", peer.node},
                      {"incarnation", peer.incarnation},
@@ -130,10 +130,10 @@ net::task<> session_host::run(owned_session talk, bool is_admitted) {
 }
 
 void session_host::log_end(const session& gone, const std::exception_ptr& end, bool was_admitted) const {
-    const std::string who = "session with node " + to_string(gone.peer().replica) + " at " + gone.address();
+    const std::string who = fmt::format("session with node {} at {}", to_string(gone.peer().replica), gone.address());
     const std::string why = net::message_of(end);
     if (!was_admitted) {
-        state_.loop.log(net::log_level::debug, session_component, "link_duplicate", "no " + who + ": " + why,
+        state_.loop.log(net::log_level::debug, session_component, "link_duplicate", fmt::format("no {}: {}", who, why),
                         {{"node", state_.who.self.node}, {"address", gone.address()}, {"reason", why}});
         return;
     }
@@ -174,8 +174,7 @@ void session_host::close_all(close_reason reason, const std::string& text) {
 void session_host::cut(std::uint64_t node) {
     while (session* const current = state_.sessions.find(node)) {
         close(*current, close_reason::cut,
-              "node " + std::to_string(state_.who.self.node) + " was told to have no link to node " +
-                  std::to_string(node));
+              fmt::format("node {} was told to have no link to node {}", state_.who.self.node, node));
     }
     state_.sessions.set_cut(node, true);
 }

@@ -14,6 +14,7 @@
 #include <string>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -22,7 +23,7 @@ namespace {
 [[nodiscard]] std::string connect_failure(const std::exception_ptr& failure, net::nanoseconds deadline) {
     const auto error = failure_as<std::system_error>(failure);
     if (error && error->code() == net::errc::timed_out) {
-        return "no connection within " + std::to_string(deadline / std::chrono::milliseconds(1)) + " ms";
+        return fmt::format("no connection within {} ms", deadline / std::chrono::milliseconds(1));
     }
     return net::message_of(failure);
 }
@@ -48,9 +49,7 @@ public:
         PHOENIX_ASSERT(!process_, "a connection claims one process", process.node, process.incarnation);
         if (!owner_.claimed_.insert(process).second) {
             throw handshake_refused(close_reason::replaced,
-                                    "node " + std::to_string(owner_.state_.who.self.node) +
-                                        " is opening a session with node " + std::to_string(process.node) +
-                                        " on another connection");
+                                    fmt::format("node {} is opening a session with node {} on another connection", owner_.state_.who.self.node, process.node));
         }
         process_ = process;
     }

@@ -6,6 +6,7 @@
 #include <iterator>
 #include <limits>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -53,30 +54,23 @@ std::vector<session*> session_table::all() const {
 
 void session_table::check(const crdt::replica_id& peer, handshake::side side) const {
     if (is_cut(peer.node)) {
-        throw handshake_refused(close_reason::cut, "node " + std::to_string(self_) +
-                                                       " was told to have no link to node " +
-                                                       std::to_string(peer.node));
+        throw handshake_refused(close_reason::cut, fmt::format("node {} was told to have no link to node {}", self_, peer.node));
     }
     const session* const present = find(peer);
     if (present == nullptr && peer.node == codec::admin_node &&
         count(codec::admin_node) >= admin_clients_max) {
         throw handshake_refused(close_reason::too_many_admin_clients,
-                                "node " + std::to_string(self_) + " already serves " +
-                                    std::to_string(admin_clients_max) + " visitors: try again later");
+                                fmt::format("node {} already serves {} visitors: try again later", self_, admin_clients_max));
     }
     if (present == nullptr && peer.node == codec::client_node && count(peer.node) >= clients_max_) {
         throw handshake_refused(close_reason::too_many_admin_clients,
-                                "node " + std::to_string(self_) + " already serves " +
-                                    std::to_string(clients_max_) +
-                                    " clients: use another member, or raise session_options::clients_max");
+                                fmt::format("node {} already serves {} clients: use another member, or raise session_options::clients_max", self_, clients_max_));
     }
     if (present == nullptr) {
         return;
     }
     if (side == handshake::side::dialer && present->side() == handshake::side::dialer) {
-        throw handshake_refused(close_reason::replaced, "node " + std::to_string(self_) +
-                                                            " already has a session with node " +
-                                                            std::to_string(peer.node));
+        throw handshake_refused(close_reason::replaced, fmt::format("node {} already has a session with node {}", self_, peer.node));
     }
     if (is_dialled_by_lower(present->side(), self_, peer.node) &&
         !is_dialled_by_lower(side, self_, peer.node)) {

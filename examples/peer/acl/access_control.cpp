@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -49,7 +50,7 @@ void access_control::set_user(std::string_view name, std::span<const std::string
         return;
     }
     if (users_.size() >= users_max) {
-        refuse("ERR expected at most " + std::to_string(users_max) + " users");
+        refuse(fmt::format("ERR expected at most {} users", users_max));
     }
     auto made = std::make_shared<acl_user>(name);
     made->apply(rules);

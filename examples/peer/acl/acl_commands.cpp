@@ -6,6 +6,7 @@
 #include <chrono>
 #include <string>
 #include <vector>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -50,8 +51,7 @@ void write_texts(reply_writer& reply, const Texts& all) {
 
 void expect_one_argument_at_most(const call& c) {
     if (c.count() > 3) {
-        refuse("ERR unknown subcommand or wrong number of arguments for '" + std::string(c[1]) +
-               "'. Try ACL HELP.");
+        refuse(fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try ACL HELP.", c[1]));
     }
 }
 
@@ -60,8 +60,8 @@ void expect_one_argument_at_most(const call& c) {
     constexpr std::size_t quoted_max = 128;
     const bool is_public =
         rule.find_first_of("+-~%&") == 0 && rule.find_first_of("><#!") == std::string_view::npos;
-    return is_public ? "'" + std::string(rule.substr(0, quoted_max)) + "'"
-                     : "number " + std::to_string(index + 1);
+    return is_public ? fmt::format("'{}'", std::string(rule.substr(0, quoted_max)))
+                     : fmt::format("number {}", index + 1);
 }
 
 void acl_setuser(call& c) {
@@ -69,8 +69,7 @@ void acl_setuser(call& c) {
     try {
         c.owner.access().set_user(c[2], rules);
     } catch (const acl_rule_error& e) {
-        refuse("ERR Error in ACL SETUSER modifier " + name_of_rule(rules[e.index], e.index) + ": " +
-               e.what());
+        refuse(fmt::format("ERR Error in ACL SETUSER modifier {}: {}", name_of_rule(rules[e.index], e.index), e.what()));
     }
     c.reply.ok();
 }
@@ -129,7 +128,7 @@ void acl_cat(call& c) {
     }
     const std::optional<acl_categories> wanted = acl_category_of(c[2]);
     if (!wanted) {
-        refuse("ERR Unknown category '" + std::string(c[2].substr(0, 128)) + "'");
+        refuse(fmt::format("ERR Unknown category '{}'", std::string(c[2].substr(0, 128))));
     }
     std::vector<std::string_view> names;
     for (const acl_command& each : all_acl_commands()) {
@@ -155,12 +154,12 @@ void acl_genpass(call& c) {
 void acl_dryrun(call& c) {
     const acl_user* const user = c.owner.access().find(c[2]);
     if (user == nullptr) {
-        refuse("ERR User '" + std::string(c[2]) + "' not found");
+        refuse(fmt::format("ERR User '{}' not found", c[2]));
     }
     const std::span<const std::string_view> request = c.arguments.subspan(3);
     const command* const what = find_command(request[0]);
     if (what == nullptr) {
-        refuse("ERR Command '" + std::string(request[0]) + "' not found");
+        refuse(fmt::format("ERR Command '{}' not found", request[0]));
     }
     if (!what->accepts(request.size())) {
         refuse_count(what->name);
@@ -171,8 +170,7 @@ void acl_dryrun(call& c) {
         return;
     }
     const std::string verb = denial->why == acl_denial::reason::command ? "run" : "access";
-    c.reply.bulk("This user has no permissions to " + verb + " the '" + std::string(denial->object) + "' " +
-                 std::string(acl_reason_names[static_cast<std::size_t>(denial->why)]));
+    c.reply.bulk(fmt::format("This user has no permissions to {} the '{}' {}", verb, denial->object, acl_reason_names[static_cast<std::size_t>(denial->why)]));
 }
 
 void acl_log(call& c) {

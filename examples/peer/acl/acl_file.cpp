@@ -16,6 +16,7 @@
 #include <string>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -43,7 +44,7 @@ namespace {
         made.apply(words.subspan(2));
         return made;
     } catch (const acl_rule_error& e) {
-        throw std::runtime_error("rule " + std::to_string(e.index + 1) + ": " + e.what());
+        throw std::runtime_error(fmt::format("rule {}: {}", e.index + 1, e.what()));
     } catch (const command_error& e) {
         const std::string_view reply = e.what();
         throw std::runtime_error(std::string(reply.substr(reply.find(' ') + 1)));
@@ -52,8 +53,7 @@ namespace {
 
 void expect_acl_file_size(const std::string& path, std::uint64_t bytes) {
     if (bytes > acl_file_bytes_max) {
-        refuse("ERR " + path + ": expected at most " + std::to_string(acl_file_bytes_max) + " bytes, found " +
-               std::to_string(bytes));
+        refuse(fmt::format("ERR {}: expected at most {} bytes, found {}", path, acl_file_bytes_max, bytes));
     }
 }
 
@@ -69,13 +69,12 @@ void expect_acl_file_size(const std::string& path, std::uint64_t bytes) {
     try {
         users = parse_acl_file(text);
     } catch (const std::runtime_error& e) {
-        refuse("ERR " + path + ": " + e.what() + ". The users have not changed");
+        refuse(fmt::format("ERR {}: {}. The users have not changed", path, e.what()));
     }
     // At the next start, such a file would give all permissions to everybody. It may also be only half written.
     if (std::ranges::find(users, default_user_name, &acl_user::name) == users.end() &&
         access->default_user().describe() != make_default_user().describe()) {
-        refuse("ERR " + path + ": expected a line for the user 'default', which is restricted at present. " +
-               "The users have not changed");
+        refuse(fmt::format("ERR {}: expected a line for the user 'default', which is restricted at present. The users have not changed", path));
     }
     access->replace_users(std::move(users));
 }
@@ -168,10 +167,10 @@ std::vector<acl_user> parse_acl_file(std::string_view text) {
             }
             others += words[1] != default_user_name ? 1U : 0U;
             if (others >= users_max) {
-                throw std::runtime_error("expected at most " + std::to_string(users_max) + " users");
+                throw std::runtime_error(fmt::format("expected at most {} users", users_max));
             }
         } catch (const std::runtime_error& e) {
-            throw std::runtime_error("line " + std::to_string(number) + ": " + e.what());
+            throw std::runtime_error(fmt::format("line {}: {}", number, e.what()));
         }
     }
     return users;

@@ -3,6 +3,7 @@
 #include <peer/commands/command.hpp>
 
 #include <algorithm>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -199,7 +200,7 @@ std::span<const acl_command> acl_family_of(std::string_view name) noexcept {
 const acl_command& acl_command_of(const command& what, std::span<const std::string_view> request) {
     const std::span<const acl_command> family = acl_family_of(what.name);
     if (family.empty()) {
-        refuse("NOPERM the command '" + std::string(what.name) + "' has no categories");
+        refuse(fmt::format("NOPERM the command '{}' has no categories", what.name));
     }
     if (family.size() == 1 || request.size() == 1) {
         return family.front();

@@ -10,6 +10,7 @@
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
 #include <openssl/sha.h>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -48,7 +49,7 @@ constexpr std::size_t hash_digits = std::size_t{2} * SHA256_DIGEST_LENGTH;
 
 void expect_room_in(std::size_t size, std::size_t size_max, std::string_view what) {
     if (size >= size_max) {
-        refuse_rule("A user can have at most " + std::to_string(size_max) + " " + std::string(what));
+        refuse_rule(fmt::format("A user can have at most {} {}", size_max, what));
     }
 }
 
@@ -57,7 +58,7 @@ void expect_pattern(std::string_view glob) {
         refuse_rule();
     }
     if (glob.size() > acl_user::pattern_bytes_max) {
-        refuse_rule("A pattern can have at most " + std::to_string(acl_user::pattern_bytes_max) + " bytes");
+        refuse_rule(fmt::format("A pattern can have at most {} bytes", acl_user::pattern_bytes_max));
     }
 }
 
@@ -114,8 +115,7 @@ acl_user::acl_user(std::string_view name) {
         refuse("ERR Usernames can't contain spaces or null characters");
     }
     if (name.empty() || name.size() > name_bytes_max) {
-        refuse("ERR expected a username of 1 to " + std::to_string(name_bytes_max) + " bytes, found " +
-               std::to_string(name.size()));
+        refuse(fmt::format("ERR expected a username of 1 to {} bytes, found {}", name_bytes_max, name.size()));
     }
     name_ = name;
 }
@@ -125,7 +125,7 @@ acl_user::acl_user(std::string_view name) {
 void acl_user::apply(std::span<const std::string_view> rules) {
     if (rules.size() > rules_max) {
         throw acl_rule_error(rules_max,
-                             "At most " + std::to_string(rules_max) + " rules can be given at once");
+                             fmt::format("At most {} rules can be given at once", rules_max));
     }
     acl_user changed = *this;
     for (std::size_t index = 0; index < rules.size(); ++index) {

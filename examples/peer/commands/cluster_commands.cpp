@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <system_error>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -217,7 +218,7 @@ void write(reply_writer& reply, const replication::member_lag& lag) {
 }
 
 void write(reply_writer& reply, const replication::logged_update& update) {
-    const std::string clock = replication::to_string(update.origin) + ":" + std::to_string(update.batch);
+    const std::string clock = fmt::format("{}:{}", replication::to_string(update.origin), update.batch);
     pairs(reply.protocol())
         .add("number", update.number)
         .add("command", std::string_view(update.operation))
@@ -229,7 +230,7 @@ void write(reply_writer& reply, const replication::logged_update& update) {
 }
 
 [[nodiscard]] std::string info_field(std::string_view name, std::uint64_t value) {
-    return "," + std::string(name) + "=" + std::to_string(value);
+    return fmt::format(",{}={}", name, value);
 }
 
 [[nodiscard]] std::string describe_transfer(const std::string& prefix,
@@ -327,7 +328,7 @@ void run_phoenix_updates(call& c) {
     }
     const std::int64_t count = c.count() == 2 ? integer_argument(c[1]) : 10;
     if (count < 0) {
-        refuse("ERR expected a count of 0 or more, found " + std::to_string(count));
+        refuse(fmt::format("ERR expected a count of 0 or more, found {}", count));
     }
     write_all(c.reply, c.owner.peers().recent_updates(static_cast<std::size_t>(count)));
 }
@@ -344,12 +345,7 @@ std::string describe_peers(const replication::node_status& status) {
     std::string text;
     std::size_t number = 0;
     for (const replication::peer_status& each : status.peers) {
-        text += "phoenix_peer" + std::to_string(number++) + ":peer=" + std::to_string(each.replica.node) +
-                info_field("linked", each.is_linked ? 1 : 0) +
-                ",reason=" + std::string(replication::to_string(each.lag.reason)) +
-                info_field("backlog_batches", each.lag.batches) +
-                info_field("backlog_bytes", each.lag.bytes) +
-                info_field("backlog_age_us", microseconds_of(each.lag.age));
+        text += fmt::format("phoenix_peer{}:peer={}{},reason={}{}{}{}", number++, each.replica.node, info_field("linked", each.is_linked ? 1 : 0), replication::to_string(each.lag.reason), info_field("backlog_batches", each.lag.batches), info_field("backlog_bytes", each.lag.bytes), info_field("backlog_age_us", microseconds_of(each.lag.age)));
         const auto link = std::ranges::find(status.links, each.replica, &replication::link_status::peer);
         text += (link != status.links.end() ? describe_link(*link) : "") + "\r\n";
     }
@@ -357,21 +353,16 @@ std::string describe_peers(const replication::node_status& status) {
 }
 
 std::string describe_targets(const replication::node_status& status) {
-    std::string text = "phoenix_targets:" + std::to_string(status.targets.size()) + "\r\n";
+    std::string text = fmt::format("phoenix_targets:{}\r\n", status.targets.size());
     std::size_t number = 0;
     for (const replication::target_status& each : status.targets) {
         if (each.is_missing()) {
-            text += "phoenix_unlinked" + std::to_string(number++) + ":name=" + field_value(each.name) +
-                    ",address=" + field_value(each.address) + ",peer=" + std::to_string(each.node) +
-                    ",reason=" + field_value(each.failure) + "\r\n";
+            text += fmt::format("phoenix_unlinked{}:name={},address={},peer={},reason={}\r\n", number++, field_value(each.name), field_value(each.address), each.node, field_value(each.failure));
         }
     }
     number = 0;
     for (const replication::refusal_status& each : status.refusals) {
-        text += "phoenix_refused" + std::to_string(number++) + ":peer=" + std::to_string(each.node) +
-                ",address=" + field_value(each.address) +
-                ",at=" + std::to_string(seconds_since_1970(each.at)) + ",reason=" + field_value(each.reason) +
-                "\r\n";
+        text += fmt::format("phoenix_refused{}:peer={},address={},at={},reason={}\r\n", number++, each.node, field_value(each.address), seconds_since_1970(each.at), field_value(each.reason));
     }
     return text;
 }
@@ -389,7 +380,7 @@ void run_phoenix_peer(call& c) {
     } else if (c.is(1, "REMOVE")) {
         has_changed = c.owner.peers().stop_dialling(address);
     } else {
-        refuse("ERR expected ADD or REMOVE, found '" + std::string(c[1]) + "'");
+        refuse(fmt::format("ERR expected ADD or REMOVE, found '{}'", c[1]));
     }
     c.reply.integer(has_changed ? 1 : 0);
 }
@@ -409,10 +400,7 @@ void run_phoenix_forget(call& c) {
     }
     using enum replication::departure;
     if (!c.owner.peers().forget(node, c.count() == 3 ? for_good : for_now)) {
-        refuse("ERR expected the id of a member that has left the cluster, found " + std::to_string(node) +
-               ". It must be known, linked to no peer, and not forgotten yet. If the members are listed with "
-               "--member, restart the peers without this id instead. With an agreed list, use "
-               "PHOENIX.MEMBERS REMOVE");
+        refuse(fmt::format("ERR expected the id of a member that has left the cluster, found {}. It must be known, linked to no peer, and not forgotten yet. If the members are listed with --member, restart the peers without this id instead. With an agreed list, use PHOENIX.MEMBERS REMOVE", node));
     }
     c.reply.ok();
 }
@@ -433,12 +421,12 @@ void run_phoenix_raft(call& c) {
 
 void run_phoenix_repair(call& c) {
     if (c.count() > 2) {
-        refuse("ERR expected at most one id of a peer, found " + std::to_string(c.count() - 1));
+        refuse(fmt::format("ERR expected at most one id of a peer, found {}", c.count() - 1));
     }
     if (c.count() == 1) {
         c.owner.peers().repair_now();
     } else if (const std::uint64_t node = peer_argument(c[1]); !c.owner.peers().repair_now(node)) {
-        refuse("ERR expected the id of a linked peer that supports repairs, found " + std::to_string(node));
+        refuse(fmt::format("ERR expected the id of a linked peer that supports repairs, found {}", node));
     }
     c.reply.ok();
 }
@@ -465,7 +453,7 @@ void run_phoenix_turns(call& c) {
             .add("longest_ns", times.max())
             .write_to(c.reply);
     } else {
-        refuse("ERR expected START or STOP, found '" + std::string(c[1]) + "'");
+        refuse(fmt::format("ERR expected START or STOP, found '{}'", c[1]));
     }
 }
 
@@ -478,14 +466,14 @@ void run_phoenix_link(call& c) {
     const bool is_known =
         std::ranges::any_of(status.peers, [&](const auto& each) { return each.replica.node == node; });
     if (!is_known) {
-        refuse("ERR expected the id of a known peer, found " + std::to_string(node));
+        refuse(fmt::format("ERR expected the id of a known peer, found {}", node));
     }
     if (c.is(1, "DOWN")) {
         c.owner.peers().cut(node);
     } else if (c.is(1, "UP")) {
         c.owner.peers().heal(node);
     } else {
-        refuse("ERR expected DOWN or UP, found '" + std::string(c[1]) + "'");
+        refuse(fmt::format("ERR expected DOWN or UP, found '{}'", c[1]));
     }
     c.reply.ok();
 }

@@ -11,6 +11,7 @@
 #include <charconv>
 #include <cstdint>
 #include <system_error>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -21,8 +22,7 @@ template <class Number>
     Number number = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
     if (error != std::errc() || end != text.data() + text.size()) {
-        refuse("ERR expected " + what + " from PHOENIX.CONFLICTS LIST, found '" +
-               std::string(text.substr(0, 32)) + "'");
+        refuse(fmt::format("ERR expected {} from PHOENIX.CONFLICTS LIST, found '{}'", what, std::string(text.substr(0, 32))));
     }
     return number;
 }
@@ -43,8 +43,7 @@ template <class Number>
             co_return client;
         } catch (const replication::session_closed& e) {
             if (e.reason() == replication::close_reason::other_cluster) {
-                refuse("ERR the node at " + where.to_string() + " is not in the cluster '" + agents.name +
-                       "' that --agents-cluster names");
+                refuse(fmt::format("ERR the node at {} is not in the cluster '{}' that --agents-cluster names", where.to_string(), agents.name));
             }
             if (e.reason() != replication::close_reason::wrong_proof) {
                 throw;
@@ -143,7 +142,7 @@ void run_phoenix_conflicts(call& c) {
     }
     constexpr std::size_t address_bytes_max = 512;
     if (c[2].size() > address_bytes_max) {
-        refuse("ERR expected an address such as host:7001, found " + std::to_string(c[2].size()) + " bytes");
+        refuse(fmt::format("ERR expected an address such as host:7001, found {} bytes", c[2].size()));
     }
     c.then.what = outcome::kind::visit;
 }
@@ -164,7 +163,7 @@ net::task<> answer_conflicts(const std::optional<agents_cluster>& agents,
         }
     } catch (...) {
         reply_failure(reply, begin, [&](const std::system_error& e) {
-            return "ERR visiting " + std::string(request[2]) + ": " + e.what();
+            return fmt::format("ERR visiting {}: {}", request[2], e.what());
         });
     }
 }

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -15,7 +16,7 @@ constexpr std::size_t client_name_max = 64UL * 1024;
 std::string printable_argument(std::string_view text, std::string_view what) {
     const bool is_good = std::ranges::all_of(text, [](char c) { return c >= '!' && c <= '~'; });
     if (!is_good || text.size() > client_name_max) {
-        refuse("ERR " + std::string(what) + " cannot contain spaces, newlines or special characters.");
+        refuse(fmt::format("ERR {} cannot contain spaces, newlines or special characters.", what));
     }
     return std::string(text);
 }
@@ -72,8 +73,7 @@ struct hello_request {
             next += 2;
         } else {
             // After AUTH, the word may be the rest of a password with a space.
-            refuse("ERR Syntax error in HELLO option '" +
-                   std::string(made.credentials.empty() ? c[next] : "(redacted)") + "'");
+            refuse(fmt::format("ERR Syntax error in HELLO option '{}'", made.credentials.empty() ? c[next] : "(redacted)"));
         }
     }
     return made;
@@ -116,15 +116,7 @@ std::string describe_client(const client_state& client, net::nanoseconds now) {
         return std::to_string((now - then) / std::chrono::seconds(1));
     };
 
-    return "id=" + std::to_string(client.id) + " addr=" + client.address + " name=" + client.name +
-           " age=" + seconds_since(client.connected) + " idle=" + seconds_since(client.heard) +
-           " db=0 sub=0 psub=0 multi=" +
-           std::to_string(client.block != nullptr ? static_cast<std::int64_t>(client.block->size()) : -1) +
-           " qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 cmd=" +
-           std::string(client.last != nullptr ? client.last->name : "NULL") + " user=" +
-           (client.login.user->is_anonymous() ? std::string(default_user_name) : client.login.user->name()) +
-           " resp=" + std::to_string(client.protocol) + " lib-name=" + client.library +
-           " lib-ver=" + client.library_version;
+    return fmt::format("id={} addr={} name={} age={} idle={} db=0 sub=0 psub=0 multi={} qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 cmd={} user={} resp={} lib-name={} lib-ver={}", client.id, client.address, client.name, seconds_since(client.connected), seconds_since(client.heard), client.block != nullptr ? static_cast<std::int64_t>(client.block->size()) : -1, client.last != nullptr ? client.last->name : "NULL", client.login.user->is_anonymous() ? std::string(default_user_name) : client.login.user->name(), client.protocol, client.library, client.library_version);
 }
 
 void run_ping(call& c) {
@@ -230,7 +222,7 @@ void run_client(call& c) {
         } else if (c.is(2, "LIB-VER")) {
             c.client.library_version = printable_argument(c[3], "lib-ver");
         } else {
-            refuse("ERR Unrecognized option '" + std::string(c[2]) + "'");
+            refuse(fmt::format("ERR Unrecognized option '{}'", c[2]));
         }
         c.reply.ok();
     } else if (c.is(1, "ID")) {

@@ -9,6 +9,7 @@
 #include <stdexcept>
 #include <string>
 #include <system_error>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -180,15 +181,14 @@ constexpr std::size_t command_name_max =
 constexpr std::size_t quoted_bytes_max = 128;
 
 std::string unknown_command(std::span<const std::string_view> request) {
-    std::string text = "ERR unknown command '" + std::string(request[0].substr(0, quoted_bytes_max)) +
-                       "', with args beginning with: ";
+    std::string text = fmt::format("ERR unknown command '{}', with args beginning with: ", std::string(request[0].substr(0, quoted_bytes_max)));
     std::size_t quoted = 0;
     for (const std::string_view each : request.subspan(1)) {
         if (quoted >= quoted_bytes_max) {
             break;
         }
         const std::string_view part = each.substr(0, quoted_bytes_max - quoted);
-        text += "'" + std::string(part) + "' ";
+        text += fmt::format("'{}' ", part);
         quoted += part.size() + 3;
     }
     return text;
@@ -222,12 +222,11 @@ void refuse_syntax() {
 }
 
 void refuse_count(std::string_view name) {
-    throw command_error("ERR wrong number of arguments for '" + std::string(name) + "' command");
+    throw command_error(fmt::format("ERR wrong number of arguments for '{}' command", name));
 }
 
 void refuse_subcommand(std::string_view command, std::string_view found) {
-    throw command_error("ERR unknown subcommand '" + std::string(found.substr(0, quoted_bytes_max)) +
-                        "'. Try " + std::string(command) + " HELP.");
+    throw command_error(fmt::format("ERR unknown subcommand '{}'. Try {} HELP.", std::string(found.substr(0, quoted_bytes_max)), command));
 }
 
 void refuse_type() {
@@ -235,7 +234,7 @@ void refuse_type() {
 }
 
 void refuse_option(std::string_view option, std::string_view why) {
-    throw command_error("ERR option " + std::string(option) + " is not supported: " + std::string(why));
+    throw command_error(fmt::format("ERR option {} is not supported: {}", option, why));
 }
 
 std::int64_t integer_argument(std::string_view text) {
@@ -282,7 +281,7 @@ namespace {
         }
     }
     if (is_agreed && what.name != "watch" && !is_raft_command(what.name)) {
-        refuse("ERR '" + std::string(what.name) + "' is not supported for keys that begin with raft:");
+        refuse(fmt::format("ERR '{}' is not supported for keys that begin with raft:", what.name));
     }
     return is_agreed ? key_kind::agreed : key_kind::ordinary;
 }
@@ -361,11 +360,9 @@ void executor::authorize(client_state& client, const command& what,
     client.last = &what;
     access_.record(*denial, user.name(), client, peers_.uptime());
     if (denial->why == acl_denial::reason::command) {
-        refuse("NOPERM this user has no permissions to run the '" + std::string(denial->object) +
-               "' command");
+        refuse(fmt::format("NOPERM this user has no permissions to run the '{}' command", denial->object));
     }
-    refuse(std::string("NOPERM this user has no permissions to access one of the ") +
-           (denial->why == acl_denial::reason::key ? "keys" : "channels") + " used as arguments");
+    refuse(fmt::format("NOPERM this user has no permissions to access one of the {} used as arguments", denial->why == acl_denial::reason::key ? "keys" : "channels"));
 }
 
 void executor::authorize_queued(client_state& client, std::span<const std::string_view> request) {
@@ -512,9 +509,7 @@ std::uint64_t executor::estimate_delta(const command& what, std::span<const std:
 void executor::reserve_delta(std::uint64_t bytes, std::string_view code) {
     const std::uint64_t limit = keys_.delta_bytes_max();
     if (bytes > limit) [[unlikely]] {
-        refuse(std::string(code) + " expected a write of at most " + std::to_string(limit) +
-               " bytes (the lowest object_bytes_max of all members), found about " + std::to_string(bytes) +
-               ": write less at once, or upgrade or forget the member with that limit");
+        refuse(fmt::format("{} expected a write of at most {} bytes (the lowest object_bytes_max of all members), found about {}: write less at once, or upgrade or forget the member with that limit", code, limit, bytes));
     }
     reserved_bytes_ += bytes;
     if (reserved_bytes_ > limit) [[unlikely]] {

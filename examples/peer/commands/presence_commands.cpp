@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -15,7 +16,7 @@ namespace {
         return c.client.presence;
     }
     if (!c.is(last, "NODE")) {
-        refuse("ERR expected NODE or no further argument, found '" + std::string(c[last]) + "'");
+        refuse(fmt::format("ERR expected NODE or no further argument, found '{}'", c[last]));
     }
     return c.owner.presence();
 }

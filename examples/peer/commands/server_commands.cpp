@@ -11,6 +11,7 @@
 
 #include <sys/resource.h>
 #include <sys/utsname.h>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -105,7 +106,7 @@ bool wants(const call& c, std::string_view section) {
 }
 
 std::string line(std::string_view name, std::string_view value) {
-    return std::string(name) + ":" + std::string(value) + "\r\n";
+    return fmt::format("{}:{}\r\n", name, value);
 }
 
 std::string line(std::string_view name, std::uint64_t value) {
@@ -115,13 +116,13 @@ std::string line(std::string_view name, std::uint64_t value) {
 std::string operating_system() {
     utsname system{};
     ::uname(&system);
-    return std::string(system.sysname) + " " + system.release + " " + system.machine;
+    return fmt::format("{} {} {}", system.sysname, system.release, system.machine);
 }
 
 /// Formats a time as seconds with six decimals, as Redis does.
 std::string seconds(const timeval& time) {
     const std::string microseconds = std::to_string(time.tv_usec);
-    return std::to_string(time.tv_sec) + "." + std::string(6 - microseconds.size(), '0') + microseconds;
+    return fmt::format("{}.{}{}", time.tv_sec, std::string(6 - microseconds.size(), '0'), microseconds);
 }
 
 } // namespace
@@ -210,7 +211,7 @@ void run_info(call& c) {
         if (!wants(c, name)) {
             return false;
         }
-        text += (text.empty() ? "# " : "\r\n# ") + std::string(name) + "\r\n";
+        text += fmt::format("{}{}\r\n", text.empty() ? "# " : "\r\n# ", name);
         return true;
     };
     if (section("Server")) {
@@ -283,8 +284,7 @@ void run_info(call& c) {
         text += line("used_cpu_user", seconds(used.ru_utime));
     }
     if (section("Keyspace") && c.keys().size() > 0) {
-        text += line("db0", "keys=" + std::to_string(c.keys().size()) +
-                                ",expires=" + std::to_string(c.keys().expiring()) + ",avg_ttl=0");
+        text += line("db0", fmt::format("keys={},expires={},avg_ttl=0", c.keys().size(), c.keys().expiring()));
     }
     c.reply.text(text);
 }

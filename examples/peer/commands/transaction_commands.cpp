@@ -4,6 +4,7 @@
 
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -60,8 +61,7 @@ void run_exec(call& c) {
         refuse("EXECABORT Transaction discarded because of previous errors.");
     }
     if (block->is_too_large()) {
-        refuse("EXECABORT Transaction discarded because it is larger than " +
-               std::to_string(transaction::bytes_max) + " bytes");
+        refuse(fmt::format("EXECABORT Transaction discarded because it is larger than {} bytes", transaction::bytes_max));
     }
     if (has_watched) {
         refuse("EXECABORT Transaction discarded because WATCH works only if all keys of the transaction "

@@ -14,6 +14,7 @@
 #include <sstream>
 #include <stdexcept>
 #include <system_error>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -156,9 +157,7 @@ void access_flags::apply_addresses(const CLI::App& app, port_options& ports) con
         // An abstract socket has no permissions.
         if (unix_socket_.empty() || unix_socket_.starts_with('@') ||
             unix_socket_.size() > net::endpoint::max_unix_name_bytes) {
-            throw std::runtime_error("--unixsocket: expected a path of 1 to " +
-                                     std::to_string(net::endpoint::max_unix_name_bytes) + " bytes, found " +
-                                     unix_socket_);
+            throw std::runtime_error(fmt::format("--unixsocket: expected a path of 1 to {} bytes, found {}", net::endpoint::max_unix_name_bytes, unix_socket_));
         }
         std::error_code ignored;
         const std::filesystem::file_status found = std::filesystem::symlink_status(unix_socket_, ignored);
@@ -238,7 +237,7 @@ void access_flags::apply_users(const CLI::App& app, peer_options& made) const {
         try {
             made.access.users = parse_acl_file(text);
         } catch (const std::runtime_error& e) {
-            throw std::runtime_error("--aclfile: " + acl_file_ + ": " + e.what());
+            throw std::runtime_error(fmt::format("--aclfile: {}: {}", acl_file_, e.what()));
         }
         made.access.acl_file = acl_file_;
         made.warn_if_exposed(acl_file_);
@@ -264,8 +263,7 @@ void access_flags::apply_users(const CLI::App& app, peer_options& made) const {
     // An empty password is most likely a variable that was not set. A longer one would not fit into AUTH.
     if (password.empty() || password.size() > anonymous_request_limits.bulk_bytes_max ||
         password.find('\n') != std::string::npos) {
-        throw std::runtime_error(flag + ": expected a password of one line, with 1 to " +
-                                 std::to_string(anonymous_request_limits.bulk_bytes_max) + " bytes");
+        throw std::runtime_error(fmt::format("{}: expected a password of one line, with 1 to {} bytes", flag, anonymous_request_limits.bulk_bytes_max));
     }
     made.access.users.push_back(make_default_user(password));
 }

@@ -18,6 +18,7 @@
 #define TOML_ASSERT(condition) static_assert(true)
 #define TOML_ENABLE_FORMATTERS 0
 #include <toml++/toml.h>
+#include <fmt/format.h>
 #pragma pop_macro("NDEBUG")
 
 namespace resp {
@@ -27,7 +28,7 @@ namespace {
 constexpr std::size_t config_bytes_max = 64UL * 1024;
 
 [[nodiscard]] std::string config_location(const std::string& path, std::size_t line) {
-    return path + ":" + std::to_string(line) + ": ";
+    return fmt::format("{}:{}: ", path, line);
 }
 
 /// Removes quotations of the file from an error of toml++, since the faulty line may contain a password.

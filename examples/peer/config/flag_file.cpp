@@ -3,6 +3,7 @@
 #include <array>
 #include <fstream>
 #include <stdexcept>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -15,8 +16,7 @@ std::string read_flag_file(const std::string& flag, const std::string& path, std
         text.append(part.data(), static_cast<std::size_t>(file.gcount()));
     }
     if (text.size() > bytes_max) {
-        throw std::runtime_error(flag + ": expected at most " + std::to_string(bytes_max) + " bytes in " +
-                                 path);
+        throw std::runtime_error(fmt::format("{}: expected at most {} bytes in {}", flag, bytes_max, path));
     }
     if (!file.eof() || file.bad()) {
         throw std::runtime_error(flag + ": expected a file that can be read, found none at " + path);

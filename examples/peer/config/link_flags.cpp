@@ -10,6 +10,7 @@
 #include <utility>
 
 #include <CLI/CLI.hpp>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -75,23 +76,20 @@ security_options link_flags::read(bool has_secret, const std::string& secret_fla
     made.tls = tls_modes().at(!tls_.empty() ? tls_ : certificate_.empty() ? "off" : "required");
     made.is_secret_optional = is_secret_optional_;
     if (!has_secret && made.tls != tls_mode::required) {
-        throw std::runtime_error(secret_flag + " is required, unless all links use TLS: see " + prefix_ +
-                                 "-certificate");
+        throw std::runtime_error(fmt::format("{} is required, unless all links use TLS: see {}-certificate", secret_flag, prefix_));
     }
     if (made.tls == tls_mode::off) {
         return made;
     }
     if (certificate_.empty() || key_.empty() || authorities_.empty()) {
-        throw std::runtime_error(prefix_ + (tls_.empty() ? "-certificate" : "-tls") +
-                                 ": expected the paths " + prefix_ + "-certificate, " + prefix_ +
-                                 "-key and " + prefix_ + "-authorities");
+        throw std::runtime_error(fmt::format("{}{}: expected the paths {}-certificate, {}-key and {}-authorities", prefix_, tls_.empty() ? "-certificate" : "-tls", prefix_, prefix_, prefix_));
     }
     made.watched_files = {{{certificate_, key_}}, authorities_, revocations_};
     phoenix::net::loop here({.log = {.level = phoenix::net::log_level::off}});
     try {
         here.run(read_watched_files(&made));
     } catch (const std::system_error& e) {
-        throw std::runtime_error("the files for " + prefix_ + "-certificate: " + e.what());
+        throw std::runtime_error(fmt::format("the files for {}-certificate: {}", prefix_, e.what()));
     }
     return made;
 }

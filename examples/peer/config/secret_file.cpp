@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <stdexcept>
 #include <system_error>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -40,17 +41,14 @@ std::vector<std::string> parse_secrets(std::string_view text) {
             continue;
         }
         if (line.size() < secret_bytes_min || line.size() > secret_bytes_max) {
-            throw std::runtime_error("expected a secret of 16 to 4096 bytes on each line, found " +
-                                     std::to_string(line.size()) + " bytes on line " +
-                                     std::to_string(number));
+            throw std::runtime_error(fmt::format("expected a secret of 16 to 4096 bytes on each line, found {} bytes on line {}", line.size(), number));
         }
         if (std::ranges::find(found, line) == found.end()) {
             found.emplace_back(line);
         }
     }
     if (found.empty() || found.size() > secrets_max) {
-        throw std::runtime_error("expected 1 to " + std::to_string(secrets_max) +
-                                 " secrets, one on each line, found " + std::to_string(found.size()));
+        throw std::runtime_error(fmt::format("expected 1 to {} secrets, one on each line, found {}", secrets_max, found.size()));
     }
     return found;
 }
@@ -62,7 +60,7 @@ std::vector<std::string> read_secrets(const std::string& flag, const std::string
     try {
         return parse_secrets(text);
     } catch (const std::runtime_error& e) {
-        throw std::runtime_error(flag + ": " + path + ": " + e.what());
+        throw std::runtime_error(fmt::format("{}: {}: {}", flag, path, e.what()));
     }
 }
 

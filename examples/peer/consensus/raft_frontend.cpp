@@ -10,6 +10,7 @@
 #include <charconv>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -21,7 +22,7 @@ namespace {
 }
 
 [[nodiscard]] std::string token_of(const raft::operation_id& id) {
-    return std::to_string(id.session) + "-" + std::to_string(id.number);
+    return fmt::format("{}-{}", id.session, id.number);
 }
 
 void reply_outcome(const raft::outcome& found, reply_writer& reply) {
@@ -33,8 +34,7 @@ void reply_outcome(const raft::outcome& found, reply_writer& reply) {
         reply.error(unavailable("the command was not applied: " + found.reason));
         return;
     case raft::outcome_kind::unknown:
-        reply.error("UNKNOWN the command may have been applied, or may still be: " + found.reason +
-                    ". PHOENIX.RAFT RESOLVE " + token_of(found.id) + " settles this");
+        reply.error(fmt::format("UNKNOWN the command may have been applied, or may still be: {}. PHOENIX.RAFT RESOLVE {} settles this", found.reason, token_of(found.id)));
         return;
     case raft::outcome_kind::expired:
         reply.error("UNKNOWN the command may have been applied, and this can no longer be settled: " +
@@ -94,7 +94,7 @@ using named_number = std::pair<std::string_view, std::uint64_t>;
 
 /// phoenix-raft parses this text.
 [[nodiscard]] std::string name_of(const raft::member_id& id) {
-    return "node=" + std::to_string(id.node) + " disk=" + std::to_string(id.disk);
+    return fmt::format("node={} disk={}", id.node, id.disk);
 }
 
 } // namespace
@@ -167,9 +167,7 @@ net::task<raft::outcome> raft_frontend::propose(const raft_request& wanted) {
     std::vector<std::byte> command = wanted.encode();
     // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
     if (command.size() > raft::command_bytes_max) {
-        refuse("ERR expected at most " + std::to_string(raft::command_bytes_max) +
-               " bytes in a command or MULTI block that uses raft:* keys, found " +
-               std::to_string(command.size()));
+        refuse(fmt::format("ERR expected at most {} bytes in a command or MULTI block that uses raft:* keys, found {}", raft::command_bytes_max, command.size()));
     }
     return group_.propose(std::move(command));
 }
@@ -235,7 +233,7 @@ net::task<> raft_frontend::add_member(std::span<const std::string_view> request)
         }
     }
     if (!std::in_range<std::uint32_t>(priority)) {
-        refuse("ERR expected a priority from 0 to 4294967295, found " + std::to_string(priority));
+        refuse(fmt::format("ERR expected a priority from 0 to 4294967295, found {}", priority));
     }
     return group_.add_member(node_argument(request[2]), kind, static_cast<std::uint32_t>(priority));
 }
@@ -248,7 +246,7 @@ std::string raft_frontend::backup_path(std::string_view name) const {
     if (name.empty() || name.find_first_not_of(allowed) != std::string_view::npos) {
         refuse("ERR expected a name of letters, digits, _ and -, found " + std::string(name));
     }
-    return backups_ + "/" + std::string(name) + ".raft";
+    return fmt::format("{}/{}.raft", backups_, name);
 }
 
 net::task<> raft_frontend::resolve(std::string_view token, reply_writer& reply) {
@@ -277,8 +275,7 @@ void raft_frontend::reply_status(reply_writer& reply) const {
     const auto members = [&](std::string_view name, const std::vector<raft::member>& all) {
         field(name).array(all.size());
         for (const raft::member& each : all) {
-            fields.bulk(name_of(each.id) + " priority=" + std::to_string(each.priority) +
-                        (each.is_joining ? " joining" : ""));
+            fields.bulk(fmt::format("{} priority={}{}", name_of(each.id), each.priority, each.is_joining ? " joining" : ""));
         }
     };
     field("role").bulk(role_of(now));
@@ -296,12 +293,11 @@ void raft_frontend::reply_status(reply_writer& reply) const {
     members("learners", now.members.learners);
     field("followers").array(now.followers.size());
     for (const raft::group_status::follower& each : now.followers) {
-        fields.bulk(name_of(each.id) + " state=" + std::string(to_string(each.state)) +
-                    " matched=" + std::to_string(each.matched.value));
+        fields.bulk(fmt::format("{} state={} matched={}", name_of(each.id), to_string(each.state), each.matched.value));
     }
     field("events").array(now.events.size());
     for (const raft::group_event& each : now.events) {
-        fields.bulk("entry " + std::to_string(each.index.value) + ": " + each.text);
+        fields.bulk(fmt::format("entry {}: {}", each.index.value, each.text));
     }
     reply.map(count);
     reply.append(fields);
@@ -320,9 +316,9 @@ std::string raft_frontend::describe() const {
     numbers.emplace_back("learners", now.members.learners.size());
     numbers.emplace_back("failed", now.failure.empty() ? 0 : 1);
     numbers.emplace_back("contradicted", now.alarm.empty() ? 0 : 1);
-    std::string text = "raft_role:" + std::string(role_of(now)) + "\r\n";
+    std::string text = fmt::format("raft_role:{}\r\n", role_of(now));
     for (const auto& [name, value] : numbers) {
-        text += "raft_" + std::string(name) + ":" + std::to_string(value) + "\r\n";
+        text += fmt::format("raft_{}:{}\r\n", name, value);
     }
     return text;
 }

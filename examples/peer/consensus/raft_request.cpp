@@ -1,6 +1,7 @@
 #include <peer/consensus/raft_request.hpp>
 
 #include <phoenix/crdt/core/byte_stream.hpp>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -30,7 +31,7 @@ raft_request raft_request::decode(std::span<const std::byte> from) {
     raft_request made;
     made.protocol = in.read_byte();
     if (made.protocol != 2 && made.protocol != 3) {
-        in.fail("version 2 or 3 of RESP, found " + std::to_string(made.protocol));
+        in.fail(fmt::format("version 2 or 3 of RESP, found {}", made.protocol));
     }
     made.is_block = in.read_byte() != 0;
     made.since_1970 =

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <charconv>
 #include <string>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -343,8 +344,7 @@ redis_value redis_value::read(crdt::byte_reader& in) {
     const std::size_t at = in.position();
     const std::uint64_t parts = in.read_varint();
     if ((parts & ~all_parts) != 0) {
-        crdt::byte_reader::fail_at(at, "part flags of at most " + std::to_string(all_parts) + ", found " +
-                                           std::to_string(parts) + ", which a later release may know");
+        crdt::byte_reader::fail_at(at, fmt::format("part flags of at most {}, found {}, which a later release may know", all_parts, parts));
     }
     redis_value made;
     if ((parts & content_part) != 0) {

@@ -8,6 +8,7 @@
 #include <limits>
 #include <stdexcept>
 #include <utility>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -258,7 +259,7 @@ bool request_parser::read_bulk() {
             return false;
         }
         if (input_[position_] != '$') {
-            fail(std::string("expected '$', got '") + input_[position_] + "'");
+            fail(fmt::format("expected '$', got '{}'", input_[position_]));
             return false;
         }
         auto size = take_short_count(input_, position_);
@@ -400,7 +401,7 @@ void reply_writer::error(std::string_view text) {
 }
 
 void reply_writer::refuse_bytes() const {
-    throw std::length_error("the reply is larger than " + std::to_string(bytes_max_) + " bytes");
+    throw std::length_error(fmt::format("the reply is larger than {} bytes", bytes_max_));
 }
 
 void reply_writer::bulk(std::string_view bytes) {

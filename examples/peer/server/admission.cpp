@@ -6,6 +6,7 @@
 #include <peer/server/linger.hpp>
 
 #include <utility>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -38,8 +39,7 @@ net::task<std::optional<client_stream>> admission::shake_hands(net::stream socke
     if (handshakes_.size() >= handshakes_max_ && !handshakes_.evict_for(source, here.now())) {
         ++tls_failures_;
         here.log(net::log_level::warning, "resp.server", "too_many_handshakes",
-                 "refused client " + address.to_string() + ": " + std::to_string(handshakes_max_) +
-                     " TLS handshakes are in progress already (--tls-max-handshakes)");
+                 fmt::format("refused client {}: {} TLS handshakes are in progress already (--tls-max-handshakes)", address.to_string(), handshakes_max_));
         co_return std::nullopt;
     }
     net::event evicted;
@@ -69,11 +69,11 @@ std::string admission::try_to_admit(const net::endpoint& address, net::loop& her
                  "refused client " + address.to_string() +
                      " in protected mode: give the default user a password, or use --protected-mode no");
         ++protected_refusals_;
-        return "-" + std::string(protected_mode_error) + "\r\n";
+        return fmt::format("-{}\r\n", protected_mode_error);
     }
     if (run_.clients().size() >= clients_max_ && !unauthenticated_.evict_for(client_source(address), here.now())) {
         here.log(net::log_level::warning, "resp.server", "too_many_clients",
-                 "refused a client: there are " + std::to_string(clients_max_) + " already");
+                 fmt::format("refused a client: there are {} already", clients_max_));
         ++refused_clients_;
         return "-ERR max number of clients reached\r\n";
     }
@@ -89,16 +89,15 @@ void admission::report_tls_failure(const std::system_error& failure, const net::
                                                                           : "";
     const std::string client = address.to_string();
     // Each cause has a rate limit of its own, so that a flood of one kind hides no other.
-    here.log(net::log_level::warning, "resp.server", "tls_failed:" + std::to_string(code.value()),
-             "disconnecting client " + client + ": " + failure.what() + flag, {{"address", client}});
+    here.log(net::log_level::warning, "resp.server", fmt::format("tls_failed:{}", code.value()),
+             fmt::format("disconnecting client {}: {}{}", client, failure.what(), flag), {{"address", client}});
 }
 
 void admission::report_eviction(std::string_view missing, const net::endpoint& address, net::loop& here) {
     ++evicted_clients_;
     const std::string client = address.to_string();
     here.log(net::log_level::warning, "resp.server", "client_evicted",
-             "disconnecting client " + client + " to make room for another: it has not completed its " +
-                 std::string(missing),
+             fmt::format("disconnecting client {} to make room for another: it has not completed its {}", client, missing),
              {{"address", client}});
 }
 

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include <pthread.h>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -26,7 +27,7 @@ namespace net = phoenix::net;
     const std::span<const std::byte> data = co_await from.read_some();
     if (text.size() + data.size() > bytes_max) {
         net::throw_error(std::make_error_code(std::errc::message_size),
-                         "expected at most " + std::to_string(bytes_max) + " bytes of HTTP");
+                         fmt::format("expected at most {} bytes of HTTP", bytes_max));
     }
     text.append(reinterpret_cast<const char*>(data.data()), data.size());
     co_return !data.empty();

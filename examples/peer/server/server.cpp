@@ -32,6 +32,7 @@
 #include <utility>
 
 #include <poll.h>
+#include <fmt/format.h>
 
 namespace resp {
 
@@ -691,8 +692,8 @@ bool connection::let_replies_wait() {
         return false;
     }
     if (is_full() || all.is_full()) {
-        const std::string why = std::to_string(bytes()) + " bytes of replies are unread";
-        warn("too_many_replies", "disconnecting client " + state_.address + ": " + why);
+        const std::string why = fmt::format("{} bytes of replies are unread", bytes());
+        warn("too_many_replies", fmt::format("disconnecting client {}: {}", state_.address, why));
         reply_.error("ERR closing the connection: " + why);
         return false;
     }
@@ -715,9 +716,7 @@ void connection::warn(std::string_view key, const std::string& text) const {
 
 void connection::drop() {
     warn("too_many_replies_together",
-         "disconnecting client " + state_.address + ": all clients together have " +
-             std::to_string(all_.backlogs.bytes()) +
-             " bytes of unread replies, and this client has the most: " + std::to_string(bytes()));
+         fmt::format("disconnecting client {}: all clients together have {} bytes of unread replies, and this client has the most: {}", state_.address, all_.backlogs.bytes(), bytes()));
     leave_pool();
     abort("too many unread replies");
 }

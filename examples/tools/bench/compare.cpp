@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <stdexcept>
+#include <fmt/format.h>
 
 namespace bench {
 
@@ -11,9 +12,7 @@ namespace {
 
 void require_equal(const run& first, const setting& expected, const run& other, const setting& found) {
     if (found.second != expected.second) {
-        throw std::runtime_error("cannot compare runs with different settings: " + found.first + " is " +
-                                 expected.second + " in " + first.source + ", and " + found.second + " in " +
-                                 other.source);
+        throw std::runtime_error(fmt::format("cannot compare runs with different settings: {} is {} in {}, and {} in {}", found.first, expected.second, first.source, found.second, other.source));
     }
 }
 

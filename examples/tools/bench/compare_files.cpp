@@ -13,6 +13,7 @@
 #include <sstream>
 #include <stdexcept>
 #include <utility>
+#include <fmt/format.h>
 
 namespace bench {
 
@@ -78,7 +79,7 @@ run read_run(const json::object& document, const std::string& source) {
 std::vector<run> to_runs(std::span<const json::object> documents, const std::string& file) {
     std::vector<run> runs;
     for (const json::object& each : documents) {
-        runs.push_back(read_run(each, file + ", run " + std::to_string(runs.size() + 1)));
+        runs.push_back(read_run(each, fmt::format("{}, run {}", file, runs.size() + 1)));
     }
     return runs;
 }
@@ -96,8 +97,7 @@ std::vector<run> read_files(std::span<const std::string> files) {
 /// Returns a text like "p50 latency +10.0 %".
 std::string change_of(const difference& found) {
     constexpr double percent = 100;
-    return std::string(found.what->name) + (found.ratio < 1 ? " -" : " +") +
-           with_decimals(std::abs(found.ratio - 1) * percent, 1) + " %";
+    return fmt::format("{}{}{} %", found.what->name, found.ratio < 1 ? " -" : " +", with_decimals(std::abs(found.ratio - 1) * percent, 1));
 }
 
 /// Summarizes the comparison in one or two sentences.
@@ -107,8 +107,7 @@ std::string summarize(const comparison& found) {
     bool is_better = false;
     for (const difference& each : found.differences) {
         if (each.about_b == verdict::too_few_runs) {
-            return "These are too few runs to tell a difference from noise. Use at least " +
-                   std::to_string(runs_needed) + " runs on each side.";
+            return fmt::format("These are too few runs to tell a difference from noise. Use at least {} runs on each side.", runs_needed);
         }
         if (each.about_b != verdict::no_difference) {
             changes += (changes.empty() ? "" : ", ") + change_of(each);
@@ -121,8 +120,7 @@ std::string summarize(const comparison& found) {
     const std::string_view opinion = is_worse && is_better ? "partly better and partly worse"
                                      : is_worse            ? "worse"
                                                            : "better";
-    return "B is " + std::string(opinion) + " than A: " + changes + "." +
-           (found.is_one_after_the_other
+    return fmt::format("B is {} than A: {}.{}", opinion, changes, found.is_one_after_the_other
                 ? " But the machine may have changed between the runs of A and those of B. "
                   "Alternate them to be sure."
                 : "");
@@ -145,7 +143,7 @@ std::string_view to_string(const difference& found) {
 json::object to_json(const comparison& found) {
     json::array differences;
     for (const difference& each : found.differences) {
-        json::object row{{"metric", std::string(each.what->object) + "." + std::string(each.what->member)},
+        json::object row{{"metric", fmt::format("{}.{}", each.what->object, each.what->member)},
                          {"median_a", each.median_a},
                          {"median_b", each.median_b},
                          {"ratio", each.ratio},

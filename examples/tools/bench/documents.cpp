@@ -7,6 +7,7 @@
 #include <sstream>
 #include <stdexcept>
 #include <utility>
+#include <fmt/format.h>
 
 namespace bench {
 
@@ -18,9 +19,7 @@ void require_texts(const json::object& document, const std::string& source) {
     for (const std::string_view name : {"started", "workload", "loop"}) {
         const json::value* const found = document.if_contains(name);
         if (found == nullptr || !found->is_string()) {
-            throw std::runtime_error(source +
-                                     ": expected the output of phoenix-bench --json, found no text for \"" +
-                                     std::string(name) + '"');
+            throw std::runtime_error(fmt::format("{}: expected the output of phoenix-bench --json, found no text for \"{}\"", source, name));
         }
     }
 }
@@ -35,7 +34,7 @@ std::vector<json::object> parse_documents(std::string_view text, const std::stri
         if (text.empty()) {
             break;
         }
-        const std::string source = file + ", run " + std::to_string(all.size() + 1);
+        const std::string source = fmt::format("{}, run {}", file, all.size() + 1);
         boost::system::error_code failed;
         parser.reset();
         text.remove_prefix(parser.write_some(text.data(), text.size(), failed));

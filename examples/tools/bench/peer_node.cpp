@@ -15,6 +15,7 @@
 #include <string>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace bench {
 
@@ -85,13 +86,11 @@ net::task<> catch_up_with_server(replication::node* self) {
     if (now.links.empty()) {
         const replication::target_status& server = now.targets.at(0);
         throw std::runtime_error(
-            "no link to the server's node at " + server.address +
-            ": check that no firewall blocks this port (the value of --port plus 1)" +
-            (server.failure.empty() ? "" : "; the last attempt failed: " + server.failure));
+            fmt::format("no link to the server's node at {}: check that no firewall blocks this port (the value of --port plus 1){}", server.address, server.failure.empty() ? "" : "; the last attempt failed: " + server.failure));
     }
 }
 
-data_folder::data_folder(net::loop& here) : path_("phoenix-bench-" + std::to_string(here.random())) {
+data_folder::data_folder(net::loop& here) : path_(fmt::format("phoenix-bench-{}", here.random())) {
     std::filesystem::create_directory(path_);
 }
 

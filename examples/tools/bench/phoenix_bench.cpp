@@ -34,6 +34,7 @@
 
 #include <sys/prctl.h>
 #include <unistd.h>
+#include <fmt/format.h>
 
 namespace {
 
@@ -42,7 +43,7 @@ using namespace bench;
 /// Returns "HOST:PORT", with brackets around an IPv6 address.
 std::string with_port(const std::string& host, std::uint16_t port) {
     const bool is_v6 = host.find(':') != std::string::npos && !host.starts_with('[');
-    return (is_v6 ? "[" + host + "]" : host) + ":" + std::to_string(port);
+    return fmt::format("{}:{}", is_v6 ? "[" + host + "]" : host, port);
 }
 
 net::task<> serve_tests(const command* wanted) {
@@ -103,7 +104,7 @@ void require_writable(const std::string& file) {
 void convert_to_report(const std::string& from, const std::string& to) {
     const std::vector<boost::json::object> runs = read_documents(from);
     if (runs.size() != 1) {
-        throw std::runtime_error(from + ": expected one run, found " + std::to_string(runs.size()));
+        throw std::runtime_error(fmt::format("{}: expected one run, found {}", from, runs.size()));
     }
     write_report(runs.front(), to);
 }
@@ -113,9 +114,7 @@ void run_client(net::loop& here, const command& wanted) {
         require_writable(wanted.report);
     }
     if (const std::uint64_t room = connections_max(); wanted.wanted.parallel > room) {
-        throw std::runtime_error("--parallel: expected at most " + count(room) +
-                                 ", since this process may not open more files (see ulimit -n), found " +
-                                 count(wanted.wanted.parallel));
+        throw std::runtime_error(fmt::format("--parallel: expected at most {}, since this process may not open more files (see ulimit -n), found {}", count(room), count(wanted.wanted.parallel)));
     }
     terminal shown(std::cout, ::isatty(STDOUT_FILENO) == 1);
     observer nobody;

@@ -11,6 +11,7 @@
 #include <exception>
 #include <stdexcept>
 #include <string_view>
+#include <fmt/format.h>
 
 namespace bench {
 
@@ -51,9 +52,8 @@ plan read_fields(const boost::json::object& from) {
                           .compression = boost::json::value_to<std::string>(from.at("compression"))};
         }
     } catch (const std::exception& e) {
-        throw std::runtime_error("expected a test as phoenix-bench " PHOENIX_VERSION_STRING
-                                 " describes it, found one with a missing or invalid field (" +
-                                 std::string(e.what()) + "): use the same version on both machines");
+        throw std::runtime_error(fmt::format("{}{}): use the same version on both machines", "expected a test as phoenix-bench " PHOENIX_VERSION_STRING
+                                 " describes it, found one with a missing or invalid field (", e.what()));
     }
     return made;
 }

@@ -11,6 +11,7 @@
 
 #include <sys/resource.h>
 #include <sys/utsname.h>
+#include <fmt/format.h>
 
 namespace bench {
 
@@ -85,7 +86,7 @@ boost::json::object describe_machine(std::string_view driver) {
     ::uname(&system);
     return {{"cpu", processor()},
             {"cores", std::thread::hardware_concurrency()},
-            {"kernel", std::string(system.sysname) + " " + system.release},
+            {"kernel", fmt::format("{} {}", system.sysname, system.release)},
             {"driver", driver == "uring" ? "io_uring" : driver}};
 }
 

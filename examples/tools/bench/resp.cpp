@@ -21,6 +21,7 @@
 #include <system_error>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace bench {
 
@@ -98,7 +99,7 @@ net::task<> clean_up(redis_run* run) {
     } catch (const std::exception& e) {
         if (test->seen.messages() > 0) {
             test->here.log(net::log_level::error, "bench.resp", "keys_left",
-                           "could not delete the keys '" + std::string(redis_key_prefix) + "*': " + e.what());
+                           fmt::format("could not delete the keys '{}*': {}", redis_key_prefix, e.what()));
         }
     }
 }

@@ -10,6 +10,7 @@
 #include <optional>
 #include <sstream>
 #include <utility>
+#include <fmt/format.h>
 
 namespace bench {
 
@@ -66,7 +67,7 @@ std::optional<std::uint64_t> length_in(std::string_view line) {
 } // namespace
 
 std::string encode_request(std::span<const std::string> words) {
-    std::string made = "*" + std::to_string(words.size()) + "\r\n";
+    std::string made = fmt::format("*{}\r\n", words.size());
     for (const std::string& each : words) {
         made.append("$").append(std::to_string(each.size())).append("\r\n").append(each).append("\r\n");
     }

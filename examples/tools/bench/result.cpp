@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <utility>
+#include <fmt/format.h>
 
 namespace bench {
 
@@ -86,8 +87,7 @@ double result::bits_per_s(const activity& part) const noexcept {
 
 std::string result::settings() const {
     if (wanted.workload == "resp") {
-        return std::string("TLS ") + (wanted.login.uses_tls ? "on" : "off") +
-               ". Each __data__ is a new random value.";
+        return fmt::format("TLS {}. Each __data__ is a new random value.", wanted.login.uses_tls ? "on" : "off");
     }
     if (!wanted.has_nodes()) {
         return "Plain TCP. One random message is repeated.";

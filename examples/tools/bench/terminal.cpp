@@ -11,6 +11,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <fmt/format.h>
 
 namespace bench {
 
@@ -41,7 +42,7 @@ std::string from_ns(double ns) {
 }
 
 std::string seconds_of(const interval& part) {
-    return right(with_decimals(part.from_s, 1), 7) + " - " + right(with_decimals(part.to_s, 1), 7) + " s";
+    return fmt::format("{} - {} s", right(with_decimals(part.from_s, 1), 7), right(with_decimals(part.to_s, 1), 7));
 }
 
 /// Returns "round trip" for "round trips".
@@ -105,7 +106,7 @@ void terminal::begin(const result& test) {
                                          : plural(wanted.parallel, test.about.worker))
          << ", " << plural(wanted.bytes, "byte") << " each, "
          << (wanted.is_open_loop()
-                 ? short_number(wanted.rate) + " " + std::string(test.about.unit) + "/s are due"
+                 ? fmt::format("{} {}/s are due", short_number(wanted.rate), test.about.unit)
                  : std::string("closed loop"))
          << (wanted.pipeline > 1 ? " with " + count(wanted.pipeline) + " messages at a time" : "") << "\n"
          << test.settings() << "\n\n"

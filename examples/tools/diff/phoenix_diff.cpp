@@ -24,6 +24,7 @@
 #include <peer/config/link_flags.hpp>
 #include <peer/keyspace/redis_value.hpp>
 #include <peer/config/secret_file.hpp>
+#include <fmt/format.h>
 
 namespace {
 
@@ -42,11 +43,11 @@ struct diff_options {
 enum exit_code : int { equal = 0, different = 1, failed = 2 };
 
 std::string count_of(std::size_t number, const std::string& name) {
-    return std::to_string(number) + " " + name + (number == 1 ? "" : "s");
+    return fmt::format("{} {}{}", number, name, number == 1 ? "" : "s");
 }
 
 std::string name_of(const replication::compared_node& which) {
-    return "node " + std::to_string(which.node.node);
+    return fmt::format("node {}", which.node.node);
 }
 
 /// Returns the number of batches of changes that the node `ahead` has and the node `behind` lacks.
@@ -60,12 +61,9 @@ std::uint64_t missing(const replication::compared_node& behind, const replicatio
 
 std::string reason(const replication::compared_node& behind, const replication::compared_node& ahead) {
     if (const std::uint64_t batches = missing(behind, ahead)) {
-        return name_of(behind) + " lacks " + std::to_string(batches) +
-               (batches == 1 ? " batch" : " batches") + " of changes that " + name_of(ahead) +
-               " has: the link is slow or down";
+        return fmt::format("{} lacks {}{} of changes that {} has: the link is slow or down", name_of(behind), batches, batches == 1 ? " batch" : " batches", name_of(ahead));
     }
-    return name_of(behind) + " has received all changes of " + name_of(ahead) +
-           " but has since lost this change: the next repair restores it";
+    return fmt::format("{} has received all changes of {} but has since lost this change: the next repair restores it", name_of(behind), name_of(ahead));
 }
 
 /// Returns the text, shortened to the part around `at`.
@@ -89,14 +87,14 @@ std::string summary(const redis_value& value, const redis_value& other) {
                 text += (different == 1 ? ", only here: " : ", ") + crdt::quoted_text(name_of(each));
             }
         }
-        text += different > 3 ? ", and " + std::to_string(different - 3) + " more" : "";
+        text += different > 3 ? fmt::format(", and {} more", different - 3) : "";
     };
     switch (value.visible()) {
     case redis_value::type::string: {
         const std::string_view mine = value.string().text(room);
         const std::string_view theirs = other.string().exists() ? other.string().text(other_room) : "";
         const auto at = static_cast<std::size_t>(std::ranges::mismatch(mine, theirs).in1 - mine.begin());
-        text = "a string of " + count_of(mine.size(), "byte") + ", " + excerpt(mine, at);
+        text = fmt::format("a string of {}, {}", count_of(mine.size(), "byte"), excerpt(mine, at));
         break;
     }
     case redis_value::type::set:
@@ -109,7 +107,7 @@ std::string summary(const redis_value& value, const redis_value& other) {
             std::vector<std::string> all;
             for (const auto& [name, field] : of.fields()) {
                 resp::scalar::digits digits;
-                all.push_back(std::string(name) + "=" + std::string(field.text(digits)));
+                all.push_back(fmt::format("{}={}", name, field.text(digits)));
             }
             std::ranges::sort(all);
             return all;
@@ -123,7 +121,7 @@ std::string summary(const redis_value& value, const redis_value& other) {
     }
     const bool expires = value.deadline() != resp::never;
     return text + (value.deadline() == other.deadline() ? ""
-                   : expires ? ", which expires at " + std::to_string(value.deadline()) + " ms since 1970"
+                   : expires ? fmt::format(", which expires at {} ms since 1970", value.deadline())
                              : ", which does not expire");
 }
 
@@ -176,8 +174,7 @@ net::task<> connect(replication::admin_client* to, std::string name) {
             failure = e.what();
         }
     }
-    throw std::runtime_error(name + ": " + failure +
-                             " (expected the address at which a node listens for other nodes)");
+    throw std::runtime_error(fmt::format("{}: {} (expected the address at which a node listens for other nodes)", name, failure));
 }
 
 net::task<> compare(net::loop& here, diff_options options, exit_code* code) {

@@ -15,6 +15,7 @@
 #include <span>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace resp_client {
 
@@ -190,8 +191,7 @@ constexpr int depth_max = 4;
             throw;
         }
     }
-    throw std::runtime_error("the server has accepted the connection, but has not replied within " +
-                             std::to_string(timeout.count()) + " s");
+    throw std::runtime_error(fmt::format("the server has accepted the connection, but has not replied within {} s", timeout.count()));
 }
 
 } // namespace
@@ -202,7 +202,7 @@ const reply& reply::operator[](std::string_view name) const {
             return elements[at + 1];
         }
     }
-    throw std::runtime_error("expected the field " + std::string(name) + " in the reply");
+    throw std::runtime_error(fmt::format("expected the field {} in the reply", name));
 }
 
 bool is_address(const std::string& text) {
@@ -216,9 +216,9 @@ bool is_address(const std::string& text) {
 }
 
 net::task<reply> connection::ask(std::vector<std::string> command) {
-    std::string request = "*" + std::to_string(command.size()) + "\r\n";
+    std::string request = fmt::format("*{}\r\n", command.size());
     for (const std::string& each : command) {
-        request += "$" + std::to_string(each.size()) + "\r\n" + each + "\r\n";
+        request += fmt::format("${}\r\n{}\r\n", each.size(), each);
     }
     try {
         co_return co_await exchange(std::move(request));

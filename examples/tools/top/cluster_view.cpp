@@ -8,6 +8,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <fmt/format.h>
 
 namespace top {
 
@@ -139,8 +140,7 @@ void add_node(table& nodes, const host_watcher& host) {
 
 [[nodiscard]] std::string transfer_text(const fields& peer, const std::string& direction) {
     const figure objects = peer.number("transfer_" + direction + "_keys");
-    return objects ? direction + " " + count_text(objects) + "/" +
-                         count_text(peer.number("transfer_" + direction + "_expected_keys")) + " keys  "
+    return objects ? fmt::format("{} {}/{} keys  ", direction, count_text(objects), count_text(peer.number("transfer_" + direction + "_expected_keys")))
                    : "";
 }
 
@@ -188,7 +188,7 @@ void add_peers(table& links, const host_watcher& host, const node_sample& sample
         }
     }
     clusters.erase("");
-    std::string text = std::to_string(answering) + " of " + std::to_string(hosts.size()) + " hosts answer";
+    std::string text = fmt::format("{} of {} hosts answer", answering, hosts.size());
     for (const std::string& each : clusters) {
         text += ", cluster " + each;
     }

@@ -9,6 +9,7 @@
 #include <stdexcept>
 #include <system_error>
 #include <vector>
+#include <fmt/format.h>
 
 namespace top {
 
@@ -27,7 +28,7 @@ net::task<> host_watcher::run() {
             if (e.code() == net::errc::timed_out) {
                 const auto limit = std::chrono::duration_cast<std::chrono::milliseconds>(options_.timeout);
                 record_failure(poll_failure::kind::timeout,
-                               "no reply within " + std::to_string(limit.count()) + " ms");
+                               fmt::format("no reply within {} ms", limit.count()));
             } else {
                 record_failure(poll_failure::kind::down, e.code().message());
             }

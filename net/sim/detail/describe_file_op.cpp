@@ -3,13 +3,14 @@
 #include <phoenix/net/sim/detail/sim_files.hpp>
 
 #include <cstdint>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
 namespace {
 
 std::string range(std::uint64_t offset, std::uint64_t bytes) {
-    return std::to_string(bytes) + " bytes at " + std::to_string(offset) + " of ";
+    return fmt::format("{} bytes at {} of ", bytes, offset);
 }
 
 } // namespace
@@ -33,15 +34,14 @@ std::string describe(const file_op& operation) {
     case op_kind::file_size:
         return "get the size of " + path;
     case op_kind::resize_file:
-        return "resize " + path + " to " +
-               std::to_string(static_cast<const resize_file_op&>(operation).bytes) + " bytes";
+        return fmt::format("resize {} to {} bytes", path, static_cast<const resize_file_op&>(operation).bytes);
     case op_kind::preallocate: {
         const auto& taking = static_cast<const preallocate_op&>(operation);
         return "preallocate " + range(taking.offset, taking.bytes) + path;
     }
     case op_kind::rename: {
         const auto& renaming = static_cast<const rename_op&>(operation);
-        return std::string("rename ") + renaming.from + " to " + renaming.to;
+        return fmt::format("rename {} to {}", renaming.from, renaming.to);
     }
     case op_kind::remove_file:
         return std::string("remove ") + static_cast<const path_op&>(operation).path;

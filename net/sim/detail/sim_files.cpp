@@ -10,6 +10,7 @@
 #include <string>
 #include <system_error>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -188,7 +189,7 @@ void sim_files::tell(const request& ended, int result, std::string_view words) c
     } else if (result < 0) {
         text += ": " + std::generic_category().message(-result);
     } else if (const std::size_t wanted = bytes_of(operation); static_cast<std::size_t>(result) < wanted) {
-        text += ": only " + std::to_string(result) + " bytes";
+        text += fmt::format(": only {} bytes", result);
     }
     around_.tell({.what = happening::file,
                   .node = number_,

@@ -9,6 +9,7 @@
 #include <cstring>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -363,7 +364,7 @@ void world_core::tell_disk(node_number whose, const disk_statistics& before, std
     const disk& its = disk_of(whose);
     std::string text = its.counted().describe_faults_since(before);
     if (!text.empty()) {
-        text += befallen.empty() ? "" : " (" + std::string(befallen) + ")";
+        text += befallen.empty() ? "" : fmt::format(" ({})", befallen);
         tell({.what = happening::disk,
               .node = whose,
               .number = its.counted().faults() - before.faults(),

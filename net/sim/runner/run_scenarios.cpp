@@ -23,6 +23,7 @@
 
 #include <CLI/CLI.hpp>
 #include <unistd.h>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -77,10 +78,7 @@ struct command {
     /// Returns the arguments of that command.
     [[nodiscard]] std::string words_for(std::uint64_t seed) const {
         const bool has_own_timeout = options.seed_time_max != runner_options().seed_time_max;
-        return " --scenario " + scenario + (options.run.without_faults ? " --no-faults" : "") +
-               (options.twice ? " --twice" : "") + (plan.empty() ? "" : " --plan " + shell_word(plan)) +
-               (has_own_timeout ? " --timeout " + std::to_string(options.seed_time_max.count()) : "") +
-               " --seeds " + std::to_string(seed);
+        return fmt::format(" --scenario {}{}{}{}{} --seeds {}", scenario, options.run.without_faults ? " --no-faults" : "", options.twice ? " --twice" : "", plan.empty() ? "" : " --plan " + shell_word(plan), has_own_timeout ? fmt::format(" --timeout {}", options.seed_time_max.count()) : "", seed);
     }
 };
 
@@ -99,8 +97,7 @@ seed_range to_range(std::string_view text) {
         const auto value = try_parse_number<std::uint64_t>(digits);
         if (!value) {
             throw CLI::ValidationError("--seeds",
-                                       "\"" + std::string(text) +
-                                           "\": expected a seed such as 7, or a range such as 1..1000");
+                                       fmt::format("\"{}\": expected a seed such as 7, or a range such as 1..1000", text));
         }
         return *value;
     };
@@ -109,11 +106,11 @@ seed_range to_range(std::string_view text) {
     const std::uint64_t last = dots == std::string_view::npos ? first : number(text.substr(dots + 2));
     if (first > last) {
         throw CLI::ValidationError("--seeds",
-                                   "\"" + std::string(text) + "\": expected the smaller seed first");
+                                   fmt::format("\"{}\": expected the smaller seed first", text));
     }
     if (last - first == ~std::uint64_t{0}) {
         throw CLI::ValidationError("--seeds",
-                                   "\"" + std::string(text) + "\": expected fewer than 2^64 seeds");
+                                   fmt::format("\"{}\": expected fewer than 2^64 seeds", text));
     }
     return {first, last};
 }
@@ -148,27 +145,22 @@ public:
 
     /// Returns "12 of 100 seeds, 1 red; per second: 17.0 seeds, 250 simulated seconds".
     [[nodiscard]] std::string progress(std::uint64_t count) const {
-        return std::to_string(green_ + red_) + " of " + std::to_string(count) + " seeds, " +
-               std::to_string(red_) + " red; " + pace();
+        return fmt::format("{} of {} seeds, {} red; {}", green_ + red_, count, red_, pace());
     }
 
     /// Returns a line with the sums of outcome::tallies; an empty string if there are none.
     [[nodiscard]] std::string tallies() const {
         std::string line;
         for (const auto& [name, count] : tallies_) {
-            line += (line.empty() ? "counted: " : ", ") + name + " " + std::to_string(count);
+            line += fmt::format("{}{} {}", line.empty() ? "counted: " : ", ", name, count);
         }
         return line.empty() ? line : line + '\n';
     }
 
     [[nodiscard]] std::string last_line() const {
-        std::string line = std::to_string(green_) + " green, " + std::to_string(red_) + " red in " +
-                           fixed(seconds(clock_type::now() - began_)) + " s; " + pace() + "; " +
-                           std::to_string(operations_) + " operations, " + std::to_string(faults_) +
-                           " faults";
+        std::string line = fmt::format("{} green, {} red in {} s; {}; {} operations, {} faults", green_, red_, fixed(seconds(clock_type::now() - began_)), pace(), operations_, faults_);
         if (longest_healing_ > nanoseconds(0)) {
-            line += "; longest time to heal: " + fixed(seconds(longest_healing_)) + " s (seed " +
-                    std::to_string(slowest_to_heal_) + ")";
+            line += fmt::format("; longest time to heal: {} s (seed {})", fixed(seconds(longest_healing_)), slowest_to_heal_);
         }
         return line;
     }
@@ -179,8 +171,7 @@ public:
             return {};
         }
         if (green_ < asked.count()) {
-            return "only " + std::to_string(green_) + " of " + std::to_string(asked.count()) +
-                   " seeds were run";
+            return fmt::format("only {} of {} seeds were run", green_, asked.count());
         }
         // A single seed may have no faults, and a plan file or --no-faults may disable faults.
         const bool expects_faults = !asked.is_one() && asked.plan.empty() && !asked.options.run.without_faults;
@@ -190,8 +181,7 @@ public:
 private:
     [[nodiscard]] std::string pace() const {
         const double took = seconds(clock_type::now() - began_);
-        return "per second: " + fixed(static_cast<double>(green_ + red_) / took) + " seeds, " +
-               fixed(seconds(simulated_) / took, 0) + " simulated seconds";
+        return fmt::format("per second: {} seeds, {} simulated seconds", fixed(static_cast<double>(green_ + red_) / took), fixed(seconds(simulated_) / took, 0));
     }
 
     const clock_type::time_point began_ = clock_type::now();
@@ -234,7 +224,7 @@ void write_journal(journal_files& journals, const scenario& what, const command&
 std::filesystem::path folder_of(const std::filesystem::path& program) {
     std::error_code none;
     const std::filesystem::path temporary = std::filesystem::temp_directory_path(none);
-    return (none ? "/tmp" : temporary) / (program.filename().string() + "-" + std::to_string(::getuid()));
+    return (none ? "/tmp" : temporary) / (fmt::format("{}-{}", program.filename().string(), ::getuid()));
 }
 
 void print_red(const red_seeds& red, const scenario& what, const command& asked, journal_files& journals) {
@@ -252,7 +242,7 @@ void print_red(const red_seeds& red, const scenario& what, const command& asked,
             write_journal(journals, what, asked, shortest);
         } else if (at < journals_max + kinds_max) {
             std::cout << "seed " << shortest.seed
-                      << (count > 1 ? " (" + std::to_string(count - 1) + " more like it): " : ": ")
+                      << (count > 1 ? fmt::format(" ({} more like it): ", count - 1) : ": ")
                       << shortest.failure << '\n';
         } else {
             untold += count;
@@ -338,7 +328,7 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
     PHOENIX_ASSERT(!all.empty(), "run_scenarios needs at least one scenario");
     std::string names;
     for (const scenario& each : all) {
-        names += "\n  " + each.name + ": " + each.about;
+        names += fmt::format("\n  {}: {}", each.name, each.about);
     }
     command asked;
     asked.program = arguments[0];
@@ -359,7 +349,7 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
         ->check([&](const std::string& name) {
             return std::ranges::find(all, name, &scenario::name) != all.end()
                        ? std::string()
-                       : "there is no scenario \"" + name + "\"; there are:" + names;
+                       : fmt::format("there is no scenario \"{}\"; there are:{}", name, names);
         });
     app.add_option("--seeds,--seed", seeds, "one seed, or a range such as 1..1000")->capture_default_str();
     app.add_option("--jobs", jobs, "number of parallel processes")

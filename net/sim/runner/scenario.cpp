@@ -3,6 +3,7 @@
 #include <phoenix/net/sim/world.hpp>
 
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -11,7 +12,7 @@ namespace {
 std::string failure_of_programs(const world& all) {
     for (const auto& each : all.nodes()) {
         if (!each->failure().empty()) {
-            return "node " + std::to_string(each->number()) + " threw: " + each->failure();
+            return fmt::format("node {} threw: {}", each->number(), each->failure());
         }
     }
     return {};

@@ -6,6 +6,7 @@
 #include <string>
 
 #include <openssl/err.h>
+#include <fmt/format.h>
 
 namespace phoenix::net::detail {
 
@@ -91,7 +92,7 @@ std::system_error certificate_failure(long result, const X509& refused) {
     constexpr std::size_t subject_bytes_max = 256;
     const std::string subject =
         found.subject.substr(0, subject_bytes_max) + (found.subject.size() > subject_bytes_max ? "..." : "");
-    return {code, "the certificate \"" + subject + "\" (" + cause + ")"};
+    return {code, fmt::format("the certificate \"{}\" ({})", subject, cause)};
 }
 
 std::system_error protocol_failure(bool is_established) {

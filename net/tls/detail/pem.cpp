@@ -13,6 +13,7 @@
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <fmt/format.h>
 
 namespace phoenix::net::detail {
 
@@ -63,9 +64,7 @@ template <class T>
     // OpenSSL also skips an object whose first line it does not recognize.
     if (const std::size_t markers = count_markers(text, label); markers > 2 * found.size()) {
         throw_error(tls_errc::invalid_credentials,
-                    "expected " + what + " with each BEGIN and END marker at the start of a line, found " +
-                        std::to_string(markers) + " markers, of which only " +
-                        std::to_string(2 * found.size()) + " could be read");
+                    fmt::format("expected {} with each BEGIN and END marker at the start of a line, found {} markers, of which only {} could be read", what, markers, 2 * found.size()));
     }
     return found;
 }
@@ -102,7 +101,7 @@ void expect_distinct_times(const std::vector<owned<X509_CRL>>& lists) {
 } // namespace
 
 void refuse_credentials(const std::string& expected) {
-    throw_error(tls_errc::invalid_credentials, "expected " + expected + " (" + take_openssl_error() + ")");
+    throw_error(tls_errc::invalid_credentials, fmt::format("expected {} ({})", expected, take_openssl_error()));
 }
 
 std::vector<owned<X509>> parse_chain(const std::string& text) {
@@ -119,8 +118,7 @@ std::vector<owned<X509_CRL>> parse_revocations(const std::string& text) {
     for (const owned<X509_CRL>& each : lists) {
         if (is_indirect(*each) || is_delta(*each)) {
             throw_error(tls_errc::invalid_credentials,
-                        std::string("expected a complete revocation list of each issuer, found ") +
-                            (is_delta(*each) ? "a delta" : "an indirect") + " list");
+                        fmt::format("expected a complete revocation list of each issuer, found {} list", is_delta(*each) ? "a delta" : "an indirect"));
         }
     }
     expect_distinct_times(lists);

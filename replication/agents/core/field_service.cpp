@@ -11,6 +11,7 @@
 #include <system_error>
 #include <tuple>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
 
@@ -192,7 +193,7 @@ net::task<bool> field_service::confirm_move(std::string key) {
             throw;
         }
         context_.loop.log(net::log_level::error, fields_component, "field_move_failed",
-                          "this node cannot follow the move of " + key + ": " + e.what(),
+                          fmt::format("this node cannot follow the move of {}: {}", key, e.what()),
                           {{"field", key}, {"reason", e.what()}});
     }
     co_return false;

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
 
@@ -20,8 +21,7 @@ update_result field_slot::named(update_result result) const {
 update_result field_slot::not_on_disk(const acknowledgements& kept) const {
     const bool is_replicated = field_.declared.durability() == durability_level::replicated;
     const std::size_t needed = is_replicated ? field_.declared.factor() : 1;
-    return update_result::unconfirmed("expected the update on " + std::to_string(needed) +
-                                      (needed == 1 ? " disk; " : " disks; ") + to_string(kept));
+    return update_result::unconfirmed(fmt::format("expected the update on {}{}{}", needed, needed == 1 ? " disk; " : " disks; ", to_string(kept)));
 }
 
 void field_slot::throw_disputed() const {
@@ -29,17 +29,16 @@ void field_slot::throw_disputed() const {
 }
 
 void field_slot::throw_no_levels() const {
-    throw refusal("the tier " + std::string(to_string(epoch_.where)) +
-                  " has no consistency levels: leave the level out, or choose another tier");
+    throw refusal(fmt::format("the tier {} has no consistency levels: leave the level out, or choose another tier", to_string(epoch_.where)));
 }
 
 void field_slot::throw_unavailable(const refusal& why) const {
-    throw_error(errc::unavailable, "reading " + key_ + ": " + why.what());
+    throw_error(errc::unavailable, fmt::format("reading {}: {}", key_, why.what()));
 }
 
 void field_slot::throw_wrong_type() const {
     throw_error(errc::unknown_type,
-                "reading " + key_ + ": expected a " + field_.type + ", but " + wrong_type_advice);
+                fmt::format("reading {}: expected a {}, but {}", key_, field_.type, wrong_type_advice));
 }
 
 net::nanoseconds field_slot::time_left(net::monotonic_time deadline) const noexcept {

@@ -8,6 +8,7 @@
 #include <exception>
 #include <iterator>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
 
@@ -131,16 +132,14 @@ void field_slot::check_move(tier to) {
         }
         const std::size_t bytes = std::max(state.size(), has_local_changes_ ? export_local().size() : 0);
         if (bytes > bytes_max) {
-            throw refusal("expected at most " + std::to_string(bytes_max) +
-                          " bytes for the tier consensus, found " + std::to_string(bytes));
+            throw refusal(fmt::format("expected at most {} bytes for the tier consensus, found {}", bytes_max, bytes));
         }
     }
     if (to == tier::persistent) {
         const auto peers = context_.schema.linked();
         const auto without = std::ranges::find(peers, false, &schema_exchange::participant::has_disk);
         if (!context_.has_disk || without != peers.end()) {
-            throw refusal("the tier persistent needs a disk: set node_options::directory on node " +
-                          std::to_string(context_.has_disk ? without->node : node()));
+            throw refusal(fmt::format("the tier persistent needs a disk: set node_options::directory on node {}", context_.has_disk ? without->node : node()));
         }
     }
 }
@@ -157,8 +156,7 @@ net::task<update_result> field_slot::move(tier to, move_phase direction, net::na
                 co_return update_result();
             }
             if ((before.current < to) != (direction == move_phase::promoting)) {
-                throw refusal("the field is in the tier " + std::string(to_string(before.current)) + ": use " +
-                              (before.current < to ? "promote()" : "demote()"));
+                throw refusal(fmt::format("the field is in the tier {}: use {}", to_string(before.current), before.current < to ? "promote()" : "demote()"));
             }
             if (!before.awaited.empty() && before.current != tier::consensus) {
                 throw refusal("the previous move has not ended: " + to_string(before));

@@ -10,6 +10,7 @@
 #include <chrono>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
 
@@ -62,9 +63,7 @@ net::task<> field_slot::until_enough_voters(net::monotonic_time deadline) {
                 "this node is not in the fields' Raft group: in a new cluster, set raft.bootstrap_expect or "
                 "call state_node::found(); or else wait until the group's leader is linked to this node");
         }
-        throw refusal("the replication factor is " + std::to_string(field_.declared.factor()) +
-                      ", but the number of voters is " + std::to_string(voters) +
-                      ": start more nodes, or lower the factor");
+        throw refusal(fmt::format("the replication factor is {}, but the number of voters is {}: start more nodes, or lower the factor", field_.declared.factor(), voters));
     }
 }
 

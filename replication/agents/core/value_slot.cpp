@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstring>
 #include <iterator>
+#include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
 
@@ -67,7 +68,7 @@ void any_value_slot::define(field_definition& field) {
         try {
             return show(bytes);
         } catch (const crdt::decode_error&) {
-            return "(" + std::to_string(bytes.size()) + " unreadable bytes)";
+            return fmt::format("({} unreadable bytes)", bytes.size());
         }
     };
     if (rules.kind == conflict_strategy::semantic) {
@@ -197,7 +198,7 @@ private:
             throw refusal("the conflict has changed since the ticket was issued: list it again");
         }
         if (write_ >= stored.size()) {
-            throw refusal("expected one of the conflict's " + std::to_string(stored.size()) + " writes");
+            throw refusal(fmt::format("expected one of the conflict's {} writes", stored.size()));
         }
         const auto writes = stored.siblings();
         kept_ = chosen_ ? *chosen_

@@ -7,6 +7,7 @@
 #include <array>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::agents {
 
@@ -49,8 +50,7 @@ struct declaration_pair {
 
 template <class Field>
 [[nodiscard]] std::string describe_declaration(std::uint64_t node, const Field* field) {
-    return "node " + std::to_string(node) +
-           (field != nullptr ? " declares it as " + field->type + " (" + field->policy + ")"
+    return fmt::format("node {}{}", node, field != nullptr ? fmt::format(" declares it as {} ({})", field->type, field->policy)
                              : " does not declare it");
 }
 
@@ -69,11 +69,7 @@ compare_schemas(std::uint64_t self, std::span<const field_description> own, std:
     std::map<std::string, std::string> reasons;
     for (const auto& [name, pair] : pairs) {
         if (pair.is_local() == are_local && pair.differs()) {
-            reasons.emplace(name, "field " + std::string(name) +
-                                      " is disputed: " + describe_declaration(self, pair.own) + ", but " +
-                                      describe_declaration(peer, pair.other) +
-                                      ". Give both nodes the same declaration and restart the one that you "
-                                      "change, or remove one of them from the members");
+            reasons.emplace(name, fmt::format("field {} is disputed: {}, but {}. Give both nodes the same declaration and restart the one that you change, or remove one of them from the members", name, describe_declaration(self, pair.own), describe_declaration(peer, pair.other)));
         }
     }
     return reasons;
@@ -219,7 +215,7 @@ void schema_exchange::log_changes(announcement& peer, protocol_output& out) cons
         return;
     }
     const std::uint64_t node = peer.from.node;
-    const std::string with_node = " with node " + std::to_string(node);
+    const std::string with_node = fmt::format(" with node {}", node);
     std::size_t begun = 0;
     for (const auto& [field, reason] : present) {
         const auto before = peer.logged.find(field);
@@ -229,7 +225,7 @@ void schema_exchange::log_changes(announcement& peer, protocol_output& out) cons
     }
     if (begun > logged_max) {
         out.log(net::log_level::error, "more_fields_disputed",
-                "further fields in dispute" + with_node + ": " + std::to_string(begun - logged_max),
+                fmt::format("further fields in dispute{}: {}", with_node, begun - logged_max),
                 {{"peer", node}});
     }
     std::size_t ended = 0;
@@ -243,7 +239,7 @@ void schema_exchange::log_changes(announcement& peer, protocol_output& out) cons
     }
     if (ended > logged_max) {
         out.log(net::log_level::info, "more_disputes_ended",
-                "further disputes" + with_node + " that have ended: " + std::to_string(ended - logged_max),
+                fmt::format("further disputes{} that have ended: {}", with_node, ended - logged_max),
                 {{"peer", node}});
     }
     peer.logged = present;

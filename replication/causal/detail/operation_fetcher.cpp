@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <exception>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::causal::detail {
 
@@ -27,9 +28,7 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, codec::ca
     const std::uint64_t before = shared_.counters.delivered;
     for (codec::causal_operation& each : message.operations) {
         if (!message.is_reply && from_wire(each.origin) != peer) {
-            throw_error(errc::protocol_violation, "expected " + to_string(peer) +
-                                                      " to push only its own operations, found one of " +
-                                                      to_string(from_wire(each.origin)));
+            throw_error(errc::protocol_violation, fmt::format("expected {} to push only its own operations, found one of {}", to_string(peer), to_string(from_wire(each.origin))));
         }
         operation received{from_wire(each.origin), checked_vector(each.past), std::move(each.payload)};
         // An operation that this process has never published is dropped. Its sender may only have relayed it.
@@ -55,8 +54,7 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, const cod
     }
     if (part.total_bytes > shared_.options.state_bytes_max) {
         fail(now, from,
-             "the state has " + std::to_string(part.total_bytes) + " bytes, expected at most " +
-                 std::to_string(shared_.options.state_bytes_max) + ": raise causal_options::state_bytes_max");
+             fmt::format("the state has {} bytes, expected at most {}: raise causal_options::state_bytes_max", part.total_bytes, shared_.options.state_bytes_max));
         return;
     }
     if (part.offset == 0) {
@@ -65,10 +63,7 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, const cod
     } else if (!state) {
         return; // a late answer: this node has abandoned the transfer
     } else if (part.offset != state->bytes.size() || part.total_bytes != state->total_bytes) {
-        throw_error(errc::protocol_violation, "expected the part at " + std::to_string(state->bytes.size()) +
-                                                  " of " + std::to_string(state->total_bytes) +
-                                                  " bytes, found the one at " + std::to_string(part.offset) +
-                                                  " of " + std::to_string(part.total_bytes));
+        throw_error(errc::protocol_violation, fmt::format("expected the part at {} of {} bytes, found the one at {} of {}", state->bytes.size(), state->total_bytes, part.offset, part.total_bytes));
     }
     state->bytes.insert(state->bytes.end(), part.data.begin(), part.data.end());
     if (state->bytes.size() == state->total_bytes) {
@@ -93,8 +88,7 @@ void operation_fetcher::merge(net::monotonic_time now, const incoming_state& com
 }
 
 void operation_fetcher::fail(net::monotonic_time now, link_id from, const std::string& reason) {
-    failure_ = "this node lacks operations that node " + std::to_string(shared_.links.at(from).peer.node) +
-               " no longer keeps, and cannot use that node's state: " + reason;
+    failure_ = fmt::format("this node lacks operations that node {} no longer keeps, and cannot use that node's state: {}", shared_.links.at(from).peer.node, reason);
     ++shared_.counters.states_failed;
     shared_.log(net::log_level::error, "causal_state_failed", failure_);
     links_[from].due = net::later(now, shared_.options.state_timeout);

@@ -4,6 +4,7 @@
 #include <exception>
 #include <span>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::causal::detail {
 
@@ -132,8 +133,7 @@ std::string operation_sender::save_state() {
     try {
         std::vector<std::byte> bytes = shared_.receiver.save_state();
         if (bytes.size() > shared_.options.state_bytes_max) {
-            return "the state has " + std::to_string(bytes.size()) + " bytes, expected at most " +
-                   std::to_string(shared_.options.state_bytes_max) + ": raise causal_options::state_bytes_max";
+            return fmt::format("the state has {} bytes, expected at most {}: raise causal_options::state_bytes_max", bytes.size(), shared_.options.state_bytes_max);
         }
         state_ = {order_.delivered(), std::move(bytes)};
         return {};

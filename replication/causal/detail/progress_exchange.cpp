@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <tuple>
+#include <fmt/format.h>
 
 namespace phoenix::replication::causal::detail {
 
@@ -18,8 +19,7 @@ void progress_exchange::receive(link_id from, const codec::causal_report& messag
                     checked_vector(message.delivered), message.neighbours};
     const bool is_direct = report.replica == link.peer;
     if (!is_direct && !link.report) {
-        throw_error(errc::protocol_violation, "expected a first report about " + to_string(link.peer) +
-                                                  ", found one about " + to_string(report.replica));
+        throw_error(errc::protocol_violation, fmt::format("expected a first report about {}, found one about {}", to_string(link.peer), to_string(report.replica)));
     }
     if (is_direct && link.report && !link.report->delivered.leq(report.delivered)) {
         throw_error(errc::protocol_violation,

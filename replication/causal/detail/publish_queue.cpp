@@ -2,16 +2,14 @@
 
 #include <algorithm>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::causal::detail {
 
 void publish_queue::push(std::vector<std::byte> payload, const crdt::version_vector& after) {
     const std::size_t bytes = memory_bytes(after, payload.size());
     if (bytes > shared_.options.queue_bytes_max - bytes_) {
-        throw_error(errc::limit_exceeded, "queueing an operation: expected at most " +
-                                              std::to_string(shared_.options.queue_bytes_max) +
-                                              " bytes in the queue, found " + std::to_string(bytes_ + bytes) +
-                                              ": try again later, or raise causal_options::queue_bytes_max");
+        throw_error(errc::limit_exceeded, fmt::format("queueing an operation: expected at most {} bytes in the queue, found {}: try again later, or raise causal_options::queue_bytes_max", shared_.options.queue_bytes_max, bytes_ + bytes));
     }
     operations_.push_back({std::move(payload), after});
     bytes_ += bytes;

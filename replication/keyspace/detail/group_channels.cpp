@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication::placement::detail {
 
@@ -26,7 +27,7 @@ void update_channel(net::monotonic_time now, space_state& space, group_domain& d
             domain.link_down(now, id);
             other.channel.reset();
             other.theirs = {};
-            space.shared.out.fail(id, "node " + std::to_string(peer.node) + " has another link");
+            space.shared.out.fail(id, fmt::format("node {} has another link", peer.node));
         }
     }
     try {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <fmt/format.h>
 
 namespace phoenix::replication::placement::detail {
 
@@ -79,8 +80,7 @@ void group_domain::receive(net::monotonic_time now, link_id link, std::span<cons
         } else if (handles(repair_, frame.kind())) {
             repair_.receive(now, link, frame);
         } else if (!codec::is_optional(frame.kind())) {
-            throw_error(errc::protocol_violation, "expected a frame of a key group, found kind " +
-                                                      std::to_string(static_cast<int>(frame.kind())));
+            throw_error(errc::protocol_violation, fmt::format("expected a frame of a key group, found kind {}", static_cast<int>(frame.kind())));
         }
     });
     if (reader.buffered() > 0) {

@@ -15,6 +15,7 @@
 #include <tuple>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication::placement::detail {
 
@@ -132,8 +133,7 @@ net::task<codec::placement_reply> request_client::attempt(space_machine& space, 
     }
     if (!own.reply) {
         own.reply = own_reply(reply_status::failed,
-                              "node " + std::to_string(node) + " did not answer " +
-                                  (own.is_over.is_set() ? "before its link closed" : "in time"));
+                              fmt::format("node {} did not answer {}", node, own.is_over.is_set() ? "before its link closed" : "in time"));
     }
     co_return *std::move(own.reply);
 }
@@ -158,7 +158,7 @@ void request_client::receive(link_id link, codec::placement_reply reply) {
     const auto found = sent_.find({link, reply.id});
     if (found == sent_.end()) {
         throw_error(errc::protocol_violation,
-                    "expected a reply to an open request, found one to request " + std::to_string(reply.id));
+                    fmt::format("expected a reply to an open request, found one to request {}", reply.id));
     }
     waiter* const waiting = found->second;
     sent_.erase(found);

@@ -8,6 +8,7 @@
 #include <limits>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::placement::detail {
 
@@ -99,8 +100,7 @@ bool request_server::write(const codec::placement_request& request) {
     const auto found = shared_.operations.find(request.target);
     if (found == shared_.operations.end()) {
         throw_error(errc::unknown_type,
-                    "node " + std::to_string(shared_.self.node) +
-                        " does not know the operation: expected define() on every member");
+                    fmt::format("node {} does not know the operation: expected define() on every member", shared_.self.node));
     }
     return found->second(objects, request.key, request.argument);
 }
@@ -109,8 +109,7 @@ const object_type& request_server::type_of(const codec::placement_request& reque
     const object_type* const type = shared_.node.types.find(request.target);
     if (type == nullptr) {
         throw_error(errc::unknown_type,
-                    "node " + std::to_string(shared_.self.node) +
-                        " does not know the type: expected it to be registered on every member");
+                    fmt::format("node {} does not know the type: expected it to be registered on every member", shared_.self.node));
     }
     return *type;
 }
@@ -175,9 +174,7 @@ void request_server::send(link_id to, std::uint64_t id, codec::placement_reply r
     if (bytes > bounds.frame_bytes_max) {
         reply = {.id = id,
                  .status = reply_status::refused,
-                 .error = "forwarding an object: expected a reply of at most " +
-                          std::to_string(bounds.frame_bytes_max) + " bytes (frames.frame_bytes_max), found " +
-                          std::to_string(bytes)};
+                 .error = fmt::format("forwarding an object: expected a reply of at most {} bytes (frames.frame_bytes_max), found {}", bounds.frame_bytes_max, bytes)};
     }
     reply.error.resize(std::min({reply.error.size(), error_bytes_max, std::size_t{bounds.text_bytes_max}}));
     shared_.out.send(to, codec::encode(reply, bounds));

@@ -9,6 +9,7 @@
 #include <set>
 #include <tuple>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::placement::detail {
 
@@ -120,9 +121,7 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
 void shard_replica::create_copy(net::monotonic_time now) {
     const crdt::replica_id& self = space_.shared.self;
     if (self.incarnation >= number_max / copies_max) {
-        throw_error(errc::limit_exceeded, "expected an incarnation of this node below " +
-                                              std::to_string(number_max / copies_max) + ", found " +
-                                              std::to_string(self.incarnation));
+        throw_error(errc::limit_exceeded, fmt::format("expected an incarnation of this node below {}, found {}", number_max / copies_max, self.incarnation));
     }
     domain_ = std::make_unique<group_domain>(
         space_.shared, crdt::replica_id{self.node, self.incarnation * copies_max + copies_});
@@ -337,7 +336,7 @@ void shard_replica::announce(announcements& news) {
 
 void shard_replica::log(net::log_level level, std::string_view key, const std::string& text) const {
     const std::string& name = space_.options.name;
-    space_.shared.out.log(level, key, "group " + std::to_string(number_) + " of '" + name + "': " + text,
+    space_.shared.out.log(level, key, fmt::format("group {} of '{}': {}", number_, name, text),
                           {{"space", name}, {"group", std::uint64_t{number_}}});
 }
 

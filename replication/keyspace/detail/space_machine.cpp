@@ -9,6 +9,7 @@
 #include <span>
 #include <string>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication::placement::detail {
 
@@ -17,7 +18,7 @@ namespace {
 constexpr net::monotonic_time at_once{};
 
 [[nodiscard]] std::string describe_layout(std::uint32_t groups, std::uint32_t factor) {
-    return std::to_string(groups) + " groups with factor " + std::to_string(factor);
+    return fmt::format("{} groups with factor {}", groups, factor);
 }
 
 } // namespace
@@ -92,11 +93,7 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
         if (!std::exchange(from.is_mismatched, true)) {
             const std::uint64_t peer = shared().links.at(link).process.replica.node;
             space_.shared.out.log(net::log_level::error, "space_mismatch",
-                                  "key space '" + options().name + "' is not shared with node " +
-                                      std::to_string(peer) + ": expected " +
-                                      describe_layout(options().groups, options().factor) + ", found " +
-                                      describe_layout(message.groups, message.factor) +
-                                      "; use the same space_options on all members",
+                                  fmt::format("key space '{}' is not shared with node {}: expected {}, found {}; use the same space_options on all members", options().name, peer, describe_layout(options().groups, options().factor), describe_layout(message.groups, message.factor)),
                                   {{"space", options().name}, {"peer", peer}});
         }
         return;
@@ -115,8 +112,7 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
 void space_machine::receive(net::monotonic_time now, link_id link,
                             const codec::placement_envelope& envelope) {
     if (envelope.address.group >= slots_.size()) {
-        throw_error(errc::protocol_violation, "expected a group below " + std::to_string(slots_.size()) +
-                                                  ", found " + std::to_string(envelope.address.group));
+        throw_error(errc::protocol_violation, fmt::format("expected a group below {}, found {}", slots_.size(), envelope.address.group));
     }
     const auto group = static_cast<std::uint32_t>(envelope.address.group);
     schedule(group, at_once);
@@ -204,8 +200,7 @@ void space_machine::tick_group(net::monotonic_time now, std::uint32_t group) {
     } catch (const std::exception& e) {
         schedule(group, net::later(now, std::chrono::seconds(1)));
         space_.shared.out.log(net::log_level::error, "group_failed",
-                              "group " + std::to_string(group) + " of '" + options().name +
-                                  "' failed, and is tried again within a second: " + e.what(),
+                              fmt::format("group {} of '{}' failed, and is tried again within a second: {}", group, options().name, e.what()),
                               {{"space", options().name}, {"group", std::uint64_t{group}}});
     }
 }
@@ -250,8 +245,7 @@ bool space_machine::delays_stop() const noexcept {
 std::string space_machine::leaving_obstacle() const {
     for (std::uint32_t number = 0; number < slots_.size(); ++number) {
         if (group(number).is_needed()) {
-            return "group " + std::to_string(number) + " of '" + options().name +
-                   "' has not moved to other members" + describe_holders(number);
+            return fmt::format("group {} of '{}' has not moved to other members{}", number, options().name, describe_holders(number));
         }
     }
     return {};
@@ -265,8 +259,7 @@ void space_machine::expect_node() const {
 }
 
 std::string space_machine::describe_unserved(std::uint32_t number) const {
-    return "no holder of group " + std::to_string(number) +
-           " was linked, loaded and ready for a request in time" + describe_holders(number);
+    return fmt::format("no holder of group {} was linked, loaded and ready for a request in time{}", number, describe_holders(number));
 }
 
 std::string space_machine::describe_holders(std::uint32_t number) const {

@@ -4,6 +4,7 @@
 
 #include <array>
 #include <string>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -40,13 +41,11 @@ void expect(bool is_met, const std::string& expected) {
 /// Checks a list of voters or of learners.
 void check_list(const std::vector<member>& members, const std::string& name) {
     expect(members.size() <= configuration::members_max,
-           "at most " + std::to_string(configuration::members_max) + " " + name + ", found " +
-               std::to_string(members.size()));
+           fmt::format("at most {} {}, found {}", configuration::members_max, name, members.size()));
     for (std::size_t at = 0; at < members.size(); ++at) {
         expect(static_cast<bool>(members[at].id), "the ids of all " + name + " to be set");
         expect(at == 0 || members[at - 1].id < members[at].id,
-               "the " + name + " to be sorted by id, each once; found node " +
-                   std::to_string(members[at].id.node) + " out of order");
+               fmt::format("the {} to be sorted by id, each once; found node {} out of order", name, members[at].id.node));
     }
 }
 
@@ -102,10 +101,10 @@ void configuration::validate() const {
         return each.is_joining && find_node(voters, each.id.node) == nullptr;
     });
     expect(voters.size() + static_cast<std::size_t>(joining) <= members_max,
-           "at most " + std::to_string(members_max) + " voters, including those that are joining");
+           fmt::format("at most {} voters, including those that are joining", members_max));
     for (const member& each : learners) {
         expect(!contains(voters, each.id),
-               "node " + std::to_string(each.id.node) + " to be a voter or a learner, not both");
+               fmt::format("node {} to be a voter or a learner, not both", each.id.node));
     }
 }
 

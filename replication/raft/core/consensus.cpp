@@ -11,6 +11,7 @@
 #include <utility>
 #include <variant>
 #include <tuple>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -56,9 +57,7 @@ void consensus::step(net::monotonic_time now, const message& received) {
 
 void consensus::check_as_leader(const message& received) const {
     if (std::holds_alternative<append_request>(received.body)) {
-        throw_error(errc::protocol_violation, "expected no append request in term " +
-                                                  std::to_string(received.term.value) + ", which node " +
-                                                  std::to_string(self().node) + " leads");
+        throw_error(errc::protocol_violation, fmt::format("expected no append request in term {}, which node {} leads", received.term.value, self().node));
     }
     if (const auto* const reply = std::get_if<append_reply>(&received.body)) {
         expect_between("a reply to a round", 0, leading_->round(), reply->round);

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <string>
 #include <variant>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -35,9 +36,8 @@ void check_append(const append_request& request, term leader_term) {
 
 void expect_between(std::string_view name, std::uint64_t least, std::uint64_t most, std::uint64_t found) {
     if (found < least || found > most) [[unlikely]] {
-        const std::string range = least == most ? " of " : " from " + std::to_string(least) + " to ";
-        throw_error(errc::protocol_violation, "expected " + std::string(name) + range + std::to_string(most) +
-                                                  ", found " + std::to_string(found));
+        const std::string range = least == most ? " of " : fmt::format(" from {} to ", least);
+        throw_error(errc::protocol_violation, fmt::format("expected {}{}{}, found {}", name, range, most, found));
     }
 }
 

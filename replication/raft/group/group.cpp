@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -21,7 +22,7 @@ namespace {
         co_return co_await to->run(command_entry, std::move(command), timeout);
     }
     outcome refused{.kind = outcome_kind::rejected, .leader = leader.node};
-    refused.reason = leader ? "node " + std::to_string(leader.node) + " leads the group"
+    refused.reason = leader ? fmt::format("node {} leads the group", leader.node)
                             : std::string("the group has no leader at the moment");
     co_return refused;
 }

@@ -18,6 +18,7 @@
 #include <optional>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -52,9 +53,7 @@ namespace {
     }
     if (!doubt.empty()) {
         with->loop.log(net::log_level::error, raft_component, "raft_data_damaged",
-                       "the Raft data of this node cannot be trusted, so the groups get their data from the "
-                       "other members. The files in " +
-                           folder + " are renamed to " + std::string(aside) + "*. The reason: " + doubt,
+                       fmt::format("the Raft data of this node cannot be trusted, so the groups get their data from the other members. The files in {} are renamed to {}*. The reason: {}", folder, aside, doubt),
                        {{"reason", doubt}});
         co_await set_aside(folder, aside, *disk % 1'000'000);
         content = co_await read_directory(folder);
@@ -230,10 +229,7 @@ void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link
                               !has_small_frames && (peer.features & codec::feature::raft_survey) != 0);
     if (has_small_frames) {
         context_->loop.log(net::log_level::error, raft_component, "raft_frames_too_small",
-                           "node " + std::to_string(node) +
-                               " cannot take part in Raft groups: expected it to accept frames of " +
-                               std::to_string(needed.frame_bytes_max) + " bytes, found " +
-                               std::to_string(peer.capabilities.frame_bytes_max),
+                           fmt::format("node {} cannot take part in Raft groups: expected it to accept frames of {} bytes, found {}", node, needed.frame_bytes_max, peer.capabilities.frame_bytes_max),
                            {{"peer", node}});
         return;
     }

@@ -5,6 +5,7 @@
 
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -13,10 +14,7 @@ net::task<change> watch::next() {
         co_await group_->until_applied(next_);
         const entry_log& log = group_->core().log();
         if (next_ <= log.base()) {
-            throw_error(errc::compacted, "watching group " + group_->name() + " from entry " +
-                                             std::to_string(next_.value) + ": the log begins with entry " +
-                                             std::to_string(log.base().next().value) +
-                                             ": read the state, and watch from there on");
+            throw_error(errc::compacted, fmt::format("watching group {} from entry {}: the log begins with entry {}: read the state, and watch from there on", group_->name(), next_.value, log.base().next().value));
         }
         const log_index index = std::exchange(next_, next_.next());
         if (group_->has_executed(index)) {

@@ -11,6 +11,7 @@
 #include <set>
 #include <tuple>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -19,7 +20,7 @@ namespace {
 constexpr std::string_view checkpoint_name = "checkpoint";
 
 [[nodiscard]] std::string checkpoint_path(const std::string& folder) {
-    return folder + "/" + std::string(checkpoint_name);
+    return fmt::format("{}/{}", folder, checkpoint_name);
 }
 
 [[nodiscard]] net::task<std::uint64_t> read_checkpoint_file(std::string folder) {
@@ -151,7 +152,7 @@ net::task<> mark_discarded(std::string folder, std::uint64_t group) {
 }
 
 net::task<> set_aside(std::string folder, std::string_view reason, std::uint64_t number) {
-    const std::string prefix = folder + "/" + std::string(reason) + std::to_string(number) + "-";
+    const std::string prefix = fmt::format("{}/{}{}-", folder, reason, number);
     const std::vector<std::string> names = co_await net::list_directory(folder);
     for (const std::string& name : names) {
         if (is_segment_name(name) || group_file::parse(name) || name == checkpoint_name) {

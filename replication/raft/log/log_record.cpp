@@ -8,6 +8,7 @@
 #include <chrono>
 #include <string>
 #include <system_error>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -56,12 +57,11 @@ constexpr std::uint8_t has_commit = 4;
 
 void take_checkpoint(saved_state& log, const log_record& head) {
     if (head.snapshot->index > log.snapshot.index) {
-        throw_error(errc::unreadable_data, "the snapshot of a Raft group at entry " +
-                                               std::to_string(head.snapshot->index.value) + " is missing");
+        throw_error(errc::unreadable_data, fmt::format("the snapshot of a Raft group at entry {} is missing", head.snapshot->index.value));
     }
     if (head.previous > log.snapshot.index && !has_entry(log, head.previous, head.previous_term)) {
         throw_error(errc::unreadable_data,
-                    "the log of a Raft group ends before entry " + std::to_string(head.previous.value));
+                    fmt::format("the log of a Raft group ends before entry {}", head.previous.value));
     }
     if (log.snapshot.index == log_index()) {
         log.snapshot = *head.snapshot; // the founding members, which no snapshot file contains
@@ -176,7 +176,7 @@ std::map<std::uint64_t, saved_state> log_replay::finish() {
             check_saved(log);
         } catch (const std::system_error& e) {
             throw_error(errc::unreadable_data,
-                        "reading the log of Raft group " + std::to_string(group) + ": " + e.what());
+                        fmt::format("reading the log of Raft group {}: {}", group, e.what()));
         }
     }
     return std::move(groups_);

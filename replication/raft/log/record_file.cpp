@@ -9,6 +9,7 @@
 
 #include <array>
 #include <optional>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -33,7 +34,7 @@ std::vector<std::byte> make_record(record_kind kind, std::uint64_t number,
 record open_record(std::span<const std::byte> bytes, std::uint64_t number) {
     const std::optional<record> found = read_record(bytes, 0);
     if (!found || found->number != number || record_bytes(found->payload.size()) != bytes.size()) {
-        throw_error(errc::unreadable_data, "reading record " + std::to_string(number));
+        throw_error(errc::unreadable_data, fmt::format("reading record {}", number));
     }
     return *found;
 }
@@ -63,7 +64,7 @@ net::task<std::span<const std::byte>> file_records::next() {
     }
     if (!stored) {
         throw_error(errc::unreadable_data,
-                    "reading " + file_.path() + " at byte " + std::to_string(position_));
+                    fmt::format("reading {} at byte {}", file_.path(), position_));
     }
     position_ += stored_bytes;
     co_return std::span<const std::byte>(record_);

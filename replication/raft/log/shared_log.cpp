@@ -14,6 +14,7 @@
 #include <system_error>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -199,7 +200,7 @@ net::task<> shared_log::write_segment(std::uint64_t group, group_log* of) {
     }
     const group_file made{group_file::kind::segment, group, log_index(head.previous.value + entries.size())};
     record_writer file =
-        co_await record_writer::create(folder_ + "/entries" + std::string(unfinished_ending));
+        co_await record_writer::create(fmt::format("{}/entries{}", folder_, unfinished_ending));
     auto next = entries.begin();
     for (std::uint64_t number = 0; next != entries.end(); ++number) {
         crdt::byte_writer payload = head.begin();

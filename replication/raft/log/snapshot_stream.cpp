@@ -5,6 +5,7 @@
 #include <phoenix/replication/raft/log/log_record.hpp>
 
 #include <algorithm>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -68,7 +69,7 @@ std::optional<std::span<const std::byte>> snapshot_decoder::take(std::span<const
     const record next = open_record(bytes, number_);
     if (is_complete_ || (next.kind == point_record) != (number_ == 0) || next.kind < point_record ||
         next.kind > hash_record || (next.kind == hash_record && !has_whole_part_)) {
-        throw_error(errc::unreadable_data, "a snapshot has an unexpected record " + std::to_string(number_));
+        throw_error(errc::unreadable_data, fmt::format("a snapshot has an unexpected record {}", number_));
     }
     ++number_;
     crdt::byte_reader in(next.payload);
@@ -91,8 +92,7 @@ std::optional<std::span<const std::byte>> snapshot_decoder::take(std::span<const
     const bool begins_state = number_ == 2;
     if (begins_state && (log_index(in.read_varint()) != point_.index ||
                          std::chrono::microseconds(in.read_varint()) != point_.time)) {
-        throw_error(errc::unreadable_data, "expected a snapshot with the state at entry " +
-                                               std::to_string(point_.index.value) + ", found another state");
+        throw_error(errc::unreadable_data, fmt::format("expected a snapshot with the state at entry {}, found another state", point_.index.value));
     }
     if (has_whole_part_) {
         part_.clear();

@@ -10,6 +10,7 @@
 #include <system_error>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -108,14 +109,12 @@ std::string token_tracker::find_missing(const causal_token& token) const {
     const crdt::version_vector& joined = delta_.joined();
     for (const auto& [origin, number] : token.batches_) {
         if (joined.at(origin) < number) {
-            return "expected the writes of node " + to_string(origin) + " up to batch " +
-                   std::to_string(number) + ", found them up to batch " + std::to_string(joined.at(origin));
+            return fmt::format("expected the writes of node {} up to batch {}, found them up to batch {}", to_string(origin), number, joined.at(origin));
         }
     }
     for (const auto& each : token.former_) {
         if (hash_former(joined, each.node, each.below) != each.hash) {
-            return "expected the token's batches of former incarnations of node " +
-                   std::to_string(each.node) + ", found others";
+            return fmt::format("expected the token's batches of former incarnations of node {}, found others", each.node);
         }
     }
     return delta_.has_skipped_changes() ? "expected all objects, but a state transfer has left some out" : "";

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -132,8 +133,7 @@ void batch_builder::check_truncation(const stored_object& object) {
         truncated_.push_back(&type);
         context_.out.log(
             net::log_level::warning, "change_truncated",
-            "a change needs version " + std::to_string(type.version()) + " of the type \"" + type.name() +
-                "\", which a member lacks: this node confirms no writes until all members are upgraded",
+            fmt::format("a change needs version {} of the type \"{}\", which a member lacks: this node confirms no writes until all members are upgraded", type.version(), type.name()),
             {{"key", std::string(object.key())}, {"type", type.name()}});
     }
 }

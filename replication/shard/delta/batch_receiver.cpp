@@ -11,6 +11,7 @@
 #include <system_error>
 #include <utility>
 #include <variant>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -29,8 +30,7 @@ std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const c
         return origin != from_.peer && context_.acks.members().lacks_type(from_.peer.node, type);
     });
     const auto describe = [&](const std::string& fault) {
-        return "node " + to_string(from_.peer) + " sent batch " + std::to_string(head.first) + " of node " +
-               to_string(origin) + " with an invalid entry: " + fault;
+        return fmt::format("node {} sent batch {} of node {} with an invalid entry: {}", to_string(from_.peer), head.first, to_string(origin), fault);
     };
     // Future local writes must get higher timestamps than the entries of this batch. The clock advances before the
     // join, because an invalid entry throws while the entries before it stay joined.
@@ -87,9 +87,7 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
     const std::uint64_t joined = context_.joined.vector.at(origin);
     guard.check_room(from_.peer, context_.joined.vector.entries().size(), joined == 0 ? 1 : 0);
     if (head.first > joined + 1) {
-        throw_error(errc::protocol_violation, "joining a batch of node " + to_string(origin) +
-                                                  ": expected number " + std::to_string(joined + 1) +
-                                                  ", found " + std::to_string(head.first));
+        throw_error(errc::protocol_violation, fmt::format("joining a batch of node {}: expected number {}, found {}", to_string(origin), joined + 1, head.first));
     }
     context_.acks.receive_batch(now, from_, origin, head.last);
     crdt::version_vector has;
@@ -155,8 +153,7 @@ batch_receiver::incoming_batch& batch_receiver::find_or_begin_parts(net::monoton
     }
     if (message.part.offset != 0) {
         throw_error(errc::protocol_violation,
-                    "expected the first part of a batch, found the part from byte " +
-                        std::to_string(message.part.offset));
+                    fmt::format("expected the first part of a batch, found the part from byte {}", message.part.offset));
     }
     context_.acks.check_type(from_, message.part.type, key_text(message.part.key));
     const bool is_wanted = begin_batch(now, message.head);
@@ -239,9 +236,7 @@ bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_hea
     if (head.last != head.first) {
         // This node would skip the true batches with the further numbers.
         throw_error(errc::protocol_violation,
-                    "node " + to_string(from_.peer) + " sent a batch of node " +
-                        to_string(from_wire(head.origin)) + ": expected one number, found " +
-                        std::to_string(head.first) + " to " + std::to_string(head.last));
+                    fmt::format("node {} sent a batch of node {}: expected one number, found {} to {}", to_string(from_.peer), to_string(from_wire(head.origin)), head.first, head.last));
     }
     if (!group_ && head.group_last == 0) {
         return is_new(now, head);
@@ -265,10 +260,7 @@ bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_hea
     if (head.origin != group.head.origin || head.group_last != group.head.last || head.first != group.next ||
         head.last > group.head.last) {
         throw_error(errc::protocol_violation,
-                    "expected batch " + std::to_string(group.next) + " of a group that ends with " +
-                        std::to_string(group.head.last) + ", found batches " + std::to_string(head.first) +
-                        " to " + std::to_string(head.last) + " of a group that ends with " +
-                        std::to_string(head.group_last));
+                    fmt::format("expected batch {} of a group that ends with {}, found batches {} to {} of a group that ends with {}", group.next, group.head.last, head.first, head.last, head.group_last));
     }
     return group.is_new;
 }
@@ -281,9 +273,7 @@ void batch_receiver::hold(const codec::frame& frame) {
 void batch_receiver::count_in_group(std::size_t bytes) {
     group_->bytes += bytes;
     if (group_->bytes > context_.options.frames.object_bytes_max) {
-        throw_error(errc::limit_exceeded, "receiving a group of batches: expected at most " +
-                                              std::to_string(context_.options.frames.object_bytes_max) +
-                                              " bytes (frames.object_bytes_max), found more");
+        throw_error(errc::limit_exceeded, fmt::format("receiving a group of batches: expected at most {} bytes (frames.object_bytes_max), found more", context_.options.frames.object_bytes_max));
     }
 }
 

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <string>
 #include <variant>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -197,8 +198,7 @@ bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch
         return false;
     }
     context_.out.log(net::log_level::error, "batch_damaged",
-                  "the memory of a batch has changed by itself, so node " + std::to_string(to_.peer.node) +
-                      " gets a state transfer instead. Check the memory of this machine",
+                  fmt::format("the memory of a batch has changed by itself, so node {} gets a state transfer instead. Check the memory of this machine", to_.peer.node),
                   {{"peer", to_.peer.node}});
     return true;
 }
@@ -266,9 +266,7 @@ void batch_sender::prune(std::uint64_t origin) {
 
 void batch_sender::acknowledge_parts(net::monotonic_time now, std::uint64_t parts) {
     if (parts > parts_sent_) {
-        throw_error(errc::protocol_violation, "expected an acknowledgement of at most " +
-                                                  std::to_string(parts_sent_) + " parts of batches, found " +
-                                                  std::to_string(parts));
+        throw_error(errc::protocol_violation, fmt::format("expected an acknowledgement of at most {} parts of batches, found {}", parts_sent_, parts));
     }
     if (parts > parts_acknowledged_) {
         parts_acknowledged_ = parts;

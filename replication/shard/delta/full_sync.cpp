@@ -1,14 +1,15 @@
 #include <phoenix/replication/shard/delta/full_sync.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
 std::string to_string(const full_sync_result& result) {
-    const std::string peer = "node " + std::to_string(result.peer);
+    const std::string peer = fmt::format("node {}", result.peer);
     const std::string objects =
         std::to_string(result.transfer.objects) + (result.transfer.objects == 1 ? " object" : " objects");
     switch (result.outcome) {
     case full_sync_outcome::done:
-        return "received " + objects + " from " + peer;
+        return fmt::format("received {} from {}", objects, peer);
     case full_sync_outcome::not_linked:
         return "expected a link to " + peer + ", found none: choose a linked peer";
     case full_sync_outcome::busy:
@@ -23,10 +24,9 @@ std::string to_string(const full_sync_result& result) {
                ", found that it cannot supply some: check the limits and types of both nodes, or choose "
                "another peer";
     case full_sync_outcome::link_lost:
-        return "the link to " + peer + " ended after " + objects + ": retry when it is up again";
+        return fmt::format("the link to {} ended after {}: retry when it is up again", peer, objects);
     case full_sync_outcome::interrupted:
-        return "the transfer from " + peer + " stalled or was invalid after " + objects +
-               ": retry, or choose another peer";
+        return fmt::format("the transfer from {} stalled or was invalid after {}: retry, or choose another peer", peer, objects);
     }
     return {};
 }

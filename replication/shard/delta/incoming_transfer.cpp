@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -130,9 +131,7 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
         incomplete_due_ = net::later(now, context_.options.stall_max);
     } else if (incomplete_due_ <= now) {
         context_.out.log(net::log_level::warning, "transfer_incomplete",
-                      "no peer with all data offers a state transfer: taking one from node " +
-                          std::to_string(incomplete->peer.node) +
-                          ", which has skipped some objects or changes",
+                      fmt::format("no peer with all data offers a state transfer: taking one from node {}, which has skipped some objects or changes", incomplete->peer.node),
                       {{"peer", incomplete->peer.node}});
         return request_from(now, *incomplete);
     }
@@ -152,7 +151,7 @@ net::monotonic_time incoming_transfer::request_from(net::monotonic_time now, con
                                       context_.joined.vector.entries());
     target_.emplace(++requests_, from.id, now);
     context_.out.log(net::log_level::info, "transfer_requested",
-                  "requesting a state transfer from node " + std::to_string(from.peer.node),
+                  fmt::format("requesting a state transfer from node {}", from.peer.node),
                   {{"peer", from.peer.node}});
     const bool wants_all = sync_ || (lacks_objects_ && context_.acks.is_complete(from));
     const codec::identity since_of = sync_ ? codec::identity() : to_wire(from.peer);
@@ -284,7 +283,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         end(now, from);
         ++context_.counters.transfers_joined;
         context_.out.log(net::log_level::info, "transfer_received",
-                      "received a state transfer from node " + std::to_string(from.peer.node),
+                      fmt::format("received a state transfer from node {}", from.peer.node),
                       {{"peer", from.peer.node}});
         context_.acks.schedule(now);
     }
@@ -296,8 +295,7 @@ void incoming_transfer::warn_if_stale(const peer_link& from) {
     }
     ++context_.counters.stale_handovers;
     context_.out.log(net::log_level::warning, "transfer_stale",
-                  "this node and node " + std::to_string(from.peer.node) +
-                      " have each missed removals that the other has forgotten: removed data may return",
+                  fmt::format("this node and node {} have each missed removals that the other has forgotten: removed data may return", from.peer.node),
                   {{"peer", from.peer.node}});
 }
 
@@ -317,7 +315,7 @@ void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
     announced_.erase(from.id);
     end(now, from);
     context_.out.log(net::log_level::info, "transfer_cancelled",
-                  "cancelled the state transfer from node " + std::to_string(from.peer.node),
+                  fmt::format("cancelled the state transfer from node {}", from.peer.node),
                   {{"peer", from.peer.node}});
 }
 

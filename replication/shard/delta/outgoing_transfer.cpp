@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -71,7 +72,7 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
     sender_.set_progress(now);
     ++context_.counters.transfers_sent;
     context_.out.log(net::log_level::info, "transfer_sending",
-                  "sending a state transfer to node " + std::to_string(to_.peer.node),
+                  fmt::format("sending a state transfer to node {}", to_.peer.node),
                   {{"peer", to_.peer.node}});
     const crdt::timestamp& latest = context_.objects.timestamps().last();
     const codec::transfer_begin begin{message.transfer,
@@ -101,8 +102,7 @@ void outgoing_transfer::begin_objects(const codec::transfer_request& message) {
         source_->keep_only(*std::move(writers));
         ++context_.counters.stale_handovers;
         context_.out.log(net::log_level::warning, "transfer_stale",
-                      "this node no longer has all batches that node " + std::to_string(to_.peer.node) +
-                          " lacks, and hands over whole objects: removed data may return in these objects",
+                      fmt::format("this node no longer has all batches that node {} lacks, and hands over whole objects: removed data may return in these objects", to_.peer.node),
                       {{"peer", to_.peer.node}});
     }
     deltas_.reset();
@@ -119,9 +119,7 @@ void outgoing_transfer::begin_deltas(std::uint64_t id, const delta_interval* int
         if (to_.has.at(interval->origin) >= interval->first) {
             ++context_.counters.stale_handovers;
             context_.out.log(net::log_level::warning, "transfer_stale",
-                          "this node hands over joined deltas, of which node " +
-                              std::to_string(to_.peer.node) +
-                              " already has a part: data that was removed from this part may return",
+                          fmt::format("this node hands over joined deltas, of which node {} already has a part: data that was removed from this part may return", to_.peer.node),
                           {{"peer", to_.peer.node}});
         }
     } else {
@@ -186,7 +184,7 @@ bool outgoing_transfer::serve() {
     deltas_.reset();
     interrupted_.erase(to_.peer.node);
     context_.out.log(net::log_level::info, "transfer_sent",
-                  "node " + std::to_string(to_.peer.node) + " has received its state transfer",
+                  fmt::format("node {} has received its state transfer", to_.peer.node),
                   {{"peer", to_.peer.node}});
     // Batches that are newer than the transfer may have been evicted already, so the peer may need another transfer.
     next_announcement_ = {};

@@ -7,15 +7,14 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
 bool part_assembly::take(const codec::object_part& part, std::size_t bytes_max,
                          crdt::buffer_allocator* buffers) {
     if (part.total > bytes_max) {
-        throw_error(errc::limit_exceeded, "joining the parts of an object: expected at most " +
-                                              std::to_string(bytes_max) + " bytes, found " +
-                                              std::to_string(part.total));
+        throw_error(errc::limit_exceeded, fmt::format("joining the parts of an object: expected at most {} bytes, found {}", bytes_max, part.total));
     }
     if (empty()) {
         type_ = part.type;
@@ -29,11 +28,7 @@ bool part_assembly::take(const codec::object_part& part, std::size_t bytes_max,
                          (part.bytes.size() >= part_bytes_min || part.bytes.size() == total_ - arrived);
     if (!follows) {
         throw_error(errc::protocol_violation,
-                    "joining the parts of an object: expected the part of the same object from byte " +
-                        std::to_string(arrived) + " of " + std::to_string(total_) + ", with at least " +
-                        std::to_string(part_bytes_min) + " bytes unless it is the last, found " +
-                        std::to_string(part.bytes.size()) + " bytes from byte " +
-                        std::to_string(part.offset) + " of " + std::to_string(part.total));
+                    fmt::format("joining the parts of an object: expected the part of the same object from byte {} of {}, with at least {} bytes unless it is the last, found {} bytes from byte {} of {}", arrived, total_, part_bytes_min, part.bytes.size(), part.offset, part.total));
     }
     if (total_ < crdt::large_value_bytes) {
         small_.insert(small_.end(), part.bytes.begin(), part.bytes.end());
@@ -63,10 +58,7 @@ bool is_accepted(std::size_t key_bytes, std::size_t object_bytes, const codec::l
 }
 
 std::string describe_too_large(const stored_object& object, std::size_t bytes, const codec::limits& filled) {
-    return object.type().name() + " \"" + std::string(object.key()) + "\", " + std::to_string(bytes) +
-           " bytes: expected at most " + std::to_string(filled.object_bytes_max) +
-           " (delta.frames.object_bytes_max), and a key of at most " + std::to_string(filled.key_bytes_max) +
-           " (delta.frames.key_bytes_max)";
+    return fmt::format("{} \"{}\", {} bytes: expected at most {} (delta.frames.object_bytes_max), and a key of at most {} (delta.frames.key_bytes_max)", object.type().name(), object.key(), bytes, filled.object_bytes_max, filled.key_bytes_max);
 }
 
 } // namespace phoenix::replication

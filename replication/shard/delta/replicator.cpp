@@ -13,6 +13,7 @@
 #include <tuple>
 #include <utility>
 #include <phoenix/replication/shard/delta/batch_frames.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -39,9 +40,7 @@ replicator::replicator(object_store& objects, const delta_options& options,
     });
     if (objects_.options().key_bytes_max > options_.frames.key_bytes_max) {
         throw_error(errc::invalid_options,
-                    "delta_options: expected frames.key_bytes_max to be at least the store's limit of " +
-                        std::to_string(objects_.options().key_bytes_max) + ", found " +
-                        std::to_string(options_.frames.key_bytes_max));
+                    fmt::format("delta_options: expected frames.key_bytes_max to be at least the store's limit of {}, found {}", objects_.options().key_bytes_max, options_.frames.key_bytes_max));
     }
 }
 
@@ -281,7 +280,7 @@ void replicator::serve(net::monotonic_time now, link_state& link) {
         const net::monotonic_time stalled = net::later(link.sender.last_progress(), options_.stall_max);
         if (stalled <= now) {
             out_.fail(link.peer.id,
-                      "node " + std::to_string(link.peer.peer.node) + " acknowledged nothing in time");
+                      fmt::format("node {} acknowledged nothing in time", link.peer.peer.node));
         } else {
             wake_at(stalled);
         }
@@ -420,8 +419,7 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
     const std::vector<std::size_t>& changed = joiner.changed();
     if (!joiner.dropped().empty()) {
         out_.log(net::log_level::warning, "entry_dropped",
-                 "the journal has a batch of node " + to_string(origin) +
-                     " with an invalid entry: " + joiner.dropped(),
+                 fmt::format("the journal has a batch of node {} with an invalid entry: {}", to_string(origin), joiner.dropped()),
                  {{"peer", origin.node}});
     }
     if (head.first <= joined + 1 && !joiner.dropped().empty()) {

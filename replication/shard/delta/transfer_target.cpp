@@ -8,6 +8,7 @@
 #include <string>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -31,9 +32,7 @@ void transfer_target::expect_begun() const {
 void transfer_target::expect_next(std::uint64_t sequence) const {
     expect_begun();
     if (sequence != messages_) {
-        throw_error(errc::protocol_violation, "receiving a transfer: expected frame " +
-                                                  std::to_string(messages_) + ", found frame " +
-                                                  std::to_string(sequence));
+        throw_error(errc::protocol_violation, fmt::format("receiving a transfer: expected frame {}, found frame {}", messages_, sequence));
     }
 }
 
@@ -80,10 +79,7 @@ const crdt::version_vector& transfer_target::finish(const codec::transfer_end& m
     expect_begun();
     if (message.messages != messages_ || message.objects != objects_ || !part_.empty()) {
         throw_error(errc::protocol_violation,
-                    "receiving a transfer: expected transfer_end to follow a complete object, and to count " +
-                        std::to_string(messages_) + " frames and " + std::to_string(objects_) +
-                        " objects, found " + std::to_string(message.messages) + " and " +
-                        std::to_string(message.objects));
+                    fmt::format("receiving a transfer: expected transfer_end to follow a complete object, and to count {} frames and {} objects, found {} and {}", messages_, objects_, message.messages, message.objects));
     }
     return has_;
 }

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <ranges>
 #include <string>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -75,9 +76,7 @@ void absence_monitor::check_unknown_nodes(protocol_output& out) {
             return;
         }
         out.log(net::log_level::warning, "unknown_peers_skipped",
-                "expiry no longer waits for peers that have never answered: expected " +
-                    std::to_string(named) + " other nodes, found " + std::to_string(known) +
-                    ": start them, or remove their addresses",
+                fmt::format("expiry no longer waits for peers that have never answered: expected {} other nodes, found {}: start them, or remove their addresses", named, known),
                 {{"named", named}, {"known", known}});
     }
     named_nodes_ = nullptr;
@@ -172,21 +171,16 @@ void absence_monitor::count_answers(net::monotonic_time now, protocol_output& ou
             continue;
         }
         out.log(net::log_level::info, "excluding_member",
-                "node " + std::to_string(node) + " pins " + std::to_string(census_.pinned_bytes()) +
-                    " bytes of expired and removed data, and a majority of the members cannot reach it",
+                fmt::format("node {} pins {} bytes of expired and removed data, and a majority of the members cannot reach it", node, census_.pinned_bytes()),
                 {{"peer", node}, {"bytes", census_.pinned_bytes()}});
         context_.members.exclude(node);
     }
 }
 
 void absence_monitor::refuse_writes(protocol_output& out) {
-    const std::string reason = std::to_string(census_.pinned_bytes()) +
-                               " bytes of expired and removed data cannot be freed in the absence of " +
-                               describe_nodes(absent()) +
-                               (context_.options.on_absence == absence_policy::exclude
+    const std::string reason = fmt::format("{} bytes of expired and removed data cannot be freed in the absence of {}{}: bring the absent members back, or remove them from the member list", census_.pinned_bytes(), describe_nodes(absent()), context_.options.on_absence == absence_policy::exclude
                                     ? ", and the remaining members are not a majority"
-                                    : ", and the absence policy is to refuse writes") +
-                               ": bring the absent members back, or remove them from the member list";
+                                    : ", and the absence policy is to refuse writes");
     context_.objects.set_absence_error(reason);
     if (!std::exchange(is_refusing_, true)) {
         out.log(net::log_level::error, "members_absent", "this node refuses writes, because " + reason,

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -35,17 +36,14 @@ void garbage_collector::announce_exclusions(protocol_output& out) {
     for (const std::uint64_t node : excluded_) {
         if (!std::ranges::binary_search(before, node)) {
             out.log(net::log_level::warning, "member_excluded",
-                    "a majority goes on without node " + std::to_string(node) +
-                        ", whose absence has pinned too much memory. On its return, it hands over its "
-                        "changes and "
-                        "loads again; renewals of deadlines that only it has seen may come too late",
+                    fmt::format("a majority goes on without node {}, whose absence has pinned too much memory. On its return, it hands over its changes and loads again; renewals of deadlines that only it has seen may come too late", node),
                     {{"peer", node}});
         }
     }
     for (const std::uint64_t node : before) {
         if (acks.members().is_awaited(node)) {
             out.log(net::log_level::info, "member_included",
-                    "expiry and forgetting wait for node " + std::to_string(node) + " again",
+                    fmt::format("expiry and forgetting wait for node {} again", node),
                     {{"peer", node}});
         }
     }

@@ -22,6 +22,7 @@
 #include <system_error>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -213,7 +214,7 @@ public:
 
 private:
     [[nodiscard]] std::string segment_path(std::uint64_t number, std::string_view prefix) const {
-        return directory_ + "/" + std::string(prefix) + "segment-" + std::to_string(number);
+        return fmt::format("{}/{}segment-{}", directory_, prefix, number);
     }
 
     static constexpr std::size_t segment_bytes = 16UL * 1024 * 1024;
@@ -330,7 +331,7 @@ net::task<> restore_backup(std::string from, std::string directory) {
     }
     const std::uint64_t snapshot_end = snapshot_head_bytes + head->bytes;
     const std::uint64_t bytes = co_await backup.size();
-    const std::string unfinished = directory + "/" + std::string(is_unfinished) + "snapshot";
+    const std::string unfinished = fmt::format("{}/{}snapshot", directory, is_unfinished);
     journal_maker journal(directory, *head);
     bool is_complete = false;
     std::exception_ptr failure;

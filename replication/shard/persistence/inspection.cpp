@@ -16,6 +16,7 @@
 #include <system_error>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -178,7 +179,7 @@ private:
     co_await file.sync_data();
     // The new segment supersedes the old ones, even if a crash occurs before they are renamed below.
     co_await net::rename_file(directory + "/repaired",
-                              directory + "/segment-" + std::to_string(last_segment_number(found) + 1));
+                              fmt::format("{}/segment-{}", directory, last_segment_number(found) + 1));
     co_await net::sync_directory(directory);
     for (const journal_file& each : found.used) {
         co_await set_aside(each.path);
@@ -210,20 +211,18 @@ std::string describe(const record& each) {
         if (frame.kind() == codec::frame_kind::batch) {
             const auto batch = codec::batch_view::read(frame.payload(), any_limits());
             const codec::batch_head& head = batch.head();
-            text = "batch " + to_string(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
-                   std::to_string(std::max(head.last, head.group_last));
+            text = fmt::format("batch {}:{}..{}", to_string(from_wire(head.origin)), head.first, std::max(head.last, head.group_last));
             objects += batch.entries().size();
         } else if (frame.kind() == codec::frame_kind::batch_part) {
             const codec::batch_head head = codec::decode<codec::batch_part>(frame, any_limits()).head;
-            text = "batch " + to_string(from_wire(head.origin)) + ":" + std::to_string(head.first) + ".." +
-                   std::to_string(std::max(head.last, head.group_last));
+            text = fmt::format("batch {}:{}..{}", to_string(from_wire(head.origin)), head.first, std::max(head.last, head.group_last));
             objects = std::max<std::size_t>(objects, 1);
         } else {
             text = codec::to_string(frame.kind());
         }
     });
     return objects == 0 ? text
-                        : text + ", " + std::to_string(objects) + (objects == 1 ? " object" : " objects");
+                        : fmt::format("{}, {}{}", text, objects, objects == 1 ? " object" : " objects");
 }
 
 net::task<bool> is_intact(std::string path, snapshot_head head) {

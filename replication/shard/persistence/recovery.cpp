@@ -11,6 +11,7 @@
 #include <numeric>
 #include <optional>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -34,8 +35,7 @@ net::task<recovered_data> recovery::run() {
     };
     found_.journal = co_await read_journal(directory_, from, visit);
     for (const record_range& each : found_.journal.damaged) {
-        report_damage("records " + std::to_string(each.first) + " to " + std::to_string(each.last) +
-                      " of the journal cannot be read");
+        report_damage(fmt::format("records {} to {} of the journal cannot be read", each.first, each.last));
     }
     expect_own(found_.journal.owner);
     expect_known_types();
@@ -118,7 +118,7 @@ void recovery::restore_members(std::span<const codec::member> rows) {
             members_.restore(each);
         } catch (const std::system_error& e) {
             loop_.log(net::log_level::warning, "replication.durability", "member_row_dropped",
-                      "the saved details of node " + std::to_string(each.node) + " are dropped: " + e.what(),
+                      fmt::format("the saved details of node {} are dropped: {}", each.node, e.what()),
                       {{"directory", directory_}, {"peer", each.node}});
             members_.merge(
                 {.node = each.node, .listing = each.listing % 2, .is_dismissed = each.is_dismissed});
@@ -133,7 +133,7 @@ void recovery::restore_leftovers(const crdt::version_vector& covered) {
 }
 
 void recovery::report_damage(const std::string& what) {
-    const std::string text = "the data in " + directory_ + " is damaged: " + what;
+    const std::string text = fmt::format("the data in {} is damaged: {}", directory_, what);
     if (!has_peers_) {
         throw_error(errc::unreadable_data,
                     text + ". No peer is configured that could replace the data. Restore a backup, or use "
@@ -166,10 +166,7 @@ void recovery::expect_known_types() const {
         if (objects_.types().find(type) == nullptr &&
             std::ranges::find(former_types_, type) != former_types_.end()) {
             throw_error(errc::unknown_type,
-                        "reading " + directory_ + ": it contains changes of the type with id " +
-                            std::to_string(type) +
-                            ", which this program has not registered. Register the type, or start "
-                            "with an empty directory");
+                        fmt::format("reading {}: it contains changes of the type with id {}, which this program has not registered. Register the type, or start with an empty directory", directory_, type));
         }
     }
 }

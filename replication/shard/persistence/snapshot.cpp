@@ -21,6 +21,7 @@
 #include <span>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -213,9 +214,7 @@ net::task<std::optional<snapshot_head>> read_snapshot_head(std::string path) {
     std::memcpy(&payload, found->payload.data(), std::min(sizeof(payload), found->payload.size()));
     if (payload.format != snapshot_format) {
         throw_error(errc::unsupported_format,
-                    "reading a snapshot: expected format " + std::to_string(snapshot_format) + ", found " +
-                        std::to_string(payload.format) +
-                        ". Use the release of Phoenix that wrote it, or start with an empty directory");
+                    fmt::format("reading a snapshot: expected format {}, found {}. Use the release of Phoenix that wrote it, or start with an empty directory", snapshot_format, payload.format));
     }
     co_return snapshot_head{found->number,
                             payload.next_record,
@@ -293,7 +292,7 @@ public:
 
     /// Returns a text such as "3000 of 10000 objects".
     [[nodiscard]] std::string progress() const {
-        return std::to_string(objects_.size()) + " of " + std::to_string(total_) + " objects";
+        return fmt::format("{} of {} objects", objects_.size(), total_);
     }
 
     snapshot_content content;
@@ -309,8 +308,7 @@ private:
     void begin_interval(const codec::transfer_begin& begin) {
         if (begin.has.size() != 1) {
             throw_error(errc::protocol_violation,
-                        "reading a snapshot: expected the deltas of one origin, found " +
-                            std::to_string(begin.has.size()));
+                        fmt::format("reading a snapshot: expected the deltas of one origin, found {}", begin.has.size()));
         }
         const auto deltas = std::make_shared<object_store>(objects_.types(), objects_.self());
         content.unsent.emplace_back(delta_interval{from_wire(begin.has.front().origin), begin.transfer,
@@ -337,10 +335,7 @@ private:
     /// missing from the next snapshot.
     void expect_known(std::uint64_t type) const {
         if (objects_.types().find(type) == nullptr) {
-            throw_error(errc::unknown_type, "reading a snapshot: it contains objects of the type with id " +
-                                                std::to_string(type) +
-                                                ", which this program has not registered. Register the type, "
-                                                "or start with an empty folder");
+            throw_error(errc::unknown_type, fmt::format("reading a snapshot: it contains objects of the type with id {}, which this program has not registered. Register the type, or start with an empty folder", type));
         }
     }
 

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <utility>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -346,8 +347,7 @@ void ack_exchange::receive_batch(net::monotonic_time now, peer_link& from, const
 void ack_exchange::check_type(const peer_link& from, std::uint64_t type, std::string_view key) const {
     if (objects_.types().find(type) == nullptr && !members_.may_send(from.peer, type)) {
         throw_error(errc::protocol_violation,
-                    "node " + to_string(from.peer) + " sent key " + quote_key(key) + " with the unknown type " +
-                        type_to_string(type) + ": expected a type that a node has announced in its welcome");
+                    fmt::format("node {} sent key {} with the unknown type {}: expected a type that a node has announced in its welcome", to_string(from.peer), quote_key(key), type_to_string(type)));
     }
 }
 

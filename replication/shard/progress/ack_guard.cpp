@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <string>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -32,10 +33,7 @@ void ack_guard::check_relayed(const crdt::replica_id& from, const std::vector<co
 
 void ack_guard::check_room(const crdt::replica_id& from, std::size_t known, std::size_t added) const {
     if (added > 0 && known + added > options_.origins_max) {
-        throw_error(errc::limit_exceeded, "node " + to_string(from) + " reported batches of " +
-                                              std::to_string(added) + " more processes beside " +
-                                              std::to_string(known) + " known ones: expected at most " +
-                                              std::to_string(options_.origins_max) + " in all (origins_max)");
+        throw_error(errc::limit_exceeded, fmt::format("node {} reported batches of {} more processes beside {} known ones: expected at most {} in all (origins_max)", to_string(from), added, known, options_.origins_max));
     }
 }
 
@@ -43,9 +41,7 @@ void ack_guard::check_range(const crdt::replica_id& from, const crdt::replica_id
                                std::uint64_t number) const {
     check_incarnation(from, origin);
     if (number > number_max) {
-        throw_error(errc::protocol_violation, "node " + to_string(from) + " reported batch " +
-                                                  std::to_string(number) + " of node " + to_string(origin) +
-                                                  ": expected at most " + std::to_string(number_max));
+        throw_error(errc::protocol_violation, fmt::format("node {} reported batch {} of node {}: expected at most {}", to_string(from), number, to_string(origin), number_max));
     }
 }
 
@@ -54,10 +50,7 @@ void ack_guard::check_origin(const crdt::replica_id& from, const crdt::replica_i
     check_range(from, origin, number);
     if (is_unmade(origin, number)) {
         disputer_ = from.node;
-        throw_error(errc::protocol_violation, "node " + to_string(from) + " reported batch " +
-                                                  std::to_string(number) + " of node " + to_string(self_) +
-                                                  ": expected at most " + std::to_string(joined_.at(self_)) +
-                                                  ", the last batch that this process has made");
+        throw_error(errc::protocol_violation, fmt::format("node {} reported batch {} of node {}: expected at most {}, the last batch that this process has made", to_string(from), number, to_string(self_), joined_.at(self_)));
     }
 }
 
@@ -78,18 +71,13 @@ void ack_guard::check_node(const crdt::replica_id& from, const crdt::replica_id&
                     "node " + to_string(from) + " reported node 0: expected an id of at least 1");
     }
     if (peers_.find(replica.node) == nullptr && peers_.all().size() >= options_.nodes_max) {
-        throw_error(errc::limit_exceeded, "node " + to_string(from) + " reported node " +
-                                              std::to_string(replica.node) + ": expected at most " +
-                                              std::to_string(options_.nodes_max) +
-                                              " other nodes (nodes_max)");
+        throw_error(errc::limit_exceeded, fmt::format("node {} reported node {}: expected at most {} other nodes (nodes_max)", to_string(from), replica.node, options_.nodes_max));
     }
 }
 
 void ack_guard::check_time(const crdt::replica_id& from, std::uint64_t time_us) {
     if (time_us > number_max) {
-        throw_error(errc::protocol_violation, "node " + to_string(from) + " reported the time " +
-                                                  std::to_string(time_us) + " us: expected at most " +
-                                                  std::to_string(number_max));
+        throw_error(errc::protocol_violation, fmt::format("node {} reported the time {} us: expected at most {}", to_string(from), time_us, number_max));
     }
 }
 
@@ -103,8 +91,7 @@ void ack_guard::check_incarnation(const crdt::replica_id& from, const crdt::repl
     if (!is_valid_incarnation(replica.incarnation)) {
         throw_error(
             errc::protocol_violation,
-            "node " + to_string(from) + " reported node " + to_string(replica) +
-                ": expected an incarnation that is a time in microseconds since 1970, or a lower number");
+            fmt::format("node {} reported node {}: expected an incarnation that is a time in microseconds since 1970, or a lower number", to_string(from), to_string(replica)));
     }
 }
 

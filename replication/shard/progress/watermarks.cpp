@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -131,8 +132,7 @@ bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) 
         out.send(peer.id, codec::encode(codec::watermark{.is_stale = true}, frames_));
         if (!acks_.is_complete(peer)) {
             out.log(net::log_level::warning, "reload_waiting",
-                    "this node must load again, but node " + std::to_string(peer.peer.node) +
-                        " has skipped some objects: waiting for a peer with all data",
+                    fmt::format("this node must load again, but node {} has skipped some objects: waiting for a peer with all data", peer.peer.node),
                     {{"peer", peer.peer.node}});
         }
     }

@@ -9,6 +9,7 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -341,9 +342,7 @@ void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
     for (const std::size_t index : std::exchange(corrupt_, {})) {
         const stored_object* const object = objects_.table().find_at(index);
         out.log(net::log_level::error, "object_corrupt",
-                "the memory of an object has changed by itself: '" +
-                    std::string(object ? object->key() : "") +
-                    "'. It is replaced with a peer's copy. Check the memory of this machine",
+                fmt::format("the memory of an object has changed by itself: '{}'. It is replaced with a peer's copy. Check the memory of this machine", object ? object->key() : ""),
                 {{"key", std::string(object ? object->key() : "")}});
         if (!is_hashing_) {
             schedule_round(now, {});
@@ -371,8 +370,7 @@ void anti_entropy::follow_up(net::monotonic_time now, protocol_output& out) {
         links_, [](const auto& each) { return each.second.status().state == agreement::different; });
     if (repaired() > verified_) {
         out.log(net::log_level::info, "repaired",
-                "repaired " + std::to_string(repaired() - verified_) +
-                    " objects that differed from those of peers",
+                fmt::format("repaired {} objects that differed from those of peers", repaired() - verified_),
                 {{"objects", repaired() - verified_}});
         verified_ = repaired();
     } else if (differs && follow_ups_ > 0 && extra_due_ == net::no_deadline) {
@@ -410,7 +408,7 @@ void anti_entropy::serve_links(net::monotonic_time now, protocol_output& out) {
 
 std::string anti_entropy::describe(field_element name) const {
     const std::optional<std::size_t> index = index_.find(name);
-    return index ? " (key '" + std::string(objects_.at(*index).key()) + "')" : std::string();
+    return index ? fmt::format(" (key '{}')", objects_.at(*index).key()) : std::string();
 }
 
 std::uint64_t anti_entropy::repaired() const noexcept {

@@ -11,6 +11,7 @@
 #include <span>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -118,8 +119,7 @@ void difference_search::append(const step& next, codec::merkle_request& request)
 
 std::vector<std::uint64_t> difference_search::take(const codec::merkle_reply& reply) {
     if (asked_.empty() || reply.request != requests_) {
-        refuse_merkle_reply("expected the reply to request " + std::to_string(requests_) +
-                            ", found one to request " + std::to_string(reply.request));
+        refuse_merkle_reply(fmt::format("expected the reply to request {}, found one to request {}", requests_, reply.request));
     }
     const std::vector<step> asked = std::exchange(asked_, {});
     if (asked.front().query == codec::merkle_query::children) {
@@ -131,8 +131,7 @@ std::vector<std::uint64_t> difference_search::take(const codec::merkle_reply& re
         if (failed == asked.end() || failed->query == codec::merkle_query::children ||
             failed->range.bits == deepest_bits) {
             refuse_merkle_reply(
-                "expected an overflow only of a requested sketch or list, found one of range " +
-                std::to_string(prefix));
+                fmt::format("expected an overflow only of a requested sketch or list, found one of range {}", prefix));
         }
         if (failed->query == codec::merkle_query::sketch && failed->capacity + 3 <= key_sketch::capacity) {
             step larger = *failed;
@@ -143,8 +142,7 @@ std::vector<std::uint64_t> difference_search::take(const codec::merkle_reply& re
         }
     }
     if (steps_.size() > search_steps_max) {
-        throw_error(errc::limit_exceeded, "comparing objects: expected at most " +
-                                              std::to_string(search_steps_max) + " differing ranges");
+        throw_error(errc::limit_exceeded, fmt::format("comparing objects: expected at most {} differing ranges", search_steps_max));
     }
     return reply.names;
 }
@@ -152,8 +150,7 @@ std::vector<std::uint64_t> difference_search::take(const codec::merkle_reply& re
 void difference_search::take_children(const std::vector<step>& parents, const codec::merkle_reply& reply) {
     const std::size_t children = parents.size() * merkle_tree::fanout;
     if (reply.hashes.size() != children * hash_bytes()) {
-        refuse_merkle_reply("expected " + std::to_string(children * hash_bytes()) +
-                            " bytes of hashes, found " + std::to_string(reply.hashes.size()));
+        refuse_merkle_reply(fmt::format("expected {} bytes of hashes, found {}", children * hash_bytes(), reply.hashes.size()));
     }
     std::vector<unsigned> differing;
     std::size_t equal = children;

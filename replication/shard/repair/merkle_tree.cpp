@@ -10,6 +10,7 @@
 #include <limits>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -36,8 +37,7 @@ constexpr std::array merkle_inner_mark{std::byte{1}};
 merkle_tree::merkle_tree(std::size_t value_bytes) : entry_words_(1 + value_bytes / 8) {
     if (value_bytes == 0 || value_bytes % 8 != 0 || value_bytes > sizeof(digest256)) {
         throw_error(errc::invalid_options,
-                    "creating a Merkle tree: expected values of 8, 16, 24 or 32 bytes, found " +
-                        std::to_string(value_bytes));
+                    fmt::format("creating a Merkle tree: expected values of 8, 16, 24 or 32 bytes, found {}", value_bytes));
     }
 }
 
@@ -215,8 +215,7 @@ digest256 merkle_tree::root() const {
 std::array<digest256, merkle_tree::fanout> merkle_tree::children(const key_range& subtree) const {
     if (subtree.bits % level_bits != 0 || subtree.bits >= 64) {
         throw_error(errc::invalid_options,
-                    "reading a Merkle tree: expected a prefix of 0, 4, ... or 60 bits, found " +
-                        std::to_string(subtree.bits));
+                    fmt::format("reading a Merkle tree: expected a prefix of 0, 4, ... or 60 bits, found {}", subtree.bits));
     }
     update(std::numeric_limits<std::size_t>::max());
     const node& around = find(subtree);
@@ -237,8 +236,7 @@ std::array<digest256, merkle_tree::fanout> merkle_tree::children(const key_range
 std::vector<std::uint64_t> merkle_tree::difference(const merkle_tree& other) const {
     if (entry_words_ != other.entry_words_) {
         throw_error(errc::invalid_options,
-                    "comparing Merkle trees: expected values of " + std::to_string(8 * entry_words_ - 8) +
-                        " bytes in both, found " + std::to_string(8 * other.entry_words_ - 8));
+                    fmt::format("comparing Merkle trees: expected values of {} bytes in both, found {}", 8 * entry_words_ - 8, 8 * other.entry_words_ - 8));
     }
     std::vector<std::uint64_t> keys;
     if (root() != other.root()) {

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -77,11 +78,7 @@ std::vector<std::byte> object_fetcher::digest_of(const wanted_object& wanted) {
 std::vector<difference> object_fetcher::take(const codec::object_copies& answer,
                                              const codec::limits& accepted) {
     if (asked_ == 0 || answer.request != requests_ || answer.copies.size() > asked_) {
-        throw_error(errc::protocol_violation, "repairing objects: expected the answer to request " +
-                                                  std::to_string(requests_) + " for " +
-                                                  std::to_string(asked_) + " objects, found " +
-                                                  std::to_string(answer.copies.size()) +
-                                                  " objects for request " + std::to_string(answer.request));
+        throw_error(errc::protocol_violation, fmt::format("repairing objects: expected the answer to request {} for {} objects, found {} objects for request {}", requests_, asked_, answer.copies.size(), answer.request));
     }
     asked_ = 0;
     std::vector<difference> joined;
@@ -108,9 +105,7 @@ std::optional<std::vector<std::byte>> object_fetcher::take_part(const codec::obj
     }
     parts_.insert(parts_.end(), part.state.begin(), part.state.end());
     if (parts_.size() > accepted.object_bytes_max) {
-        throw_error(errc::limit_exceeded, "repairing objects: expected objects of at most " +
-                                              std::to_string(accepted.object_bytes_max) +
-                                              " bytes (frames.object_bytes_max), found a larger one");
+        throw_error(errc::limit_exceeded, fmt::format("repairing objects: expected objects of at most {} bytes (frames.object_bytes_max), found a larger one", accepted.object_bytes_max));
     }
     return parts_.size() == answer.total ? std::optional(std::exchange(parts_, {})) : std::nullopt;
 }

@@ -8,6 +8,7 @@
 #include <bit>
 #include <chrono>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -68,9 +69,7 @@ void repair_link::check_scope(std::uint64_t ours, protocol_output& out) {
         incomparable_rounds_ = 0;
     } else if (++incomparable_rounds_ == 3) {
         out.log(net::log_level::warning, "incomparable",
-                "objects are neither compared with node " + std::to_string(peer().node) +
-                    " nor repaired: expected the same repair method, secret and object types, found "
-                    "different ones: configure all nodes alike",
+                fmt::format("objects are neither compared with node {} nor repaired: expected the same repair method, secret and object types, found different ones: configure all nodes alike", peer().node),
                 {{"peer", peer().node}});
     }
 }

@@ -12,6 +12,7 @@
 #include <limits>
 #include <memory>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -67,8 +68,7 @@ void object_store::skip_type(std::uint64_t id) {
         return;
     }
     if (skipped_types_.size() >= skipped_types_max) {
-        throw_error(errc::limit_exceeded, "skipping type " + type_to_string(id) + ": expected at most " +
-                                              std::to_string(skipped_types_max) + " skipped types");
+        throw_error(errc::limit_exceeded, fmt::format("skipping type {}: expected at most {} skipped types", type_to_string(id), skipped_types_max));
     }
     skipped_types_.insert(index, id);
 }
@@ -258,7 +258,7 @@ void object_store::update_restriction() noexcept {
 }
 
 void object_store::check_change(const object_type& type, std::string_view key) const {
-    const std::string node = "node " + std::to_string(self_.node);
+    const std::string node = fmt::format("node {}", self_.node);
     if (frozen_by_ == errc::stopping) {
         throw_error(errc::stopping,
                     "changing an object: " + node + " is stopping, send your changes to another node");
@@ -282,14 +282,11 @@ void object_store::check_change(const object_type& type, std::string_view key) c
     }
     if (const std::uint64_t unknown_to = versions_.unknown_to(type)) {
         throw_error(errc::unsupported_type,
-                    "changing an object of type \"" + type.name() + "\": node " + std::to_string(unknown_to) +
-                        " does not know this type yet: upgrade that node, or forget it if "
-                        "it has left the cluster");
+                    fmt::format("changing an object of type \"{}\": node {} does not know this type yet: upgrade that node, or forget it if it has left the cluster", type.name(), unknown_to));
     }
     if (key.size() > key_bytes_max_) {
         throw_error(errc::limit_exceeded,
-                    "changing an object: expected a key of at most " + std::to_string(key_bytes_max_) +
-                        " bytes (the limit that all nodes accept), found " + std::to_string(key.size()));
+                    fmt::format("changing an object: expected a key of at most {} bytes (the limit that all nodes accept), found {}", key_bytes_max_, key.size()));
     }
 }
 

@@ -17,6 +17,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim::detail {
 
@@ -52,7 +53,7 @@ public:
     void take(const journal_entry& told) {
         at_ = told.at;
         if (told.what == happening::sent && told.number == messages_max + 1) {
-            note("more than " + std::to_string(messages_max) + " messages: later ones are left out");
+            note(fmt::format("more than {} messages: later ones are left out", messages_max));
         }
         if (told.is_message() && told.number > messages_max) {
             return;
@@ -60,8 +61,7 @@ public:
         // Entries about the whole world are always written: they are few, and include the verdict.
         if (told.node != 0 && ++entries_ > entries_max) {
             if (entries_ == entries_max + 1) {
-                note("more than " + std::to_string(entries_max) +
-                     " entries: later ones about nodes are left out");
+                note(fmt::format("more than {} entries: later ones about nodes are left out", entries_max));
             }
             return;
         }
@@ -107,8 +107,7 @@ ending_status run_once_more(const scenario& what, run_options options, const see
         both.note("the journal is empty: create the world with run_options::make_world");
     }
     if (!is_same) {
-        both.note("this run behaved differently from the first: the hashes of their events are " +
-                  std::to_string(trace) + " and " + std::to_string(known.found.trace));
+        both.note(fmt::format("this run behaved differently from the first: the hashes of their events are {} and {}", trace, known.found.trace));
     }
     return !both.is_whole() ? incomplete : is_same ? as_before : differs;
 }
@@ -155,7 +154,7 @@ std::string last_entry(const std::filesystem::path& log) {
 journal_files::journal_files(std::filesystem::path folder) : folder_(std::move(folder)) {}
 
 journal_files::paths journal_files::paths_of(const scenario& what, std::uint64_t seed) const {
-    const std::string name = what.name + "-" + std::to_string(seed);
+    const std::string name = fmt::format("{}-{}", what.name, seed);
     return {folder_ / (name + ".log"), folder_ / (name + ".html")};
 }
 
@@ -188,7 +187,7 @@ journal_files::paths journal_files::write(const scenario& what, const runner_opt
     }
     if (child == 0) {
         write_files(what, options, known, where,
-                    {.title = what.name + ", seed " + std::to_string(known.seed),
+                    {.title = fmt::format("{}, seed {}", what.name, known.seed),
                      .verdict = known.failure,
                      .about = known.found.about,
                      .replay = replay});
@@ -203,18 +202,14 @@ std::vector<std::string> journal_files::finish() {
         int status = 0;
         ::waitpid(each.number, &status, 0);
         if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM) {
-            said.push_back("seed " + std::to_string(each.seed) +
-                           " did not end; last event: " + last_entry(each.log));
+            said.push_back(fmt::format("seed {} did not end; last event: {}", each.seed, last_entry(each.log)));
             std::ofstream(each.log, std::ios::app) << "the run did not end in time\n";
         } else if (WIFSIGNALED(status)) {
             std::ofstream(each.log, std::ios::app) << "died: " << ::strsignal(WTERMSIG(status)) << '\n';
         } else if (WEXITSTATUS(status) == incomplete) {
-            said.push_back("the files of seed " + std::to_string(each.seed) +
-                           " are incomplete: is the disk of " + each.log.parent_path().string() + " full?");
+            said.push_back(fmt::format("the files of seed {} are incomplete: is the disk of {} full?", each.seed, each.log.parent_path().string()));
         } else if (WEXITSTATUS(status) == differs) {
-            said.push_back("seed " + std::to_string(each.seed) +
-                           " behaved differently when it ran again: does it read a clock or a random device, "
-                           "start a thread, or depend on the order of a hash map or of addresses?");
+            said.push_back(fmt::format("seed {} behaved differently when it ran again: does it read a clock or a random device, start a thread, or depend on the order of a hash map or of addresses?", each.seed));
         }
     }
     return said;

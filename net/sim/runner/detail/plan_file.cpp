@@ -12,13 +12,14 @@
 #include <stdexcept>
 #include <string_view>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim::detail {
 
 namespace {
 
 [[noreturn]] void refuse(const plan_setting& setting, const std::string& expected) {
-    throw std::runtime_error(setting.name + " = \"" + setting.value + "\": expected " + expected);
+    throw std::runtime_error(fmt::format("{} = \"{}\": expected {}", setting.name, setting.value, expected));
 }
 
 template <class Number>
@@ -162,8 +163,7 @@ std::string setting_names() {
 void apply(const plan_setting& setting, plan& to) {
     const auto found = all_settings().find(setting.name);
     if (found == all_settings().end()) {
-        throw std::runtime_error("there is no setting \"" + setting.name + "\": expected one of " +
-                                 setting_names());
+        throw std::runtime_error(fmt::format("there is no setting \"{}\": expected one of {}", setting.name, setting_names()));
     }
     found->second(setting, to);
 }
@@ -197,7 +197,7 @@ std::vector<plan_setting> read_plan(const std::string& path) {
             tried.validate();
             all.push_back(found);
         } catch (const std::exception& e) {
-            throw std::runtime_error(path + ":" + std::to_string(number) + ": " + e.what());
+            throw std::runtime_error(fmt::format("{}:{}: {}", path, number, e.what()));
         }
     }
     return all;

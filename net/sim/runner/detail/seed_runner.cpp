@@ -16,6 +16,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include <fmt/format.h>
 
 namespace phoenix::net::sim::detail {
 
@@ -224,8 +225,7 @@ private:
             ::kill(one.process, SIGKILL);
         } else if (takes > options_.seed_time_max / 6 && one.said_slow != one.seed) {
             one.said_slow = one.seed;
-            std::cerr << "seed " + std::to_string(*one.seed) + " is slow: it fails if it takes longer than " +
-                             std::to_string(options_.seed_time_max.count()) + " s (--timeout)\n";
+            std::cerr << fmt::format("seed {} is slow: it fails if it takes longer than {} s (--timeout)\n", *one.seed, options_.seed_time_max.count());
         }
     }
 
@@ -257,11 +257,11 @@ private:
         result.seed = seed;
         if (was_slow) {
             result.is_endless = true;
-            result.failure = "did not end within " + std::to_string(options_.seed_time_max.count()) + " s";
+            result.failure = fmt::format("did not end within {} s", options_.seed_time_max.count());
         } else if (WIFSIGNALED(status)) {
             result.failure = std::string("died: ") + ::strsignal(WTERMSIG(status));
         } else {
-            result.failure = "exited with status " + std::to_string(WEXITSTATUS(status));
+            result.failure = fmt::format("exited with status {}", WEXITSTATUS(status));
         }
         return result;
     }
@@ -282,8 +282,7 @@ outcome run_seed(const scenario& what, const runner_options& options) {
     if (options.twice && first.failure.empty()) {
         const outcome second = what.run(options.run);
         if (second.trace != first.trace) {
-            first.failure = "the same seed behaved differently: traces " + std::to_string(first.trace) +
-                            " and " + std::to_string(second.trace);
+            first.failure = fmt::format("the same seed behaved differently: traces {} and {}", first.trace, second.trace);
         }
     }
     if (first.failure.empty() && first.operations == 0) {

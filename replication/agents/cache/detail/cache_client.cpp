@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <chrono>
 #include <system_error>
+#include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
 
@@ -19,7 +20,7 @@ constexpr net::nanoseconds update_pause_max = std::chrono::milliseconds(50);
 constexpr int round_trips_per_timeout = 8;
 
 [[nodiscard]] std::string owner_text(std::uint64_t node) {
-    return "the key's owner, node " + std::to_string(node) + ", ";
+    return fmt::format("the key's owner, node {}, ", node);
 }
 
 /// Returns nothing for a conflict.
@@ -148,17 +149,15 @@ net::task<update_result> cache_client::update_unconditionally(codec::cache_reque
 
 std::string cache_client::defect_of(const codec::cache_request& request) const {
     if (request.key.size() > codec::cache_key_bytes_max) {
-        return "expected a key of at most " + std::to_string(codec::cache_key_bytes_max) + " bytes, found " +
-               std::to_string(request.key.size());
+        return fmt::format("expected a key of at most {} bytes, found {}", codec::cache_key_bytes_max, request.key.size());
     }
     if (request.value.size() > shared_.options.value_bytes_max) {
-        return "expected a value of at most " + std::to_string(shared_.options.value_bytes_max) +
-               " bytes (cache_options::value_bytes_max), found " + std::to_string(request.value.size());
+        return fmt::format("expected a value of at most {} bytes (cache_options::value_bytes_max), found {}", shared_.options.value_bytes_max, request.value.size());
     }
     if (request.ttl < net::nanoseconds(0)) {
-        return "expected a TTL of 0 or more, found " + std::to_string(request.ttl.count()) + " ns";
+        return fmt::format("expected a TTL of 0 or more, found {} ns", request.ttl.count());
     }
-    return shared_.is_stopping ? "node " + std::to_string(shared_.self.node) + " is stopping" : "";
+    return shared_.is_stopping ? fmt::format("node {} is stopping", shared_.self.node) : "";
 }
 
 std::optional<link_id> cache_client::link_to(std::uint64_t node) const noexcept {
@@ -214,8 +213,7 @@ void cache_client::receive(net::monotonic_time now, link_id link, codec::cache_r
     const auto found = open_.extract({link, reply.id});
     if (found.empty()) {
         throw_error(errc::protocol_violation,
-                    "expected a cache_reply to an open request, found one to request " +
-                        std::to_string(reply.id));
+                    fmt::format("expected a cache_reply to an open request, found one to request {}", reply.id));
     }
     exchange& open = *found.mapped();
     const codec::cache_reply& answer = open.reply.emplace(std::move(reply));

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -111,8 +112,7 @@ std::optional<outcome> applied_state::apply(log_index index, const entry& next) 
     if (next.kind > entry_kind_max ||
         (next.kind > entry_kind::configuration && next.kind < first_group_kind)) {
         throw_error(errc::unsupported_format,
-                    "applying entry " + std::to_string(index.value) + " of a Raft group: its kind " +
-                        std::to_string(static_cast<unsigned>(next.kind)) + " is unknown: upgrade this node");
+                    fmt::format("applying entry {} of a Raft group: its kind {} is unknown: upgrade this node", index.value, static_cast<unsigned>(next.kind)));
     }
     index_ = index;
     const std::chrono::microseconds time_before = std::exchange(time_, next.time);

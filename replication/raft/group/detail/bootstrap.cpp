@@ -9,15 +9,14 @@
 #include <chrono>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
 std::string absent_initial_members(const service_context& context) {
     for (std::uint64_t node = 1; node <= context.options.bootstrap_expect; ++node) {
         if (node != context.self.node && context.links.greeting_of(node) == nullptr) {
-            return "expected links to the nodes 1 to " + std::to_string(context.options.bootstrap_expect) +
-                   ", found none to node " + std::to_string(node) +
-                   ". Start it, and add it to this node's peers";
+            return fmt::format("expected links to the nodes 1 to {}, found none to node {}. Start it, and add it to this node's peers", context.options.bootstrap_expect, node);
         }
     }
     return {};
@@ -52,7 +51,7 @@ net::task<> bootstrap::run() {
         if (holders_.empty() && group_.uptime() - patience > context_.options.bootstrap_delay &&
             std::exchange(logged, obstacle) != obstacle) {
             context_.loop.log(net::log_level::warning, raft_component, "raft_bootstrap_delayed",
-                           "group " + group_.name() + " cannot be founded yet: " + obstacle,
+                           fmt::format("group {} cannot be founded yet: {}", group_.name(), obstacle),
                            {{"node", context_.self.node}, {"group", group_.name()}, {"reason", obstacle}});
         }
         const net::nanoseconds pause = holders_.empty() ? survey_interval : patience;
@@ -97,7 +96,7 @@ net::task<std::string> bootstrap::advance() {
     }
     for (const auto& [node, answer] : peers.answers()) {
         if (context_.options.is_initial_member(node) && answer.promised != first.cluster_id) {
-            co_return "node " + std::to_string(node) + " has not agreed yet. If this lasts, see its log";
+            co_return fmt::format("node {} has not agreed yet. If this lasts, see its log", node);
         }
     }
     start_group();
@@ -106,8 +105,7 @@ net::task<std::string> bootstrap::advance() {
 
 std::string bootstrap::suspicion(const survey& peers) const {
     if (!holders_.empty()) {
-        return "node " + std::to_string(*holders_.begin()) +
-               " has the group. If a majority of its voters is lost, recover it there";
+        return fmt::format("node {} has the group. If a majority of its voters is lost, recover it there", *holders_.begin());
     }
     // A single founder has no witness of an earlier founding, so it needs the same evidence as group::found().
     const bool is_single = context_.options.bootstrap_expect == 1;
@@ -127,17 +125,13 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
     for (const auto& [node, answer] : answers) {
         if (answer.initial_members != context_.options.bootstrap_expect &&
             (answer.initial_members != 0 || context_.options.is_initial_member(node))) {
-            return "expected bootstrap_expect to be " + std::to_string(context_.options.bootstrap_expect) +
-                   " on all nodes, found " + std::to_string(answer.initial_members) + " on node " +
-                   std::to_string(node);
+            return fmt::format("expected bootstrap_expect to be {} on all nodes, found {} on node {}", context_.options.bootstrap_expect, answer.initial_members, node);
         }
     }
     for (const member& each : first.all()) {
         const auto answer = answers.find(each.id.node);
         if (each.id != context_.self && (answer == answers.end() || answer->second.proposed != first.cluster_id)) {
-            return "node " + std::to_string(each.id.node) +
-                   " is not linked to all founders, has another maximum of voters, or has not opened the "
-                   "group";
+            return fmt::format("node {} is not linked to all founders, has another maximum of voters, or has not opened the group", each.id.node);
         }
     }
     if (group_.promised.has_quorum([&](const member_id& id) { return !first.has(id); })) {
@@ -178,8 +172,7 @@ void bootstrap::start_group() {
         log_->append_checkpoint(group_.id());
     }
     context_.loop.log(net::log_level::info, raft_component, "raft_bootstrapped",
-                   "group " + group_.name() + " was founded by the nodes 1 to " +
-                       std::to_string(group_.promised.all().size()),
+                   fmt::format("group {} was founded by the nodes 1 to {}", group_.name(), group_.promised.all().size()),
                    {{"node", context_.self.node}, {"group", group_.name()}});
 }
 

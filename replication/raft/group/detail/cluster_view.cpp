@@ -4,6 +4,7 @@
 #include <phoenix/replication/cluster/membership.hpp>
 
 #include <algorithm>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -66,8 +67,7 @@ std::string cluster_view::absent_members() const {
             return link.second.node == node;
         };
         if (node != self_ && std::ranges::none_of(links_, leads_there)) {
-            return "expected all members to confirm that they do not have the group, found no link to node " +
-                   std::to_string(node) + ". Start it, or remove it from the members";
+            return fmt::format("expected all members to confirm that they do not have the group, found no link to node {}. Start it, or remove it from the members", node);
         }
     }
     return is_loading_ && !is_closed_ ? "this node is still loading, and may not know all members yet" : "";

@@ -9,6 +9,7 @@
 
 #include <exception>
 #include <tuple>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -40,8 +41,7 @@ void check_layout(entry_kind kind, std::span<const std::byte> data, log_index in
         std::ignore = in.read_varint();
         in.expect_end();
     } else {
-        throw_error(errc::protocol_violation, "expected an entry of a known kind, found kind " +
-                                                  std::to_string(static_cast<unsigned>(kind)));
+        throw_error(errc::protocol_violation, fmt::format("expected an entry of a known kind, found kind {}", static_cast<unsigned>(kind)));
     }
 }
 
@@ -88,7 +88,7 @@ void check_entries(const append_request& request, const state_machine& machine, 
         if (each.kind == command_entry && index > request.committed) {
             const std::string defect = find_defect(machine, operation::decode(each.data.bytes()).data);
             if (!defect.empty()) {
-                throw_error(errc::protocol_violation, "entry " + std::to_string(index.value) + ": " + defect);
+                throw_error(errc::protocol_violation, fmt::format("entry {}: {}", index.value, defect));
             }
         }
     }

@@ -11,6 +11,7 @@
 #include <system_error>
 #include <utility>
 #include <variant>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -38,8 +39,7 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
     if (is_foreign && cluster_id == group_.preferred_cluster_id && log_ != nullptr) {
         // Only a leader shows that the other group works, and that it wants this node as a member.
         if (std::holds_alternative<append_request>(received.body)) {
-            group_.discard("node " + std::to_string(received.from.node) +
-                           " leads the group that replaces it");
+            group_.discard(fmt::format("node {} leads the group that replaces it", received.from.node));
         }
     } else if (is_foreign) {
         const net::monotonic_time now = group_.context().loop.now();
@@ -49,12 +49,7 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
         }
         due = net::later(now, std::chrono::minutes(1));
         group_.context().loop.log(net::log_level::error, raft_component, "raft_founded_twice",
-                                  "group " + group_.name() + " was founded twice, or recovered: node " +
-                                      std::to_string(received.from.node) +
-                                      " belongs to a different group of the same name. Keep one group, and "
-                                      "empty the Raft directories of the other group's nodes. This deletes "
-                                      "their data of all groups, so first check that each has a majority "
-                                      "without them",
+                                  fmt::format("group {} was founded twice, or recovered: node {} belongs to a different group of the same name. Keep one group, and empty the Raft directories of the other group's nodes. This deletes their data of all groups, so first check that each has a majority without them", group_.name(), received.from.node),
                                   {{"group", group_.name()}, {"peer", received.from.node}});
     } else if (foundings_ == 0 || own != 0) {
         // A founder votes only once it has started the group. The candidate may have a group whose promise was replaced.
@@ -133,8 +128,7 @@ bool group_driver::screen(const message& received, std::uint64_t cluster_id) {
     }
     // The link stays up, since the sender may be a correct node of another release.
     context.loop.log(net::log_level::warning, raft_component, "raft_proposal_invalid",
-                  "group " + group_.name() + " refuses a proposal of node " +
-                      std::to_string(received.from.node) + ": " + defect,
+                  fmt::format("group {} refuses a proposal of node {}: {}", group_.name(), received.from.node, defect),
                   {{"group", group_.name()}, {"peer", received.from.node}, {"reason", defect}});
     std::vector<message> answer{
         {core.self(), received.from, received.term, proposal_refused{offered->id, refusal::invalid_command}}};
@@ -204,9 +198,7 @@ void group_driver::perform(output& work) {
     for (const member_id& each : work.unreliable) {
         context.loop.log(
             net::log_level::error, raft_component, "raft_member_unreliable",
-            "group " + group_.name() + ": node " + std::to_string(each.node) +
-                " has lost entries that it had reported as durable. It is no longer counted and must "
-                "join again as a new member",
+            fmt::format("group {}: node {} has lost entries that it had reported as durable. It is no longer counted and must join again as a new member", group_.name(), each.node),
             {{"group", group_.name()}, {"peer", each.node}});
         context.links.send_doubt(each);
     }

@@ -3,13 +3,14 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
 namespace {
 
 [[nodiscard]] std::string node_name(const member& of) {
-    return "node " + std::to_string(of.id.node);
+    return fmt::format("node {}", of.id.node);
 }
 
 [[nodiscard]] std::vector<std::string> describe_change(const configuration& before,
@@ -52,8 +53,7 @@ std::span<const group_event> group_history::add(const entry_log& log, log_index 
         const auto cause = static_cast<election_cause>(in.read_byte());
         const std::uint64_t leader = in.read_varint();
         added.push_back({index, next.term, cause,
-                         "node " + std::to_string(leader) + " leads term " + std::to_string(next.term.value) +
-                             ", because " + std::string(to_string(cause)),
+                         fmt::format("node {} leads term {}, because {}", leader, next.term.value, to_string(cause)),
                          leader});
     } else if (next.kind == entry_kind::configuration) {
         for (std::string& each : describe_change(log.members_at(index.previous()), log.members_at(index))) {

@@ -13,6 +13,7 @@
 #include <algorithm>
 #include <chrono>
 #include <system_error>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -34,9 +35,7 @@ void move_in(std::set<std::pair<Key, std::uint64_t>>& set, std::uint64_t group, 
 /// Reports an error in a peer's message. `to` is null if the message is not for a group of this member.
 [[noreturn]] void blame_sender(std::uint64_t node, const std::string& sent, const group_driver* to,
                                const std::system_error& error) {
-    throw_error(errc::protocol_violation, "reading " + sent + " from node " + std::to_string(node) +
-                                              (to != nullptr ? " for group " + to->group().name() : "") +
-                                              ": " + error.what());
+    throw_error(errc::protocol_violation, fmt::format("reading {} from node {}{}: {}", sent, node, to != nullptr ? " for group " + to->group().name() : "", error.what()));
 }
 
 } // namespace
@@ -247,7 +246,7 @@ void group_runner::receive(std::uint64_t node, const codec::raft_steps& all) {
                 to->receive(next, each.cluster_id);
             }
         } catch (const std::system_error& e) {
-            blame_sender(node, "a Raft step of kind " + std::to_string(static_cast<unsigned>(each.kind)), to,
+            blame_sender(node, fmt::format("a Raft step of kind {}", static_cast<unsigned>(each.kind)), to,
                          e);
         }
     }
@@ -312,8 +311,7 @@ void group_runner::run_group(std::uint64_t group) {
     // A claim of lost entries counts only if it comes from the leader, and this member's log does not refute it.
     if (const std::uint64_t leader = hosted.core().leader().node;
         doubters_.contains(leader) && !hosted.core().matches_leader() && doubt_.empty()) {
-        renew("node " + std::to_string(leader) +
-              " has found that this node lacks entries which it had reported as durable");
+        renew(fmt::format("node {} has found that this node lacks entries which it had reported as durable", leader));
     }
     if (hosted.is_discarded) {
         stop_requested_.set();

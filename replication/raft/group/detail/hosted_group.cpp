@@ -11,6 +11,7 @@
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/group/detail/entry_checks.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -57,7 +58,7 @@ void hosted_group::wake() {
 void hosted_group::discard(const std::string& why) {
     if (!std::exchange(is_discarded, true)) {
         context_.loop.log(net::log_level::warning, raft_component, "raft_group_discarded",
-                       "group " + name_ + ": this node discards its data of the group, because " + why,
+                       fmt::format("group {}: this node discards its data of the group, because {}", name_, why),
                        {{"node", context_.self.node}, {"group", name_}, {"reason", why}});
         wake();
     }
@@ -84,10 +85,7 @@ void hosted_group::step(const message& received) {
 
 std::string hosted_group::describe_contradiction() const {
     const contradiction& found = *core_->contradicted();
-    return "node " + std::to_string(found.leader.node) + " leads term " + std::to_string(found.term.value) +
-           " of group " + name_ + " with a log that contradicts this node's at entry " +
-           std::to_string(found.index.value) + ", although the entries up to " +
-           std::to_string(core_->log().ever_committed().value) + " were committed";
+    return fmt::format("node {} leads term {} of group {} with a log that contradicts this node's at entry {}, although the entries up to {} were committed", found.leader.node, found.term.value, name_, found.index.value, core_->log().ever_committed().value);
 }
 
 void hosted_group::report_contradiction() {
@@ -235,7 +233,7 @@ void hosted_group::apply() {
         }
     } catch (const std::exception& e) {
         has_failed_entry_ = true;
-        stop_applying("after entry " + std::to_string(state_.index().value) + ": " + e.what());
+        stop_applying(fmt::format("after entry {}: {}", state_.index().value, e.what()));
     }
     skipped_.erase(skipped_.begin(), skipped_.upper_bound(log.base()));
     changed_.set();
@@ -253,8 +251,7 @@ void hosted_group::apply_or_skip(log_index index) {
         state_.skip(index, core_->log().at(index));
         skipped_.insert(index);
         context_.loop.log(net::log_level::error, raft_component, "raft_entry_skipped",
-                       "group " + name_ + ": the recovery skips entry " + std::to_string(index.value) + ": " +
-                           e.what(),
+                       fmt::format("group {}: the recovery skips entry {}: {}", name_, index.value, e.what()),
                        {{"node", context_.self.node}, {"group", name_}, {"reason", e.what()}});
     }
 }
@@ -309,7 +306,7 @@ bool hosted_group::has_executed(log_index index) const {
 }
 
 void hosted_group::log_event(const group_event& event) const {
-    const std::string text = "group " + name_ + ": " + event.text;
+    const std::string text = fmt::format("group {}: {}", name_, event.text);
     if (event.cause) {
         context_.loop.log(net::log_level::info, raft_component, "raft_leader_elected", text,
                        {{"node", context_.self.node},
@@ -326,9 +323,7 @@ void hosted_group::log_event(const group_event& event) const {
 void hosted_group::compare(const state_report& next) {
     for (const member_id& each : comparison_.add(next, core_->log().members())) {
         context_.loop.log(net::log_level::error, raft_component, "raft_state_differs",
-                       "group " + name_ + ": the state of node " + std::to_string(each.node) +
-                           " after entry " + std::to_string(next.at.value) +
-                           " differs from that of the majority",
+                       fmt::format("group {}: the state of node {} after entry {} differs from that of the majority", name_, each.node, next.at.value),
                        {{"node", context_.self.node}, {"group", name_}, {"peer", each.node}});
         if (each == core_->self()) {
             doubt = "its state of group " + name_ + " differs from that of the majority";
@@ -354,7 +349,7 @@ void hosted_group::stop_applying(const std::string& why) {
     if (failure_.empty()) {
         failure_ = why;
         context_.loop.log(net::log_level::error, raft_component, "raft_apply_stopped",
-                       "group " + name_ + " applies no further entries here: " + why,
+                       fmt::format("group {} applies no further entries here: {}", name_, why),
                        {{"node", context_.self.node}, {"group", name_}, {"reason", why}});
         end_requests(why);
         core_->set_unfit(true);
@@ -413,8 +408,7 @@ net::task<outcome> hosted_group::run(entry_kind kind, std::vector<std::byte> dat
     const std::string defect =
         kind == command_entry ? find_defect(state_.machine(), own.data) : std::string();
     if (own.data.size() > command_bytes_max) {
-        own.result = own.abandoned("expected a command of at most " + std::to_string(command_bytes_max) +
-                                   " bytes, found " + std::to_string(own.data.size()));
+        own.result = own.abandoned(fmt::format("expected a command of at most {} bytes, found {}", command_bytes_max, own.data.size()));
     } else if (!defect.empty()) {
         own.result = own.abandoned(defect);
     } else if (!failure_.empty()) {
@@ -467,10 +461,10 @@ net::task<> hosted_group::catch_up(net::nanoseconds timeout, std::string action)
 net::task<> hosted_group::until_applied(log_index index) {
     while (!is_running() || applied() < index) {
         if (!failure_.empty()) {
-            throw_unavailable("waiting for entry " + std::to_string(index.value) + " of", failure_);
+            throw_unavailable(fmt::format("waiting for entry {} of", index.value), failure_);
         }
         if (is_running() && was_member_ && !core_->leader() && !core_->log().members().has(core_->self())) {
-            throw_unavailable("waiting for entry " + std::to_string(index.value) + " of", diagnose());
+            throw_unavailable(fmt::format("waiting for entry {} of", index.value), diagnose());
         }
         changed_.reset();
         co_await changed_.wait();
@@ -530,7 +524,7 @@ std::string hosted_group::diagnose() const {
         return "this node is restoring a snapshot";
     }
     if (core_->leader() && core_->leading() == nullptr) {
-        return "the leader, node " + std::to_string(core_->leader().node) + ", or a disk is too slow";
+        return fmt::format("the leader, node {}, or a disk is too slow", core_->leader().node);
     }
     std::string missing;
     for (const member& each : members.all()) {
@@ -581,7 +575,7 @@ void hosted_group::end_requests(const std::string& why) {
 }
 
 void hosted_group::throw_unavailable(const std::string& action, const std::string& why) const {
-    throw_error(errc::unavailable, action + " group " + name_ + ": " + why);
+    throw_error(errc::unavailable, fmt::format("{} group {}: {}", action, name_, why));
 }
 
 } // namespace phoenix::replication::raft

@@ -15,6 +15,7 @@
 #include <optional>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -22,7 +23,7 @@ namespace {
 
 [[noreturn]] void refuse_request(const hosted_group& group, const std::string& action,
                                  const std::string& why) {
-    throw_error(errc::invalid_request, action + " group " + group.name() + ": " + why);
+    throw_error(errc::invalid_request, fmt::format("{} group {}: {}", action, group.name(), why));
 }
 
 /// Edits the members. Returns the reason if the change is not possible or not complete yet, otherwise an empty string.
@@ -40,8 +41,7 @@ public:
         const std::optional<refusal> why = std::exchange(*refused_, std::nullopt);
         if (why == refusal::invalid_members) {
             refuse_request(group_, action_,
-                           "expected from 1 to " + std::to_string(configuration::members_max) +
-                               " voters, and at most as many learners");
+                           fmt::format("expected from 1 to {} voters, and at most as many learners", configuration::members_max));
         }
         if (why == refusal::no_new_quorum) {
             refuse_request(group_, action_, std::string(to_string(*why)));
@@ -89,7 +89,7 @@ private:
     } else if (const codec::raft_hello* const greeting = context.links.greeting_of(node)) {
         added.id.disk = greeting->disk;
     } else {
-        return "node " + std::to_string(node) + " is not linked, or has no Raft service";
+        return fmt::format("node {} is not linked, or has no Raft service", node);
     }
     if (votes && learner == nullptr && voter != nullptr) {
         place_member(to.voters, added);
@@ -98,9 +98,7 @@ private:
     added.is_joining = votes;
     place_member(to.learners, added);
     if (votes) {
-        return "node " + std::to_string(node) +
-               " is a learner, and becomes a voter once it has received the state. If it stays a learner, "
-               "see its log";
+        return fmt::format("node {} is a learner, and becomes a voter once it has received the state. If it stays a learner, see its log", node);
     }
     remove_node(to.voters, node);
     return {};
@@ -150,7 +148,7 @@ public:
             set_claimed(absent.empty() && (rival == 0 || rival > self));
             if (rival != 0 || !absent.empty()) {
                 obstacle_ =
-                    absent.empty() ? "node " + std::to_string(rival) + " is founding it, too" : absent;
+                    absent.empty() ? fmt::format("node {} is founding it, too", rival) : absent;
                 co_await net::sleep_for(survey_interval);
             }
         }
@@ -338,12 +336,12 @@ net::task<> found_group(hosted_group* group, std::string backup, bool may_exist,
         if (e.code() != net::errc::timed_out) {
             throw;
         }
-        throw_error(errc::unavailable, "founding group " + group->name() + ": " + claim.obstacle());
+        throw_error(errc::unavailable, fmt::format("founding group {}: {}", group->name(), claim.obstacle()));
     }
     if (holder == 0) {
         co_await found_without_asking(group, std::move(backup));
     } else if (!may_exist) {
-        refuse_request(*group, "founding", "it exists already, on node " + std::to_string(holder));
+        refuse_request(*group, "founding", fmt::format("it exists already, on node {}", holder));
     }
 }
 
@@ -389,7 +387,7 @@ net::task<> add_to_group(hosted_group* group, std::uint64_t node, bool votes, st
     const auto edit = [group, node, votes, priority](configuration& members) {
         return add_node(members, group->context(), {{node, 0}, priority}, votes);
     };
-    return change_members(group, "adding node " + std::to_string(node) + " to", edit, timeout);
+    return change_members(group, fmt::format("adding node {} to", node), edit, timeout);
 }
 
 net::task<> remove_from_group(hosted_group* group, std::uint64_t node, net::nanoseconds timeout) {
@@ -398,12 +396,12 @@ net::task<> remove_from_group(hosted_group* group, std::uint64_t node, net::nano
         remove_node(members.learners, node);
         return std::string();
     };
-    return change_members(group, "removing node " + std::to_string(node) + " from", edit, timeout);
+    return change_members(group, fmt::format("removing node {} from", node), edit, timeout);
 }
 
 net::task<> transfer_leadership(hosted_group* group, std::uint64_t node, net::nanoseconds timeout) {
     const service_context& context = group->context();
-    const std::string action = "making node " + std::to_string(node) + " the leader of";
+    const std::string action = fmt::format("making node {} the leader of", node);
     const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
     co_await group->catch_up(timeout, action);
     bool has_asked = false;
@@ -452,12 +450,10 @@ void recover_alone(hosted_group& group) {
     }
     if (const member_id leader = group.core().leader();
         leader && leader != context.self && context.links.reaches(leader)) {
-        refuse_request(group, action, "node " + std::to_string(leader.node) + " still leads the group");
+        refuse_request(group, action, fmt::format("node {} still leads the group", leader.node));
     }
     context.loop.log(net::log_level::warning, raft_component, "raft_recovered",
-                  "group " + group.name() +
-                      ": this node continues as the only member, at an operator's request: " +
-                      (group.is_stuck() ? group.failure() : group.diagnose()),
+                  fmt::format("group {}: this node continues as the only member, at an operator's request: {}", group.name(), group.is_stuck() ? group.failure() : group.diagnose()),
                   {{"group", group.name()}});
     group.recover();
 }

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -61,8 +62,7 @@ net::task<> snapshot_receiver::run() {
                 throw;
             }
             group_.context().loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
-                                      "receiving a snapshot of group " + group_.name() + " from node " +
-                                          std::to_string(parts_.front().node) + ": " + e.what(),
+                                      fmt::format("receiving a snapshot of group {} from node {}: {}", group_.name(), parts_.front().node, e.what()),
                                       {{"group", group_.name()}, {"reason", e.what()}});
         }
         if (!offset) {

@@ -8,6 +8,7 @@
 
 #include <chrono>
 #include <system_error>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -56,7 +57,7 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
             throw;
         }
         context.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
-                      "sending a snapshot of group " + group_.name() + ": " + e.what(),
+                      fmt::format("sending a snapshot of group {}: {}", group_.name(), e.what()),
                       {{"group", group_.name()}, {"reason", e.what()}});
     }
     store_.save(false); // save a new snapshot, since the file may be damaged or missing

@@ -11,6 +11,7 @@
 #include <exception>
 #include <system_error>
 #include <utility>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -152,7 +153,7 @@ net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder re
     }
     if (!failure.empty()) {
         context.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
-                      "saving a snapshot of group " + group_.name() + ": " + failure,
+                      fmt::format("saving a snapshot of group {}: {}", group_.name(), failure),
                       {{"group", group_.name()}, {"reason", failure}});
         co_await net::sleep_for(std::chrono::seconds(1)); // the disk may be full
         co_return;
@@ -185,8 +186,7 @@ net::task<> write_backup(hosted_group* of, std::string to, net::nanoseconds time
     const net::semaphore::permit only = co_await of->backups.acquire();
     if (of->is_stuck()) {
         of->context().loop.log(net::log_level::warning, raft_component, "raft_backup_incomplete",
-                               "the backup of group " + of->name() + " ends where this node has failed, " +
-                                   of->failure(),
+                               fmt::format("the backup of group {} ends where this node has failed, {}", of->name(), of->failure()),
                                {{"group", of->name()}, {"reason", of->failure()}});
     } else {
         co_await of->catch_up(timeout);
@@ -239,7 +239,7 @@ net::task<> snapshot_store::run_restore(net::semaphore::permit, std::unique_ptr<
         if (error != nullptr && net::is_canceled(error->code())) {
             throw;
         }
-        const std::string why = "restoring a snapshot of group " + group_.name() + ": " + e.what();
+        const std::string why = fmt::format("restoring a snapshot of group {}: {}", group_.name(), e.what());
         if (error != nullptr && error->code() == errc::unreadable_data) {
             group_.doubt = why;
             group_.wake();
@@ -256,7 +256,7 @@ net::task<> snapshot_store::install(partial_snapshot* arrived, member_id from, s
     const std::uint64_t cluster_id = core.log().members().cluster_id;
     if (cluster_id != 0 && cluster_id != point.members.cluster_id) {
         throw_error(errc::protocol_violation,
-                    "node " + std::to_string(from.node) + " belongs to a different group of the same name");
+                    fmt::format("node {} belongs to a different group of the same name", from.node));
     }
     const auto is_needed = [&] {
         return point.index > core.log().ever_committed() && core.leading() == nullptr &&
@@ -294,9 +294,7 @@ net::task<> snapshot_store::found(std::string backup) {
     }
     if (context.has_damaged_files && backup.empty()) {
         throw_error(errc::invalid_request,
-                    "founding group " + group_.name() + ": its data may be in the files " +
-                        context.options.directory +
-                        "/damaged-*. Restore a backup, or remove these files and start this node again");
+                    fmt::format("founding group {}: its data may be in the files {}/damaged-*. Restore a backup, or remove these files and start this node again", group_.name(), context.options.directory));
     }
     saved_state first;
     if (!backup.empty()) {

@@ -4,6 +4,7 @@
 
 #include <optional>
 #include <vector>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -36,8 +37,7 @@ net::task<> survey::complete(std::string* obstacle) {
         }
         if (!retry_due || context.loop.now() >= *retry_due) {
             if (retry_due) {
-                *obstacle = "node " + std::to_string(silent.front()) +
-                            " has not said whether it has the group: check that its Raft service runs";
+                *obstacle = fmt::format("node {} has not said whether it has the group: check that its Raft service runs", silent.front());
             }
             for (const std::uint64_t node : silent) {
                 context.links.send(node,

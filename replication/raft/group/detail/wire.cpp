@@ -9,6 +9,7 @@
 #include <string>
 #include <utility>
 #include <variant>
+#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -146,8 +147,7 @@ struct step_writer {
 void expect_one(const std::vector<entry>& entries, bool is_suitable) {
     if (!is_suitable) {
         throw_error(errc::protocol_violation,
-                    "a request to a Raft leader: expected one entry of a suitable kind, found " +
-                        std::to_string(entries.size()) + " entries");
+                    fmt::format("a request to a Raft leader: expected one entry of a suitable kind, found {} entries", entries.size()));
     }
 }
 
@@ -194,7 +194,7 @@ std::vector<entry> step_reader::take_entries(std::uint32_t count) {
         end = std::copy(from.data.begin(), from.data.end(), end);
         if (from.kind > 0xFF) {
             throw_error(errc::protocol_violation,
-                        "a Raft entry: expected a kind of at most 255, found " + std::to_string(from.kind));
+                        fmt::format("a Raft entry: expected a kind of at most 255, found {}", from.kind));
         }
         taken.push_back({term(from.term), std::chrono::microseconds(from.time),
                          static_cast<entry_kind>(from.kind),
