@@ -4,13 +4,14 @@
 #include <phoenix/codec/detail/flat.hpp>
 #include <phoenix/config.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstring>
 #include <string>
 #include <string_view>
 
 #include <delta_generated.h>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -141,7 +142,8 @@ bool entries_writer::has_room(std::size_t entries, std::size_t key_bytes,
     // Each value is compared with a limit first, so that the sum below cannot overflow.
     return entries <= bounds_.entries_max - size() && key_bytes <= bounds_.frame_bytes_max &&
            delta_bytes <= bounds_.frame_bytes_max &&
-           bytes() + entries * (bytes_a_run + bytes_an_entry) + key_bytes + delta_bytes <= bounds_.frame_bytes_max;
+           bytes() + entries * (bytes_a_run + bytes_an_entry) + key_bytes + delta_bytes <=
+               bounds_.frame_bytes_max;
 }
 
 void entries_writer::add(std::uint64_t type, std::span<const std::byte> key,
@@ -174,7 +176,7 @@ void entries_writer::add(std::uint64_t type, std::span<const std::byte> key,
 
 void entries_writer::clear() noexcept {
     types_.clear();
-        type_ends_.clear();
+    type_ends_.clear();
     key_ends_.clear();
     keys_.clear();
     delta_ends_.clear();

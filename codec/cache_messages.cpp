@@ -2,41 +2,42 @@
 
 #include <phoenix/codec/detail/flat.hpp>
 
-#include <cache_generated.h>
 #include <fmt/format.h>
+
+#include <cache_generated.h>
 
 namespace phoenix::codec {
 
 namespace {
 
-[[nodiscard]] std::chrono::nanoseconds read_cache_duration(std::string_view index, std::uint64_t count) {
+[[nodiscard]] std::chrono::nanoseconds read_cache_duration(std::string_view where, std::uint64_t count) {
     if (count > static_cast<std::uint64_t>(std::chrono::nanoseconds::max().count())) {
-        detail::refuse(index, "a duration from 0 to 2^63 - 1 ns", count);
+        detail::refuse(where, "a duration from 0 to 2^63 - 1 ns", count);
     }
     return std::chrono::nanoseconds(count);
 }
 
-[[nodiscard]] std::uint64_t write_cache_duration(std::string_view index, std::chrono::nanoseconds duration) {
-    return read_cache_duration(index, static_cast<std::uint64_t>(duration.count())).count();
+[[nodiscard]] std::uint64_t write_cache_duration(std::string_view where, std::chrono::nanoseconds duration) {
+    return read_cache_duration(where, static_cast<std::uint64_t>(duration.count())).count();
 }
 
 template <class Enum>
-[[nodiscard]] Enum read_cache_enum(std::string_view index, std::uint8_t number, Enum last) {
+[[nodiscard]] Enum read_cache_enum(std::string_view where, std::uint8_t number, Enum last) {
     if (number > static_cast<std::uint8_t>(last)) {
-        detail::refuse(index, fmt::format("at most {}", static_cast<int>(last)), number);
+        detail::refuse(where, fmt::format("at most {}", static_cast<int>(last)), number);
     }
     return static_cast<Enum>(number);
 }
 
-[[nodiscard]] std::span<const std::byte> checked_cache_key(std::string_view index,
+[[nodiscard]] std::span<const std::byte> checked_cache_key(std::string_view where,
                                                            std::span<const std::byte> key) {
-    detail::require_at_most(index, cache_key_bytes_max, key.size());
+    detail::require_at_most(where, cache_key_bytes_max, key.size());
     return key;
 }
 
-[[nodiscard]] std::string read_cache_key(std::string_view index,
+[[nodiscard]] std::string read_cache_key(std::string_view where,
                                          const flatbuffers::Vector<std::uint8_t>* flat) {
-    const auto key = checked_cache_key(index, detail::bytes(flat));
+    const auto key = checked_cache_key(where, detail::bytes(flat));
     return std::string(std::string_view(reinterpret_cast<const char*>(key.data()), key.size()));
 }
 

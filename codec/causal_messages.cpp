@@ -2,10 +2,11 @@
 
 #include <phoenix/codec/detail/flat.hpp>
 
+#include <fmt/format.h>
+
 #include <string_view>
 
 #include <causal_generated.h>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -16,10 +17,10 @@ template <class Element>
     return {elements.begin(), elements.end()};
 }
 
-void check_causal_vector(std::string_view index, std::span<const vector_entry> entries,
+void check_causal_vector(std::string_view where, std::span<const vector_entry> entries,
                          const limits& bounds) {
-    detail::require_at_most(index, bounds.vector_entries_max, entries.size());
-    detail::require_version_vector(index, entries);
+    detail::require_at_most(where, bounds.vector_entries_max, entries.size());
+    detail::require_version_vector(where, entries);
 }
 
 void check_causal(const causal_report& message, const limits& bounds) {

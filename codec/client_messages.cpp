@@ -2,8 +2,9 @@
 
 #include <phoenix/codec/detail/flat.hpp>
 
-#include <client_generated.h>
 #include <fmt/format.h>
+
+#include <client_generated.h>
 
 namespace phoenix::codec {
 

@@ -2,9 +2,10 @@
 
 #include <phoenix/codec/detail/checks.hpp>
 
+#include <fmt/format.h>
+
 #include <limits>
 #include <string>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -61,7 +62,7 @@ private:
 
 // --- Writing.
 
-frame ack_compactor::compact(const report& message, const limits& bounds) {
+frame ack_compactor::compact(const ack& message, const limits& bounds) {
     const bool has_probes = message.asks != 0 || message.answers != 0;
     const bool has_stamp = message.latest != stamp();
     payload_.clear();
@@ -137,13 +138,13 @@ void ack_compactor::write(std::uint64_t number) {
 
 // --- Reading.
 
-report ack_expander::expand(std::span<const std::byte> payload, const limits& bounds) {
+ack ack_expander::expand(std::span<const std::byte> payload, const limits& bounds) {
     detail::varint_reader in(payload);
     const std::uint64_t head = in.read();
     if ((head & head_bits::phase) > static_cast<std::uint64_t>(node_phase::stopping)) {
         detail::refuse("compact_ack.phase", "0, 1 or 2", head & head_bits::phase);
     }
-    report message;
+    ack message;
     message.phase = static_cast<node_phase>(head & head_bits::phase);
     message.tells_more = (head & head_bits::tells_more) != 0;
     if ((head & head_bits::has_probes) != 0) {
@@ -187,9 +188,9 @@ peer_ack ack_expander::read_row(detail::varint_reader& in, const limits& bounds,
         slot.stable_us = in.read();
     }
     peer_ack row{.about = slot.replica,
-                    .tells_neighbours = (bits & row_bits::tells_neighbours) != 0,
-                    .joined_us = times != 0 ? slot.joined_us : 0,
-                    .stable_us = times != 0 ? slot.stable_us : 0};
+                 .tells_neighbours = (bits & row_bits::tells_neighbours) != 0,
+                 .joined_us = times != 0 ? slot.joined_us : 0,
+                 .stable_us = times != 0 ? slot.stable_us : 0};
     const std::uint64_t entries = bits >> row_bits::count;
     so_far.entries += entries;
     detail::require_at_most("compact_ack.has", bounds.vector_entries_max, so_far.entries);

@@ -7,7 +7,7 @@
 //   const report restored = expander.expand(received.payload(), bounds);
 //
 // In a partial mesh, every node's version vector travels over every link, so reports outweigh small batches. An entry
-// of a vector takes 24 bytes in a `report`, and two to four bytes in a `compact_ack`. Unlike a `short_report`
+// of a vector takes 24 bytes in a `ack`, and two to four bytes in a `compact_ack`. Unlike a `short_ack`
 // (short_frames.hpp), this form can express every report. WIRE.md specifies the format. Not thread-safe.
 #pragma once
 
@@ -44,7 +44,7 @@ class ack_compactor {
 public:
     /// Returns the `compact_ack` for a report. The peer must receive all results, in order. Throws
     /// errc::limit_exceeded if the frame is too large; the connection must then be closed.
-    [[nodiscard]] frame compact(const report& message, const limits& bounds);
+    [[nodiscard]] frame compact(const ack& message, const limits& bounds);
 
 private:
     void write_row(const peer_ack& row);
@@ -63,7 +63,7 @@ class ack_expander {
 public:
     /// Returns the report for the payload of a `compact_ack`, checked like the result of decode<report>(). Throws
     /// std::system_error (errc::malformed_message or errc::limit_exceeded); the connection must then be closed.
-    [[nodiscard]] report expand(std::span<const std::byte> payload, const limits& bounds);
+    [[nodiscard]] ack expand(std::span<const std::byte> payload, const limits& bounds);
 
 private:
     /// The numbers of vector entries and neighbours in the rows that were read so far.

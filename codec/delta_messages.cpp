@@ -50,34 +50,34 @@ struct ack_columns {
 
 void check_report(const ack_columns& columns, const limits& bounds) {
     const std::size_t count = columns.about.size();
-    require_at_most("report.about", bounds.peers_max, count);
-    require_at_most("report.has", bounds.vector_entries_max, columns.has.size());
-    require_at_most("report.neighbours", bounds.neighbours_max, columns.neighbours.size());
-    require_rows("report.flags", count, columns.flags.size());
-    require_rows("report.has_ends", count, columns.has_ends.size());
-    require_rows("report.neighbour_ends", count, columns.neighbour_ends.size());
+    require_at_most("ack.about", bounds.peers_max, count);
+    require_at_most("ack.has", bounds.vector_entries_max, columns.has.size());
+    require_at_most("ack.neighbours", bounds.neighbours_max, columns.neighbours.size());
+    require_rows("ack.flags", count, columns.flags.size());
+    require_rows("ack.has_ends", count, columns.has_ends.size());
+    require_rows("ack.neighbour_ends", count, columns.neighbour_ends.size());
     if (!columns.joined_us.empty() || !columns.stable_us.empty()) {
-        require_rows("report.joined_us", count, columns.joined_us.size());
-        require_rows("report.stable_us", count, columns.stable_us.size());
+        require_rows("ack.joined_us", count, columns.joined_us.size());
+        require_rows("ack.stable_us", count, columns.stable_us.size());
     }
-    detail::require_ends("report.has_ends", columns.has_ends, columns.has.size());
-    detail::require_ends("report.neighbour_ends", columns.neighbour_ends, columns.neighbours.size());
-    detail::require_ascending("report.about", columns.about);
+    detail::require_ends("ack.has_ends", columns.has_ends, columns.has.size());
+    detail::require_ends("ack.neighbour_ends", columns.neighbour_ends, columns.neighbours.size());
+    detail::require_ascending("ack.about", columns.about);
     for (std::size_t row = 0; row < count; ++row) {
         if ((columns.flags[row] & ~tells_neighbours_flag) != 0) {
-            refuse("report.flags", "0 or 2", columns.flags[row]);
+            refuse("ack.flags", "0 or 2", columns.flags[row]);
         }
         if ((columns.flags[row] & tells_neighbours_flag) == 0 && !columns.neighbours_of(row).empty()) {
-            refuse("report.neighbours", "none in a row without flag 2", columns.neighbours_of(row).size());
+            refuse("ack.neighbours", "none in a row without flag 2", columns.neighbours_of(row).size());
         }
-        detail::require_version_vector("report.has", columns.has_of(row));
-        detail::require_ascending("report.neighbours", columns.neighbours_of(row));
+        detail::require_version_vector("ack.has", columns.has_of(row));
+        detail::require_ascending("ack.neighbours", columns.neighbours_of(row));
     }
 }
 
-void check_has(std::string_view index, std::span<const vector_entry> has, const limits& bounds) {
-    require_at_most(index, bounds.vector_entries_max, has.size());
-    detail::require_version_vector(index, has);
+void check_has(std::string_view where, std::span<const vector_entry> has, const limits& bounds) {
+    require_at_most(where, bounds.vector_entries_max, has.size());
+    detail::require_version_vector(where, has);
 }
 
 [[nodiscard]] std::uint8_t flags_of(const peer_ack& row) noexcept {
@@ -88,9 +88,9 @@ void check_has(std::string_view index, std::span<const vector_entry> has, const 
     return row.joined_us != 0 || row.stable_us != 0;
 }
 
-[[nodiscard]] frame write(const ack_columns& columns, const report& message, const limits& bounds) {
+[[nodiscard]] frame write(const ack_columns& columns, const ack& message, const limits& bounds) {
     check_report(columns, bounds);
-    message_builder out(report::kind, bounds,
+    message_builder out(ack::kind, bounds,
                         41 * columns.about.size() + 24 * columns.has.size() + 8 * columns.neighbours.size());
     const auto about = out.rows<wire::Identity>(columns.about);
     const auto flags = out.column(columns.flags);
@@ -100,24 +100,24 @@ void check_has(std::string_view index, std::span<const vector_entry> has, const 
     const auto neighbours = out.column(columns.neighbours);
     const auto joined_us = out.column(columns.joined_us);
     const auto stable_us = out.column(columns.stable_us);
-    return out.finish(wire::CreateReport(out.flat(), about, flags, has_ends, has, neighbour_ends, neighbours,
-                                         message.latest.wall_us, message.latest.logical, joined_us,
-                                         stable_us, static_cast<std::uint8_t>(message.phase), message.asks,
-                                         message.answers, message.tells_more));
+    return out.finish(wire::CreateAck(out.flat(), about, flags, has_ends, has, neighbour_ends, neighbours,
+                                      message.latest.wall_us, message.latest.logical, joined_us, stable_us,
+                                      static_cast<std::uint8_t>(message.phase), message.asks, message.answers,
+                                      message.tells_more));
 }
 
-[[nodiscard]] ack_columns ack_columns_of(const wire::Report& flat) {
-    return {rows<identity>("report.about", flat.about()),
-            column("report.flags", flat.flags()),
-            column("report.has_ends", flat.has_ends()),
-            rows<vector_entry>("report.has", flat.has()),
-            column("report.neighbour_ends", flat.neighbour_ends()),
-            column("report.neighbours", flat.neighbours()),
-            column("report.joined_us", flat.joined_us()),
-            column("report.stable_us", flat.stable_us())};
+[[nodiscard]] ack_columns ack_columns_of(const wire::Ack& flat) {
+    return {rows<identity>("ack.about", flat.about()),
+            column("ack.flags", flat.flags()),
+            column("ack.has_ends", flat.has_ends()),
+            rows<vector_entry>("ack.has", flat.has()),
+            column("ack.neighbour_ends", flat.neighbour_ends()),
+            column("ack.neighbours", flat.neighbours()),
+            column("ack.joined_us", flat.joined_us()),
+            column("ack.stable_us", flat.stable_us())};
 }
 
-void copy_report(const wire::Report& flat, const ack_columns& columns, report& message) {
+void copy_report(const wire::Ack& flat, const ack_columns& columns, ack& message) {
     message.latest = {flat.latest_wall_us(), flat.latest_logical()};
     message.phase = static_cast<node_phase>(flat.phase());
     message.asks = flat.asks();
@@ -144,7 +144,7 @@ template <class Row>
 
 } // namespace
 
-frame encode(const report& message, const limits& bounds) {
+frame encode(const ack& message, const limits& bounds) {
     if (message.peers.size() == 1) {
         // Most reports have a single row, whose lists can serve as the columns without being copied.
         const peer_ack& only = message.peers.front();
@@ -183,20 +183,20 @@ frame encode(const report& message, const limits& bounds) {
 }
 
 template <>
-report decode<report>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::Report>(report::kind, payload, bounds);
+ack decode<ack>(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::Ack>(ack::kind, payload, bounds);
     const ack_columns columns = ack_columns_of(flat);
     check_report(columns, bounds);
     if (flat.phase() > static_cast<std::uint8_t>(node_phase::stopping)) {
-        refuse("report.phase", "0, 1 or 2", flat.phase());
+        refuse("ack.phase", "0, 1 or 2", flat.phase());
     }
-    report message;
+    ack message;
     copy_report(flat, columns, message);
     return message;
 }
 
-void decode_trusted(std::span<const std::byte> payload, report& message) {
-    const auto& flat = *flatbuffers::GetRoot<wire::Report>(payload.data());
+void decode_trusted(std::span<const std::byte> payload, ack& message) {
+    const auto& flat = *flatbuffers::GetRoot<wire::Ack>(payload.data());
     copy_report(flat, ack_columns_of(flat), message);
 }
 
@@ -222,7 +222,7 @@ batch_ack decode<batch_ack>(std::span<const std::byte> payload, const limits& bo
 
 frame encode(const ack_request& /*message*/, const limits& bounds) {
     message_builder out(ack_request::kind, bounds, 0);
-    return out.finish(wire::CreateReportRequest(out.flat()));
+    return out.finish(wire::CreateAckRequest(out.flat()));
 }
 
 template <>

@@ -37,8 +37,8 @@ struct peer_ack {
 /// A loading node may lack state. A stopping node accepts no writes.
 enum class node_phase : std::uint8_t { open, loading, stopping };
 
-struct report {
-    static constexpr frame_kind kind = frame_kind::report;
+struct ack {
+    static constexpr frame_kind kind = frame_kind::ack;
 
     /// Sorted by identity, without duplicates.
     std::vector<peer_ack> peers = {};
@@ -53,7 +53,7 @@ struct report {
     /// True if the sender knows of nodes that it has not reported yet.
     bool tells_more = false;
 
-    friend bool operator==(const report&, const report&) = default;
+    friend bool operator==(const ack&, const ack&) = default;
 };
 
 /// Tells the receiver that the sender gets the batches of a node sooner from another peer.
@@ -220,7 +220,7 @@ struct watermark {
     friend bool operator==(const watermark&, const watermark&) = default;
 };
 
-[[nodiscard]] frame encode(const report& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const ack& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const batch_prune& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const batch_ack& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const barrier& message, const limits& bounds = {});
@@ -236,10 +236,10 @@ struct watermark {
 [[nodiscard]] frame encode(const transfer_cancel& message, const limits& bounds = {});
 
 /// Decodes a report without checks, and reuses the memory of `message`. Precondition: encode() has made the payload.
-void decode_trusted(std::span<const std::byte> payload, report& message);
+void decode_trusted(std::span<const std::byte> payload, ack& message);
 
 template <>
-report decode<report>(std::span<const std::byte> payload, const limits& bounds);
+ack decode<ack>(std::span<const std::byte> payload, const limits& bounds);
 template <>
 batch_prune decode<batch_prune>(std::span<const std::byte> payload, const limits& bounds);
 template <>

@@ -1,4 +1,5 @@
 #include <phoenix/codec/error.hpp>
+
 #include <fmt/format.h>
 
 namespace phoenix::codec {

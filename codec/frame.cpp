@@ -32,8 +32,8 @@ std::string_view to_string(frame_kind kind) noexcept {
         return "ping";
     case frame_kind::pong:
         return "pong";
-    case frame_kind::report:
-        return "report";
+    case frame_kind::ack:
+        return "ack";
     case frame_kind::batch:
         return "batch";
     case frame_kind::batch_part:
@@ -166,8 +166,8 @@ std::string_view to_string(frame_kind kind) noexcept {
         return "short_batch";
     case frame_kind::short_envelope:
         return "short_envelope";
-    case frame_kind::short_report:
-        return "short_report";
+    case frame_kind::short_ack:
+        return "short_ack";
     }
     return {};
 }

@@ -35,7 +35,7 @@ enum class frame_kind : std::uint8_t {
     bye = 4,
     ping = 5,
     pong = 6,
-    report = 16,
+    ack = 16,
     batch = 17,
     batch_part = 18,
     behind = 19,
@@ -66,7 +66,7 @@ enum class frame_kind : std::uint8_t {
     barrier = 144,
     watermark = 145,
     short_batch = 146,
-    short_report = 147,
+    short_ack = 147,
     batch_trace = 148,
     raft_survey = 149,
     causal_report = 150,
@@ -120,7 +120,7 @@ inline constexpr frame_kind first_application_kind{192};
     case frame_kind::packed_batch:
     case frame_kind::packed_objects:
     case frame_kind::short_batch:
-    case frame_kind::short_report:
+    case frame_kind::short_ack:
     case frame_kind::compact_ack:
     case frame_kind::short_envelope:
         return true;

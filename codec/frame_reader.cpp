@@ -3,10 +3,11 @@
 #include <phoenix/codec/compressor.hpp>
 #include <phoenix/codec/crc32c.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstring>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -80,7 +81,8 @@ frame_header frame_reader::checked_header(const std::byte* from) {
                "a known kind of frame, or an optional one (128 to 255)" + found(header.kind));
     } else if (header.lane != lane_of(header.kind)) [[unlikely]] {
         refuse(errc::malformed_frame, 5,
-               fmt::format("lane {} for {}{}", static_cast<int>(lane_of(header.kind)), to_string(header.kind), found(header.lane)));
+               fmt::format("lane {} for {}{}", static_cast<int>(lane_of(header.kind)), to_string(header.kind),
+                           found(header.lane)));
     }
     if (header.flags != 0) [[unlikely]] {
         refuse(errc::malformed_frame, 7, "no flags" + found(header.flags));
@@ -117,7 +119,8 @@ void frame_reader::check_packed(const frame_header& header) {
     if (const std::uint64_t most = std::min<std::uint64_t>(compressed_block_max, possible);
         header.raw_length > most) [[unlikely]] {
         refuse(errc::limit_exceeded, 12,
-               fmt::format("raw_length of at most {} for {} bytes of {}{}", most, header.length, to_string(header.compression), found(header.raw_length)));
+               fmt::format("raw_length of at most {} for {} bytes of {}{}", most, header.length,
+                           to_string(header.compression), found(header.raw_length)));
     }
 }
 
@@ -127,7 +130,8 @@ received_frame frame_reader::verified(const std::byte* data, const frame_header&
     const std::uint32_t crc = crc32c({data + sizeof header.crc, end - sizeof header.crc});
     if (crc != header.crc) [[unlikely]] {
         refuse(errc::bad_checksum, 0,
-               fmt::format("checksum {} of a frame of kind {} with {} bytes of payload{}", header.crc, static_cast<int>(header.kind), header.length, found(crc)));
+               fmt::format("checksum {} of a frame of kind {} with {} bytes of payload{}", header.crc,
+                           static_cast<int>(header.kind), header.length, found(crc)));
     }
     for (std::size_t at = end; at < whole; ++at) {
         if (data[at] != std::byte{0}) [[unlikely]] {

@@ -41,7 +41,7 @@ struct enclosed_frame {
             if (!each.is_intact() || !are_small(batch_view::read_trusted(each.payload()).entries())) {
                 return false;
             }
-        } else if (each.header.kind != frame_kind::report &&
+        } else if (each.header.kind != frame_kind::ack &&
                    (each.header.length > small_frame_bytes || !each.is_intact())) {
             return false;
         }
@@ -77,8 +77,8 @@ frame frame_shortener::find_short_form(const frame& original) {
     if (header.length > bounds_.frame_bytes_max / 2) {
         return {};
     }
-    if (header.kind == frame_kind::report) {
-        return shorten_report(original);
+    if (header.kind == frame_kind::ack) {
+        return shorten_ack(original);
     }
     return header.kind == frame_kind::placement_frames ? shorten_envelope(original) : frame();
 }
@@ -112,7 +112,7 @@ frame frame_shortener::shorten_batch(std::span<const std::byte> payload, batch_r
     return shortened;
 }
 
-frame frame_shortener::shorten_report(const frame& original) {
+frame frame_shortener::shorten_ack(const frame& original) {
     decode_trusted(original.payload(), report_);
     frame shortened = codec::shorten(report_, sender_, receiver_);
     return shortened.empty() ? acks_.compact(report_, bounds_) : std::move(shortened);
@@ -133,7 +133,7 @@ frame frame_shortener::shorten_envelope(const frame& original) {
         frame shortened;
         if (each.header.kind == frame_kind::batch) {
             shortened = shorten_batch(each.payload(), envelopes_.batch(envelope.address));
-        } else if (each.header.kind == frame_kind::report) {
+        } else if (each.header.kind == frame_kind::ack) {
             decode_trusted(each.payload(), report_);
             shortened = acks_.compact(report_, bounds_);
         }
@@ -158,8 +158,8 @@ received_frame frame_expander::expand(const received_frame& received) {
         }
         restored_ = batches_.expand(received.payload(), previous_);
         break;
-    case frame_kind::short_report:
-        restored_ = encode(expand_report(received.payload(), sender_, receiver_), bounds_);
+    case frame_kind::short_ack:
+        restored_ = encode(expand_ack(received.payload(), sender_, receiver_), bounds_);
         break;
     case frame_kind::compact_ack:
         restored_ = encode(acks_.expand(received.payload(), bounds_), bounds_);

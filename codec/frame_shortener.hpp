@@ -6,7 +6,7 @@
 //   frame_expander in(peer, self, bounds);                            // at the receiver
 //   handle(in.expand(received));                                      // the same bytes that encode() returned
 //
-// Batches become `short_batch` (short_frames.hpp), reports `short_report` or `compact_ack` (compact_ack.hpp), and
+// Batches become `short_batch` (short_frames.hpp), reports `short_ack` or `compact_ack` (compact_ack.hpp), and
 // the envelopes of placement `short_envelope`. All other frames pass unchanged. A short form refers to earlier frames of
 // its lane, so the expander must get every frame of each lane, in order. WIRE.md specifies the formats. Not thread-safe.
 #pragma once
@@ -86,7 +86,7 @@ private:
     [[nodiscard]] frame shorten_cached(const frame& batch);
     [[nodiscard]] frame shorten_if_intact(const frame& batch);
     [[nodiscard]] frame shorten_batch(std::span<const std::byte> payload, batch_reference& previous);
-    [[nodiscard]] frame shorten_report(const frame& original);
+    [[nodiscard]] frame shorten_ack(const frame& original);
     [[nodiscard]] frame shorten_envelope(const frame& original);
 
     identity sender_;
@@ -98,7 +98,7 @@ private:
     ack_compactor acks_;
     detail::envelope_history envelopes_;
     /// Kept between calls, so that their memory is reused.
-    report report_;
+    ack report_;
     std::vector<std::byte> payload_;
 };
 

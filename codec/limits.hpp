@@ -24,7 +24,7 @@ struct limits {
     std::uint64_t object_bytes_max = std::uint64_t{1} << 30;
     /// Entries of all version vectors in a frame; 1 to 1'048'576.
     std::uint32_t vector_entries_max = 16'384;
-    /// Nodes in a `report` or `members` frame; 1 to 65'536.
+    /// Nodes in a `ack` or `members` frame; 1 to 65'536.
     std::uint32_t peers_max = 4096;
     /// Neighbours (directly linked nodes) in a report, for all of its rows together; 1 to 1'048'576.
     std::uint32_t neighbours_max = 65'536;

@@ -42,11 +42,11 @@ constexpr std::uint64_t data_row_flag = 4;
             .keeps_data = (row.flags & data_row_flag) != 0};
 }
 
-void check_list_rows(std::string_view index, std::span<const list_row> all, const limits& bounds) {
+void check_list_rows(std::string_view where, std::span<const list_row> all, const limits& bounds) {
     std::uint64_t previous = 0;
     for (const list_row& each : all) {
         if (each.node <= previous) {
-            detail::refuse(index, "nodes in ascending order, each once, from 1 on", each.node);
+            detail::refuse(where, "nodes in ascending order, each once, from 1 on", each.node);
         }
         previous = each.node;
         detail::require_at_most("an address in bytes", bounds.name_bytes_max, each.address.size());
@@ -82,8 +82,9 @@ frame encode(const raft_member_list& message, const limits& bounds) {
     const auto flat_rows = out.rows<wire::ListRow>(std::span<const flat_list_row>(flat));
     const auto flat_ends = out.column(std::span<const std::uint32_t>(ends));
     const auto flat_addresses = out.text(addresses);
-    return out.finish(wire::CreateAgreedList(out.flat(), message.cluster_id, message.group, message.number,
-                                             flat_rows, flat_ends, flat_addresses, message.checksum));
+    return out.finish(wire::CreateRaftMemberList(out.flat(), message.cluster_id, message.group,
+                                                 message.number, flat_rows, flat_ends, flat_addresses,
+                                                 message.checksum));
 }
 
 template <>

@@ -1,6 +1,6 @@
 // The messages with which nodes exchange a member list that a Raft group has agreed on.
 //
-//   raft_member_list first{.founding = id, .group = group, .number = 1};
+//   raft_member_list first{.cluster_id = id, .group = group, .number = 1};
 //   first.rows.push_back({.node = 7, .revision = 1, .address = "10.0.0.7:7001", .can_vote = true});
 //   const frame sent = encode(first, bounds);
 //

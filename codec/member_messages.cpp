@@ -46,12 +46,12 @@ struct lists {
     }
 };
 
-void check_lists(std::string_view index, std::string_view ends, const lists& all, std::size_t count,
+void check_lists(std::string_view where, std::string_view ends, const lists& all, std::size_t count,
                  const limits& bounds) {
     detail::require_rows(ends, count, all.ends.size());
     detail::require_ends(ends, all.ends, all.numbers.size());
     for (std::size_t row = 0; row < count; ++row) {
-        detail::require_types(index, all.at(row), bounds);
+        detail::require_types(where, all.at(row), bounds);
     }
 }
 

@@ -3,11 +3,12 @@
 #include <phoenix/codec/detail/batch_head.hpp>
 #include <phoenix/codec/detail/flat.hpp>
 
+#include <fmt/format.h>
+
 #include <string>
 #include <string_view>
 
 #include <delta_generated.h>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 

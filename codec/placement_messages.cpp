@@ -2,20 +2,21 @@
 
 #include <phoenix/codec/detail/flat.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
 #include <placement_generated.h>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 
 namespace {
 
 template <class Enum>
-[[nodiscard]] Enum checked_enum(std::string_view index, std::uint8_t found, Enum last) {
+[[nodiscard]] Enum checked_enum(std::string_view where, std::uint8_t found, Enum last) {
     if (found > static_cast<std::uint8_t>(last)) {
-        detail::refuse(index, fmt::format("at most {}", static_cast<int>(last)), found);
+        detail::refuse(where, fmt::format("at most {}", static_cast<int>(last)), found);
     }
     return static_cast<Enum>(found);
 }

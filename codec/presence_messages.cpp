@@ -2,8 +2,9 @@
 
 #include <phoenix/codec/detail/flat.hpp>
 
-#include <presence_generated.h>
 #include <fmt/format.h>
+
+#include <presence_generated.h>
 
 namespace phoenix::codec {
 

@@ -2,11 +2,12 @@
 
 #include <phoenix/codec/detail/flat.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
 #include <raft_generated.h>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -124,8 +125,7 @@ raft_steps decode<raft_steps>(std::span<const std::byte> payload, const limits& 
     std::uint32_t from = 0;
     for (const flat_entry& each : entries) {
         if (each.end < from || each.end > data.size()) [[unlikely]] {
-            refuse("raft_steps.entries", fmt::format("ascending ends of at most {}", data.size()),
-                   each.end);
+            refuse("raft_steps.entries", fmt::format("ascending ends of at most {}", data.size()), each.end);
         }
         message.entries.push_back({each.term, each.time, each.kind, data.subspan(from, each.end - from)});
         from = each.end;

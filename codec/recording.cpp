@@ -3,13 +3,14 @@
 #include <phoenix/codec/detail/flat.hpp>
 #include <phoenix/codec/reflection.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <system_error>
 #include <utility>
 #include <vector>
 
 #include <recording_generated.h>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 

@@ -2,12 +2,13 @@
 
 #include <phoenix/codec/detail/flat.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <string_view>
 
 #include <repair_generated.h>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -21,16 +22,16 @@ using detail::require_rows;
 using detail::rows;
 using detail::verified;
 
-void check_hashes(std::string_view index, std::span<const std::uint64_t> numbers) {
+void check_hashes(std::string_view where, std::span<const std::uint64_t> numbers) {
     if (!numbers.empty()) {
-        require_at_most(index, hash_max, std::ranges::max(numbers));
+        require_at_most(where, hash_max, std::ranges::max(numbers));
     }
 }
 
-void check_names(std::string_view index, std::span<const std::uint64_t> names) {
-    check_hashes(index, names);
+void check_names(std::string_view where, std::span<const std::uint64_t> names) {
+    check_hashes(where, names);
     if (std::ranges::count(names, 0) > 0) [[unlikely]] {
-        refuse(index, "names from 1 on", std::uint64_t{0});
+        refuse(where, "names from 1 on", std::uint64_t{0});
     }
 }
 
@@ -124,9 +125,9 @@ struct strings {
         return bytes.subspan(from, ends[row] - from);
     }
 
-    void check(std::string_view index, std::size_t rows) const {
-        require_rows(index, rows, ends.size());
-        detail::require_ends(index, ends, bytes.size());
+    void check(std::string_view where, std::size_t rows) const {
+        require_rows(where, rows, ends.size());
+        detail::require_ends(where, ends, bytes.size());
     }
 };
 

@@ -3,11 +3,12 @@
 #include <phoenix/codec/compressor.hpp>
 #include <phoenix/codec/detail/flat.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string_view>
 
 #include <session_generated.h>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -26,11 +27,11 @@ using detail::verified;
 constexpr const char* hello_identifier = "PHNX";
 
 template <std::size_t Size>
-[[nodiscard]] std::array<std::byte, Size> exactly(std::string_view index,
+[[nodiscard]] std::array<std::byte, Size> exactly(std::string_view where,
                                                   const flatbuffers::Vector<std::uint8_t>* values) {
     const auto found = bytes(values);
     if (found.size() != Size) {
-        refuse(index, fmt::format("{} bytes", Size), found.size());
+        refuse(where, fmt::format("{} bytes", Size), found.size());
     }
     std::array<std::byte, Size> taken;
     std::ranges::copy(found, taken.begin());
@@ -86,12 +87,13 @@ void check_welcome(std::string_view software, std::uint32_t frame_bytes_max, std
 
 void check_packing(std::uint32_t compressions, std::uint32_t window_bytes) {
     if ((compressions & ~short_forms_bit) != 0 && window_bytes < compression_window_min) {
-        refuse("welcome.compression_window_bytes", fmt::format("{} or more", compression_window_min), window_bytes);
+        refuse("welcome.compression_window_bytes", fmt::format("{} or more", compression_window_min),
+               window_bytes);
     }
 }
 
-void check_text(std::string_view index, std::string_view value, const limits& bounds) {
-    require_at_most(index, bounds.text_bytes_max, value.size());
+void check_text(std::string_view where, std::string_view value, const limits& bounds) {
+    require_at_most(where, bounds.text_bytes_max, value.size());
 }
 
 } // namespace

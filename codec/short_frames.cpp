@@ -4,13 +4,14 @@
 #include <phoenix/codec/detail/checks.hpp>
 #include <phoenix/codec/detail/sparse_words.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <bit>
 #include <cstring>
 #include <limits>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -189,9 +190,10 @@ frame batch_expander::expand(std::span<const std::byte> payload, batch_reference
     batch_head head{
         .origin = before.head.origin, .first = before.head.last + 1, .last = before.head.last + 1};
     if (!std::ranges::equal(in.read_bytes(sizeof(check_bytes)), check_of(head))) {
-        detail::refuse("short_batch.check",
-                       fmt::format("the successor of batch {} of node {}", before.head.last, head.origin.node),
-                       "another batch");
+        detail::refuse(
+            "short_batch.check",
+            fmt::format("the successor of batch {} of node {}", before.head.last, head.origin.node),
+            "another batch");
     }
     head.latest.wall_us = before.head.latest.wall_us ^ in.read_word();
     const std::uint64_t count_and_logical = in.read_word();
@@ -236,7 +238,7 @@ frame batch_expander::expand(std::span<const std::byte> payload, batch_reference
     return restored;
 }
 
-frame shorten(const report& message, const identity& sender, const identity& receiver) {
+frame shorten(const ack& message, const identity& sender, const identity& receiver) {
     if (message.peers.size() != 1 || message.phase != node_phase::open || message.asks != 0 ||
         message.answers != 0 || message.tells_more) {
         return {};
@@ -259,12 +261,12 @@ frame shorten(const report& message, const identity& sender, const identity& rec
          {of_receiver, of_sender, message.latest.wall_us, std::uint64_t{message.latest.logical}}) {
         out = write_sparse(out, each);
     }
-    return frame_of(frame_kind::short_report, payload.data(), out);
+    return frame_of(frame_kind::short_ack, payload.data(), out);
 }
 
-report expand_report(std::span<const std::byte> payload, const identity& sender, const identity& receiver) {
-    sparse_reader in("short_report", payload);
-    report message;
+ack expand_ack(std::span<const std::byte> payload, const identity& sender, const identity& receiver) {
+    sparse_reader in("short_ack", payload);
+    ack message;
     peer_ack& row = message.peers.emplace_back();
     row.about = sender;
     for (const identity& origin : {receiver, sender}) {
@@ -276,7 +278,7 @@ report expand_report(std::span<const std::byte> payload, const identity& sender,
     message.latest.wall_us = in.read_word();
     const std::uint64_t logical = in.read_word();
     if (high_half(logical) != 0) {
-        detail::refuse("short_report.latest_logical", "a number of 32 bits", logical);
+        detail::refuse("short_ack.latest_logical", "a number of 32 bits", logical);
     }
     message.latest.logical = low_half(logical);
     in.require_end();

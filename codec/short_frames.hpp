@@ -82,12 +82,12 @@ private:
     std::vector<std::byte> deltas_;
 };
 
-/// Returns the `short_report` for a report that `sender` sends to `receiver`. Returns an empty frame if the sender is
+/// Returns the `short_ack` for a report that `sender` sends to `receiver`. Returns an empty frame if the sender is
 /// not in node_phase::open, or if the report does more than acknowledge batches of these two processes.
-[[nodiscard]] frame shorten(const report& message, const identity& sender, const identity& receiver);
+[[nodiscard]] frame shorten(const ack& message, const identity& sender, const identity& receiver);
 
-/// Returns the report for the payload of a `short_report`. Throws std::system_error (errc::malformed_message).
-[[nodiscard]] report expand_report(std::span<const std::byte> payload, const identity& sender,
-                                   const identity& receiver);
+/// Returns the report for the payload of a `short_ack`. Throws std::system_error (errc::malformed_message).
+[[nodiscard]] ack expand_ack(std::span<const std::byte> payload, const identity& sender,
+                             const identity& receiver);
 
 } // namespace phoenix::codec

@@ -4,12 +4,13 @@
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/codec/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <cstring>
 #include <string>
 #include <system_error>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -97,14 +98,16 @@ template <class Number>
         const auto expected =
             static_cast<std::uint32_t>(std::min<std::size_t>(length - state.size(), compressed_block_max));
         if (size > compressed_bytes_max(expected)) {
-            refuse_state(fmt::format("expected a block of at most {} bytes, found {}", compressed_bytes_max(expected), size));
+            refuse_state(fmt::format("expected a block of at most {} bytes, found {}",
+                                     compressed_bytes_max(expected), size));
         }
         const std::span<const std::byte> block = take_state_bytes(in, size);
         try {
             const std::span<const std::byte> raw = stream->decompress(block, expected);
             state.insert(state.end(), raw.begin(), raw.end());
         } catch (const std::system_error&) {
-            refuse_state(fmt::format("expected {} bytes compressed with {}, found an invalid block", expected, to_string(algorithm)));
+            refuse_state(fmt::format("expected {} bytes compressed with {}, found an invalid block", expected,
+                                     to_string(algorithm)));
         }
     }
     return state;
@@ -161,7 +164,8 @@ std::vector<std::byte> compress_state(std::span<const std::byte> state, compress
 
 std::vector<std::byte> decompress_state(std::span<const std::byte> compressed, std::size_t bytes_max) {
     if (compressed.size() < state_overhead_bytes) {
-        refuse_state(fmt::format("expected at least {} bytes, found {}", state_overhead_bytes, compressed.size()));
+        refuse_state(
+            fmt::format("expected at least {} bytes, found {}", state_overhead_bytes, compressed.size()));
     }
     std::span<const std::byte> in = take_state_bytes(compressed, compressed.size() - sizeof(std::uint32_t));
     const std::uint32_t checksum = crc32c(in);
@@ -176,7 +180,9 @@ std::vector<std::byte> decompress_state(std::span<const std::byte> compressed, s
     expect_available(algorithm);
     const auto length = take_state_field<std::uint64_t>(in);
     if (length > bytes_max) {
-        throw_error(errc::limit_exceeded, fmt::format("decompressing a state: expected at most {} bytes, found {}", bytes_max, length));
+        throw_error(
+            errc::limit_exceeded,
+            fmt::format("decompressing a state: expected at most {} bytes, found {}", bytes_max, length));
     }
     std::vector<std::byte> state = decompress_blocks(in, algorithm, length);
     if (!in.empty()) {

@@ -2,11 +2,12 @@
 
 #include <phoenix/codec/detail/flat.hpp>
 
+#include <fmt/format.h>
+
 #include <string_view>
 #include <utility>
 
 #include <state_generated.h>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 
@@ -32,10 +33,10 @@ struct text_column_writer {
 class text_column_reader {
 public:
     template <class Table>
-    text_column_reader(std::string_view index, const Table& flat, std::size_t count)
-        : ends_(detail::column(index, flat.text_ends())), texts_(detail::bytes(flat.texts())) {
-        detail::require_rows(index, count, ends_.size());
-        detail::require_ends(index, ends_, texts_.size());
+    text_column_reader(std::string_view where, const Table& flat, std::size_t count)
+        : ends_(detail::column(where, flat.text_ends())), texts_(detail::bytes(flat.texts())) {
+        detail::require_rows(where, count, ends_.size());
+        detail::require_ends(where, ends_, texts_.size());
     }
 
     [[nodiscard]] std::string next() {
@@ -51,9 +52,9 @@ private:
 };
 
 template <class Enum>
-[[nodiscard]] Enum read_state_enum(std::string_view index, std::uint8_t found, Enum last) {
+[[nodiscard]] Enum read_state_enum(std::string_view where, std::uint8_t found, Enum last) {
     if (found > static_cast<std::uint8_t>(last)) {
-        detail::refuse(index, fmt::format("at most {}", static_cast<int>(last)), found);
+        detail::refuse(where, fmt::format("at most {}", static_cast<int>(last)), found);
     }
     return static_cast<Enum>(found);
 }

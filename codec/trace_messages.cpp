@@ -2,22 +2,23 @@
 
 #include <phoenix/codec/detail/flat.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string_view>
 
 #include <trace_generated.h>
-#include <fmt/format.h>
 
 namespace phoenix::codec {
 
 namespace {
 
-void check_trace_id(std::string_view index, std::span<const std::byte> id, std::size_t size) {
+void check_trace_id(std::string_view where, std::span<const std::byte> id, std::size_t size) {
     if (id.size() != size) {
-        detail::refuse(index, fmt::format("{} bytes", size), id.size());
+        detail::refuse(where, fmt::format("{} bytes", size), id.size());
     }
     if (std::ranges::all_of(id, [](std::byte each) { return each == std::byte{0}; })) {
-        detail::refuse(index, "an id other than zero", "zero");
+        detail::refuse(where, "an id other than zero", "zero");
     }
 }
 

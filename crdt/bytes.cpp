@@ -1,7 +1,8 @@
 #include <phoenix/crdt/bytes.hpp>
 
-#include <xxhash.h>
 #include <fmt/format.h>
+
+#include <xxhash.h>
 
 namespace phoenix::crdt {
 
@@ -172,18 +173,17 @@ void byte_reader::refuse_bits(std::size_t offset, std::size_t bits, std::int64_t
 }
 
 void byte_reader::refuse_version(std::uint8_t found) {
-    fail_at(0,
-            fmt::format("bytes of version {}, found version {}", bytes_version, found));
+    fail_at(0, fmt::format("bytes of version {}, found version {}", bytes_version, found));
 }
 
 void byte_reader::refuse_number(std::size_t offset, const char* what, std::uint64_t max,
                                 std::uint64_t found) {
-    fail_at(offset,
-            fmt::format("{} of at most {}, found {}", what, max, found));
+    fail_at(offset, fmt::format("{} of at most {}, found {}", what, max, found));
 }
 
 void byte_reader::refuse_count(std::size_t offset, const char* what, std::uint64_t found) const {
-    fail_at(offset, fmt::format("no more {} than fit into the remaining {} bytes, found {}", what, remaining(), found));
+    fail_at(offset, fmt::format("no more {} than fit into the remaining {} bytes, found {}", what,
+                                remaining(), found));
 }
 
 void byte_reader::refuse_size(std::size_t wanted) const {

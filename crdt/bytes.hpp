@@ -165,6 +165,13 @@ struct value_bytes<T> {
 };
 
 template <>
+struct value_bytes<node_id> {
+    static void write(byte_writer& out, node_id value) { out.write_varint(value); }
+
+    static node_id read(byte_reader& in) { return node_id(in.read_varint()); }
+};
+
+template <>
 struct value_bytes<replica_id> {
     static void write(byte_writer& out, const replica_id& value) {
         out.write_varint(value.node);
@@ -172,7 +179,7 @@ struct value_bytes<replica_id> {
     }
 
     static replica_id read(byte_reader& in) {
-        const std::uint64_t node = in.read_varint();
+        const node_id node(in.read_varint());
         return {node, in.read_varint()};
     }
 };

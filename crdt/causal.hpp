@@ -107,7 +107,7 @@ public:
     }
 
     /// Drops from the context each replica that has no live dots in the earlier state `stable`, and no later writes.
-    void forget(const Derived& stable, const replica_id& here);
+    void collect(const Derived& stable, const replica_id& here);
 
     /// Removes the same dots as compact(), and returns this change as a delta.
     Derived retire(const replica_id& /*here*/, const Derived& stable)
@@ -349,7 +349,7 @@ bool causal<Derived, Store>::has_garbage() const {
 }
 
 template <class Derived, detail::dot_store Store>
-void causal<Derived, Store>::forget(const Derived& stable, const replica_id& here) {
+void causal<Derived, Store>::collect(const Derived& stable, const replica_id& here) {
     const bool is_all_removed = store_.empty() && stable.store_.empty();
     if (is_all_removed && stable.context_.includes(context_)) {
         causal_context nothing;

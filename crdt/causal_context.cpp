@@ -1,10 +1,11 @@
 #include <phoenix/crdt/causal_context.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <bit>
 #include <numeric>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::crdt {
 

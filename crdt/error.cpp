@@ -1,4 +1,5 @@
 #include <phoenix/crdt/error.hpp>
+
 #include <fmt/format.h>
 
 namespace phoenix::crdt {
@@ -59,7 +60,6 @@ void throw_error(errc code, const std::string& what) {
 }
 
 decode_error::decode_error(errc code, std::size_t offset, const std::string& expected)
-    : std::system_error(code, fmt::format("at byte {}: expected {}", offset, expected)),
-      offset_(offset) {}
+    : std::system_error(code, fmt::format("at byte {}: expected {}", offset, expected)), offset_(offset) {}
 
 } // namespace phoenix::crdt

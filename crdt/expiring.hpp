@@ -100,9 +100,9 @@ public:
         return value_.has_writes_of(writer) || deadline_.has_writes_of(writer);
     }
 
-    void forget(const expiring& stable, const replica_id& here) {
-        value_.forget(stable.value_, here);
-        deadline_.forget(stable.deadline_, here);
+    void collect(const expiring& stable, const replica_id& here) {
+        value_.collect(stable.value_, here);
+        deadline_.collect(stable.deadline_, here);
     }
 
     expiring retire(const replica_id& here, const expiring& stable) {

@@ -2,10 +2,11 @@
 
 #include <phoenix/crdt/causal_context.hpp>
 
+#include <fmt/format.h>
+
 #include <charconv>
 #include <iterator>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::crdt {
 
@@ -82,10 +83,14 @@ std::string to_string(const explanation& facts) {
 std::string to_json(const explanation& facts) {
     std::string text;
     for (const explanation::entry& each : facts.entries) {
-        text += fmt::format("{{\"where\":{},\"outcome\":\"{}\",\"value\":{},\"why\":{},\"dots\":[", quoted_text(each.where), to_string(each.outcome), quoted_text(each.value), quoted_text(each.why));
+        text += fmt::format("{{\"where\":{},\"outcome\":\"{}\",\"value\":{},\"why\":{},\"dots\":[",
+                            quoted_text(each.where), to_string(each.outcome), quoted_text(each.value),
+                            quoted_text(each.why));
         for (std::size_t i = 0; i < each.dots.size(); ++i) {
             const dot& by = each.dots[i];
-            text += fmt::format("{}{},\"incarnation\":{},\"counter\":{}}}", i > 0 ? "," : "", fmt::format("{{\"node\":{}", by.replica.node), by.replica.incarnation, by.counter);
+            text += fmt::format("{}{},\"incarnation\":{},\"counter\":{}}}", i > 0 ? "," : "",
+                                fmt::format("{{\"node\":{}", by.replica.node), by.replica.incarnation,
+                                by.counter);
         }
         text += "]}\n";
     }

@@ -2,9 +2,10 @@
 
 #include <phoenix/crdt/core/replica_totals.hpp>
 
+#include <fmt/format.h>
+
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::crdt {
 
@@ -33,7 +34,8 @@ folding_counter folding_counter::count(const char* call, const replica_id& here,
     folding_counter delta;
     if (units > 0 && shares_.add(here, lane, units, above_, delta.shares_) == 0) {
         throw_error(errc::counter_overflow,
-                    fmt::format("{} by {}: expected a total of at most 2^64 - 1: count in a larger unit", call, amount));
+                    fmt::format("{} by {}: expected a total of at most 2^64 - 1: count in a larger unit",
+                                call, amount));
     }
     return delta;
 }
@@ -49,8 +51,8 @@ folding_counter folding_counter::remove_all(const replica_id& /*here*/) {
     return delta;
 }
 
-void folding_counter::forget(const folding_counter& stable, const replica_id& here) {
-    start_above({.totals = shares_.forget(stable.shares_, here, above_)});
+void folding_counter::collect(const folding_counter& stable, const replica_id& here) {
+    start_above({.totals = shares_.collect(stable.shares_, here, above_)});
 }
 
 folding_counter folding_counter::prepare_fold(const replica_id& here) {

@@ -58,7 +58,7 @@ public:
         return shares_.has_writes_of(writer);
     }
 
-    void forget(const folding_counter& stable, const replica_id& here);
+    void collect(const folding_counter& stable, const replica_id& here);
 
     void keep_only(std::span<const replica_id> writers) { shares_.keep_only(writers); }
 

@@ -3,7 +3,7 @@
 //   theirs.join(mine.remove_all(here));     // readers see nothing, but the state remembers what was removed
 //   const T stable = mine;
 //   ...                                     // `stable` becomes stable, as defined below
-//   mine.forget(stable, here);              // the state is bottom again
+//   mine.collect(stable, here);              // the state is bottom again
 //   T again;
 //   again.start_above(mine.start());        // its writes get numbers that `here` has never used for this object
 //
@@ -37,12 +37,12 @@ struct used_numbers {
     friend bool operator==(const used_numbers&, const used_numbers&) = default;
 };
 
-/// `forget(stable, here)` drops the record of each removal that `stable` contains. Readers see no difference, and each
-/// replica can forget independently. `has_garbage()` is false if neither forget() nor retire() would drop anything.
+/// `collect(stable, here)` drops the record of each removal that `stable` contains. Readers see no difference, and each
+/// replica can forget independently. `has_garbage()` is false if neither collect() nor retire() would drop anything.
 template <class T>
 concept collectable = delta_crdt<T> && requires(T& mine, const T& stable, const replica_id& here) {
     { stable.has_garbage() } -> std::same_as<bool>;
-    mine.forget(stable, here);
+    mine.collect(stable, here);
 };
 
 /// `has_writes_of(writer)` is true if the state contains data from that replica, or the record that such data was
@@ -64,14 +64,14 @@ concept retiring = collectable<T> && requires(T& mine, const replica_id& here, c
 /// - `remove_all(here)` removes everything that this replica has seen, and returns the delta. Concurrent writes survive.
 /// - `is_removed()` is true if readers see nothing. It must take constant time.
 /// - `start_above(numbers)` sets lower bounds: this replica's first dot and first counter total will exceed them.
-///   `start()` returns these bounds. forget() raises them to the highest numbers that this replica used in the dropped
+///   `start()` returns these bounds. collect() raises them to the highest numbers that this replica used in the dropped
 ///   data. The bounds are local: they are neither compared nor encoded.
 /// - `keep_only(writers)` drops the live data of replicas that are not in `writers`, as if that data had never arrived.
 ///   Removals are kept. `writers` must be sorted.
 template <class T>
 concept removable =
     collectable<T> && requires(T& mine, const T& value, const replica_id& here, const used_numbers& numbers,
-                             std::span<const replica_id> writers) {
+                               std::span<const replica_id> writers) {
         { mine.remove_all(here) } -> std::same_as<T>;
         { value.is_removed() } -> std::same_as<bool>;
         { value.start() } -> std::same_as<used_numbers>;

@@ -2,21 +2,26 @@
 
 #include <phoenix/config.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <limits>
-#include <fmt/format.h>
 
 namespace phoenix::crdt {
 
 std::string to_string(const timestamp& when) {
     constexpr std::uint64_t second_us = 1'000'000;
     const std::string fraction = std::to_string(when.wall_us % second_us);
-    return fmt::format("{}.{}{}+{}", when.wall_us / second_us, std::string(6 - fraction.size(), '0'), fraction, when.logical);
+    return fmt::format("{}.{}{}+{}", when.wall_us / second_us, std::string(6 - fraction.size(), '0'),
+                       fraction, when.logical);
 }
 
 void hybrid_clock_options::validate() const {
     if (future_max.count() <= 0) {
-        throw_error(errc::invalid_operation, fmt::format("hybrid_clock_options.future_max: expected more than 0, found {} us: use at least the clock skew between the machines", future_max.count()));
+        throw_error(errc::invalid_operation,
+                    fmt::format("hybrid_clock_options.future_max: expected more than 0, found {} us: use at "
+                                "least the clock skew between the machines",
+                                future_max.count()));
     }
 }
 
@@ -27,7 +32,11 @@ hybrid_clock::hybrid_clock(const hybrid_clock_options& options, const timestamp&
 
 timestamp hybrid_clock::receive(const timestamp& remote, std::uint64_t wall_us) {
     if (!accepts(remote, wall_us)) {
-        throw_error(errc::clock_too_far_ahead, fmt::format("hybrid_clock: expected a timestamp at most {} us after {}, found {}: correct the clock of the sender or of this machine", options_.future_max.count(), to_string(timestamp{wall_us}), to_string(remote)));
+        throw_error(errc::clock_too_far_ahead,
+                    fmt::format("hybrid_clock: expected a timestamp at most {} us after {}, found {}: "
+                                "correct the clock of the sender or of this machine",
+                                options_.future_max.count(), to_string(timestamp{wall_us}),
+                                to_string(remote)));
     }
     return advance(std::max(last_, remote), wall_us);
 }

@@ -174,7 +174,7 @@ public:
     [[nodiscard]] bool has_garbage() const noexcept { return tombstones() > 0; }
 
     /// The same as compact(): see gc.hpp.
-    void forget(const lww_map& stable, const replica_id& /*here*/) { compact(stable); }
+    void collect(const lww_map& stable, const replica_id& /*here*/) { compact(stable); }
 
     void write_content(byte_writer& out) const {
         out.write_varint(live_);

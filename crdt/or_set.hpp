@@ -150,7 +150,7 @@ void or_set_store<Element>::editor::add(detail::sought<Element> element) {
 template <map_key Element>
 void or_set_store<Element>::editor::remove(detail::sought<Element> element) {
     mine_.inner_.erase(element, edit_.mine, [&](detail::compact_dot each) {
-            edit_.supersede(each);
+        edit_.supersede(each);
         // This must happen before `mine_` erases the element, because `element` may refer to the key stored in `mine_`.
         delta_.inner_.erase(element, edit_.delta);
     });
@@ -198,7 +198,8 @@ extern template or_set<std::string>
 causal<or_set<std::string>, or_set_store<std::string>>::remove_all(const replica_id&);
 extern template bool causal<or_set<std::string>, or_set_store<std::string>>::has_garbage() const;
 extern template void
-causal<or_set<std::string>, or_set_store<std::string>>::forget(const or_set<std::string>&, const replica_id&);
+causal<or_set<std::string>, or_set_store<std::string>>::collect(const or_set<std::string>&,
+                                                                const replica_id&);
 extern template void
     causal<or_set<std::string>, or_set_store<std::string>>::keep_only(std::span<const replica_id>);
 extern template void encode_digest(byte_writer&, const or_set<std::string>&, std::uint64_t);

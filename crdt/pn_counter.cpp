@@ -1,4 +1,5 @@
 #include <phoenix/crdt/pn_counter.hpp>
+
 #include <fmt/format.h>
 
 namespace phoenix::crdt {
@@ -43,7 +44,11 @@ pn_counter pn_counter::change(const char* call, const replica_id& here, std::siz
     const detail::wide_sum then = index == plus ? now + amount : now - amount;
     // If concurrent changes have taken the value out of range, a change back towards the range is still accepted.
     if (amount > 0 && then != detail::saturated(then) && (then > 0) == (index == plus)) {
-        throw_error(errc::counter_overflow, fmt::format("{}: expected a value within 64 bits, found {} and a change by {}: count in a larger unit", call, value(), amount));
+        throw_error(
+            errc::counter_overflow,
+            fmt::format(
+                "{}: expected a value within 64 bits, found {} and a change by {}: count in a larger unit",
+                call, value(), amount));
     }
     return raise(here, index, amount == 0 ? 0 : raised);
 }

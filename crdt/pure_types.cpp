@@ -2,8 +2,9 @@
 
 #include <phoenix/crdt/core/replica_totals.hpp>
 
-#include <string>
 #include <fmt/format.h>
+
+#include <string>
 
 namespace phoenix::crdt {
 
@@ -27,7 +28,11 @@ std::int64_t amount_of(const pure_counter_policy::operation& what) noexcept {
 
 void pure_counter_policy::check(const log& state, const replica_id& here, const operation& what) {
     if (amount_of(what) < 0) {
-        throw_error(errc::negative_amount, fmt::format("pure counter: expected an amount of at least 0, found {}: use the opposite operation", amount_of(what)));
+        throw_error(
+            errc::negative_amount,
+            fmt::format(
+                "pure counter: expected an amount of at least 0, found {}: use the opposite operation",
+                amount_of(what)));
     }
     const auto prefix = state.folded_prefixes().find(here);
     std::int64_t sum = prefix == state.folded_prefixes().end() ? 0 : prefix->second.value;

@@ -5,14 +5,41 @@
 #pragma once
 
 #include <compare>
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 
 namespace phoenix::crdt {
 
+/// The id of a node, which stays the same when the node restarts. The value 0 stands for no node.
+///
+/// An `int`, such as a literal, converts implicitly. Wider numbers need `node_id(number)`, so that an incarnation or a
+/// count cannot be passed by mistake. An id converts to its number, for comparing, printing and encoding.
+class node_id {
+public:
+    constexpr node_id() noexcept = default;
+
+    template <std::integral Number>
+    constexpr node_id(Number number) noexcept : number_(static_cast<std::uint64_t>(number)) {}
+
+    constexpr operator std::uint64_t() const noexcept { return number_; }
+
+    /// Advances to the next id, for loops over the nodes 1 to n.
+    constexpr node_id& operator++() noexcept {
+        ++number_;
+        return *this;
+    }
+
+    /// Lets fmt print an id.
+    friend constexpr std::uint64_t format_as(std::same_as<node_id> auto id) noexcept { return id; }
+
+private:
+    std::uint64_t number_ = 0;
+};
+
 struct replica_id {
-    std::uint64_t node = 0;
+    node_id node = {};
     std::uint64_t incarnation = 0;
 
     friend auto operator<=>(const replica_id&, const replica_id&) = default;
@@ -27,6 +54,34 @@ struct dot {
 };
 
 } // namespace phoenix::crdt
+
+namespace phoenix {
+using crdt::node_id;
+}
+
+// INTERIM, until the constructor from wide numbers is explicit.
+template <>
+struct std::common_type<phoenix::node_id, std::uint64_t> {
+    using type = std::uint64_t;
+};
+
+template <>
+struct std::common_type<std::uint64_t, phoenix::node_id> {
+    using type = std::uint64_t;
+};
+
+template <template <class> class A, template <class> class B>
+struct std::basic_common_reference<phoenix::node_id, std::uint64_t, A, B> {
+    using type = std::uint64_t;
+};
+
+template <template <class> class A, template <class> class B>
+struct std::basic_common_reference<std::uint64_t, phoenix::node_id, A, B> {
+    using type = std::uint64_t;
+};
+
+template <>
+struct std::hash<phoenix::node_id> : std::hash<std::uint64_t> {};
 
 template <>
 struct std::hash<phoenix::crdt::replica_id> {

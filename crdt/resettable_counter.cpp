@@ -1,11 +1,12 @@
 #include <phoenix/crdt/resettable_counter.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <limits>
 #include <string>
 #include <type_traits>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::crdt {
 
@@ -176,7 +177,8 @@ void resettable_counter_store::explain(explanation& facts, const causal_context&
 void resettable_counter_store::editor::count(const char* what, std::int64_t amount,
                                              std::int64_t counter_share::* side) {
     if (amount < 0) {
-        throw_error(errc::negative_amount, fmt::format("{}: expected an amount of at least 0, found {}", what, amount));
+        throw_error(errc::negative_amount,
+                    fmt::format("{}: expected an amount of at least 0, found {}", what, amount));
     }
     if (amount == 0) {
         return;
@@ -194,7 +196,9 @@ void resettable_counter_store::editor::count(const char* what, std::int64_t amou
         }
     }
     if (amount > std::numeric_limits<std::int64_t>::max() - share.*side) {
-        throw_error(errc::counter_overflow, fmt::format("{} by {}: the total would exceed 2^63 - 1; it is {} now", what, amount, share.*side));
+        throw_error(errc::counter_overflow,
+                    fmt::format("{} by {}: the total would exceed 2^63 - 1; it is {} now", what, amount,
+                                share.*side));
     }
     share.*side += amount;
 

@@ -7,12 +7,13 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/service.hpp>
 
+#include <fmt/format.h>
+
 #include <cerrno>
 #include <charconv>
 #include <exception>
 #include <string_view>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::net {
 

@@ -3,13 +3,14 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <charconv>
 #include <cstring>
 
 #include <arpa/inet.h>
 #include <net/if.h>
-#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -249,8 +250,9 @@ endpoint endpoint::from_native(const sockaddr* address, socklen_t size) {
         }
         return out;
     }
-    throw_error(errc::invalid_endpoint,
-                fmt::format("native address of family {} and {} bytes: expected a complete address of AF_INET, AF_INET6 or AF_UNIX", family, size));
+    throw_error(errc::invalid_endpoint, fmt::format("native address of family {} and {} bytes: expected a "
+                                                    "complete address of AF_INET, AF_INET6 or AF_UNIX",
+                                                    family, size));
 }
 
 address_family endpoint::family() const noexcept {

@@ -10,6 +10,8 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/semaphore.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <limits>
@@ -18,7 +20,6 @@
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -64,7 +65,10 @@ void expect_open(const shared_core& file) {
 void expect_writable(const shared_core& file, const char* what) {
     expect_open(file);
     if (file->sync_failure) {
-        throw_error(file->sync_failure, fmt::format("{} {}: an earlier synchronization failed, so earlier data may be lost although it can still be read: write the data to a new file", what, file->path));
+        throw_error(file->sync_failure,
+                    fmt::format("{} {}: an earlier synchronization failed, so earlier data may be lost "
+                                "although it can still be read: write the data to a new file",
+                                what, file->path));
     }
 }
 
@@ -74,7 +78,8 @@ void expect_writable(const shared_core& file, const char* what) {
 
 [[noreturn]] void fail(const shared_core& file, int result, const char* what, std::uint64_t offset,
                        std::uint64_t bytes) {
-    throw_error(detail::result_error(result), fmt::format("{} {} bytes at {} of {}", what, bytes, offset, file->path));
+    throw_error(detail::result_error(result),
+                fmt::format("{} {} bytes at {} of {}", what, bytes, offset, file->path));
 }
 
 /// Rejects ranges beyond `offset_max`. The kernel's offsets are signed, so it would misinterpret such a range.

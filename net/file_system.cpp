@@ -6,10 +6,11 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_op.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::net {
 

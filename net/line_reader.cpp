@@ -3,9 +3,10 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 
+#include <fmt/format.h>
+
 #include <cerrno>
 #include <span>
-#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -16,8 +17,7 @@ task<std::optional<std::string_view>> line_reader::next() {
         const std::size_t end = rest_.find('\n');
         const std::string_view part = rest_.substr(0, end);
         if (part.size() > bytes_max_ - begun_.size()) {
-            throw_error(make_error(EMSGSIZE),
-                        fmt::format("read a line of at most {} bytes", bytes_max_));
+            throw_error(make_error(EMSGSIZE), fmt::format("read a line of at most {} bytes", bytes_max_));
         }
         if (end != std::string_view::npos) {
             rest_.remove_prefix(end + 1);

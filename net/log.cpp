@@ -3,6 +3,8 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/detail/require_option.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <cerrno>
@@ -17,7 +19,6 @@
 
 #include <poll.h>
 #include <unistd.h>
-#include <fmt/format.h>
 
 namespace phoenix::net {
 

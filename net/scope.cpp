@@ -73,7 +73,7 @@ void scope::child_ended(child& ended) noexcept {
     // Destroys the arguments of the task before the waiting coroutine continues.
     delete &ended;
     PHOENIX_ASSERT(size_ > 0, "each child of a scope ends once", size_);
-        --size_;
+    --size_;
     PHOENIX_ASSERT((size_ == 0) == (first_ == nullptr), "the number of children matches their list", size_);
     if (error != nullptr) [[unlikely]] {
         const bool expected = cancelled_ && loop::is_cancellation(error);

@@ -82,7 +82,7 @@ private:
         if (free_ == 0) {
             return false;
         }
-            --free_;
+        --free_;
         return true;
     }
 

@@ -3,12 +3,13 @@
 #include <phoenix/net/detail/require_option.hpp>
 #include <phoenix/net/sleep.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <new>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -51,7 +52,7 @@ const serve_options& validated(const serve_options& options) {
 } // namespace
 
 server::server(loop& owner, listener& door, const serve_options& options)
-    : connections(owner), indices(validated(options).max_connections), loop_(owner), door_(door),
+    : connections(owner), slots(validated(options).max_connections), loop_(owner), door_(door),
       options_(options), pause_(options.first_pause) {}
 
 task<std::optional<stream>> server::next() {

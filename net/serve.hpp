@@ -64,7 +64,7 @@ public:
     void handler_failed(const std::exception_ptr& error);
 
     scope connections;
-    semaphore indices;
+    semaphore slots;
 
 private:
     [[nodiscard]] nanoseconds pause_after(const std::error_code& refusal);
@@ -97,7 +97,7 @@ task<> serve(listener& door, Handler handler, serve_options options) {
     std::exception_ptr failure;
     try {
         for (;;) {
-            semaphore::permit index = co_await state.indices.acquire();
+            semaphore::permit index = co_await state.slots.acquire();
             std::optional<stream> peer = co_await state.next();
             if (!peer) {
                 break;

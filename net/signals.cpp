@@ -6,6 +6,8 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/stream.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <atomic>
@@ -18,7 +20,6 @@
 
 #include <sched.h>
 #include <sys/socket.h>
-#include <fmt/format.h>
 
 namespace phoenix::net {
 

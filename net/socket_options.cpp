@@ -2,11 +2,12 @@
 
 #include <phoenix/net/detail/require_option.hpp>
 
+#include <fmt/format.h>
+
 #include <cstdint>
 #include <limits>
 #include <string>
 #include <string_view>
-#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -35,7 +36,8 @@ void size_in_range(std::string_view owner, std::string_view field, std::size_t v
     }
     if (value < static_cast<std::size_t>(low) || value > static_cast<std::size_t>(high)) {
         detail::refuse_option(owner, field, fmt::format("{} bytes", value),
-                              fmt::format("{}{} to {} bytes", zero_is_default ? "0 (the kernel's default) or " : "", low, high));
+                              fmt::format("{}{} to {} bytes",
+                                          zero_is_default ? "0 (the kernel's default) or " : "", low, high));
     }
 }
 

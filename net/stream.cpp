@@ -3,8 +3,9 @@
 #include <phoenix/net/detail/op_awaiter.hpp>
 #include <phoenix/net/error.hpp>
 
-#include <system_error>
 #include <fmt/format.h>
+
+#include <system_error>
 
 namespace phoenix::net {
 

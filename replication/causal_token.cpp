@@ -6,11 +6,12 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <iterator>
 #include <span>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -47,7 +48,8 @@ constexpr std::string_view base64_digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghij
     for (std::size_t at = 0; at < text.size(); ++at) {
         const std::size_t digit = base64_digits.find(text[at]);
         if (digit == std::string_view::npos) {
-            refuse_token(fmt::format("expected only letters, digits, - and _, found another character at offset {}", at));
+            refuse_token(fmt::format(
+                "expected only letters, digits, - and _, found another character at offset {}", at));
         }
         bits = bits << 6 | static_cast<std::uint32_t>(digit);
         count += 6;
@@ -104,7 +106,8 @@ causal_token causal_token::parse(std::string_view text) {
 
 causal_token causal_token::read(crdt::byte_reader& in) {
     if (const std::uint8_t format = in.read_byte(); format != token_format) {
-        refuse_token(fmt::format("expected format {}, found {}: the token may be from a later release", token_format, format));
+        refuse_token(fmt::format("expected format {}, found {}: the token may be from a later release",
+                                 token_format, format));
     }
     causal_token token;
     token.cluster_ = in.read_fixed64();

@@ -12,6 +12,7 @@
 // guarantees, or make its request wait until the timeout. Tokens are values, and belong to no thread.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 
 #include <compare>
@@ -51,7 +52,7 @@ private:
 
     /// The hash of a vector's entries for the incarnations of `node` below `below`.
     struct former_entries {
-        std::uint64_t node = 0;
+        node_id node = 0;
         std::uint64_t below = 0;
         std::uint64_t hash = 0;
 

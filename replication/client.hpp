@@ -13,14 +13,15 @@
 #pragma once
 
 #include <phoenix/codec/client_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/change.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/shard/repair/repair_options.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/transport/security_options.hpp>
 #include <phoenix/replication/transport/session_options.hpp>
-#include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -102,7 +103,7 @@ struct [[nodiscard]] client_write_result {
 
 struct client_status {
     /// The id of the linked member; 0 if there is none.
-    std::uint64_t member = 0;
+    node_id member = 0;
     /// True if the copy is complete, and follows that member.
     bool is_current = false;
     std::size_t objects = 0;

@@ -1,8 +1,9 @@
 #include <phoenix/replication/cluster_lag.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -45,7 +46,8 @@ std::string_view to_string(member_route route) noexcept {
 std::string to_string(const member_lag& lag) {
     std::string text = fmt::format("node {}", lag.node);
     if (lag.changes > 0) {
-        text += fmt::format(" is {} and {} behind", count_in_words(lag.changes, "change", "changes"), age_in_words(lag.age));
+        text += fmt::format(" is {} and {} behind", count_in_words(lag.changes, "change", "changes"),
+                            age_in_words(lag.age));
     }
     if (lag.differing_objects > 0) {
         text += lag.changes > 0 ? ", and" : "";
@@ -64,9 +66,12 @@ std::string to_string(const cluster_lag& lag) {
     if (lag.members.empty()) {
         return self + " is the only member\n";
     }
-    std::string text = fmt::format("{} of {}{} everything that {} has\n", lag.up_to_date(), count_in_words(lag.members.size(), "other member", "other members"), lag.up_to_date() == 1 ? " has" : " have", self);
+    std::string text = fmt::format("{} of {}{} everything that {} has\n", lag.up_to_date(),
+                                   count_in_words(lag.members.size(), "other member", "other members"),
+                                   lag.up_to_date() == 1 ? " has" : " have", self);
     if (lag.missing_batches > 0) {
-        text += fmt::format("{} lacks {} of changes\n", self, count_in_words(lag.missing_batches, "batch", "batches"));
+        text += fmt::format("{} lacks {} of changes\n", self,
+                            count_in_words(lag.missing_batches, "batch", "batches"));
     }
     for (const member_lag& each : lag.members) {
         text += to_string(each) + "\n";

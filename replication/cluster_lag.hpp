@@ -11,6 +11,7 @@
 // about 20 ms for each hop. An idle cluster has no lag, and no clock of another machine is used.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 
 #include <cstddef>
@@ -28,7 +29,7 @@ enum class member_route : std::uint8_t {
 };
 
 struct member_lag {
-    std::uint64_t node = 0;
+    node_id node = 0;
     member_route reached = member_route::unreachable;
     /// The number of changes at this node that the member has not acknowledged, as in lag_status::changes. For an
     /// unreachable member, this may be only the changes that were made here.
@@ -46,7 +47,7 @@ struct member_lag {
 
 struct cluster_lag {
     /// The id of the node from which the cluster is seen.
-    std::uint64_t self = 0;
+    node_id self = 0;
     /// All other members, sorted by id.
     std::vector<member_lag> members = {};
     /// Batches that members have reported and this node lacks. This node cannot know how many changes they contain.

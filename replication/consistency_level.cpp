@@ -1,13 +1,14 @@
 #include <phoenix/replication/consistency_level.hpp>
+
 #include <fmt/format.h>
 
 namespace phoenix::replication {
 
 namespace {
 
-[[nodiscard]] std::string list_nodes(const std::vector<std::uint64_t>& nodes) {
+[[nodiscard]] std::string list_nodes(const std::vector<node_id>& nodes) {
     std::string text;
-    for (const std::uint64_t node : nodes) {
+    for (const node_id node : nodes) {
         text += (text.empty() ? "" : ", ") + std::to_string(node);
     }
     return text.empty() ? "none" : text;
@@ -33,7 +34,9 @@ bool consistency_level::is_met_by(bool has_self, std::size_t others, std::size_t
 }
 
 std::string to_string(const acknowledgements& result) {
-    return fmt::format("{}: acknowledged by {}; missing {}{}", result.is_met ? "level met" : "level not met", list_nodes(result.nodes), list_nodes(result.missing), result.knows_members ? "" : "; this node does not know all members yet");
+    return fmt::format("{}: acknowledged by {}; missing {}{}", result.is_met ? "level met" : "level not met",
+                       list_nodes(result.nodes), list_nodes(result.missing),
+                       result.knows_members ? "" : "; this node does not know all members yet");
 }
 
 } // namespace phoenix::replication

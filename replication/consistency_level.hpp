@@ -10,6 +10,8 @@
 // CONSISTENCY.md lists the failures that a write survives at each level.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -30,10 +32,14 @@ public:
     static const consistency_level all;
 
     /// Returns the level of any `count` members. This node may be one of them.
-    [[nodiscard]] static constexpr consistency_level nodes(std::size_t count) noexcept { return {kind::nodes, count}; }
+    [[nodiscard]] static constexpr consistency_level nodes(std::size_t count) noexcept {
+        return {kind::nodes, count};
+    }
 
     /// Returns the level of `count` members other than this node.
-    [[nodiscard]] static constexpr consistency_level others(std::size_t count) noexcept { return {kind::others, count}; }
+    [[nodiscard]] static constexpr consistency_level others(std::size_t count) noexcept {
+        return {kind::others, count};
+    }
 
     /// Returns the same level, but a node counts only once the write is on its disk. By default, a node counts once it
     /// has joined the write in memory.
@@ -78,9 +84,9 @@ inline constexpr consistency_level consistency_level::all{kind::all, 0};
 struct [[nodiscard]] acknowledgements {
     bool is_met = false;
     /// Ids of the members that have acknowledged, ascending. This node may be one of them.
-    std::vector<std::uint64_t> nodes;
+    std::vector<node_id> nodes;
     /// Ids of the members that have not, ascending.
-    std::vector<std::uint64_t> missing;
+    std::vector<node_id> missing;
     /// The number of ids in `nodes`, not counting this node.
     std::size_t others = 0;
     /// False while this node does not know who the members are. consistency_level::majority and consistency_level::all are not met then.

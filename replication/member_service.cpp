@@ -6,18 +6,19 @@
 #include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/detail/list_keeper.hpp>
-#include <phoenix/replication/transport/protocol_host.hpp>
-#include <phoenix/replication/shard/consistency/quorum.hpp>
-#include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/raft/log/record_file.hpp>
+#include <phoenix/replication/shard/consistency/quorum.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <functional>
 #include <system_error>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -210,7 +211,9 @@ std::string member_service::parts::diagnose() const {
         return "this node has not saved the latest list yet";
     }
     if (list.number == 0 && initial_members() != 0) {
-        return fmt::format("no linked peer has a member list: check that the nodes 1 to {} run, and see their logs", initial_members());
+        return fmt::format(
+            "no linked peer has a member list: check that the nodes 1 to {} run, and see their logs",
+            initial_members());
     }
     if (list.number == 0) {
         return "no linked peer has a member list: found one, or check the peers of this node";
@@ -316,12 +319,14 @@ net::task<list_outcome> member_service::recover(net::nanoseconds timeout) {
 net::task<list_outcome> member_service::until_joined(net::nanoseconds timeout) {
     const auto has_joined = [&with = *parts_]() -> std::optional<list_outcome> {
         const codec::raft_member_list& list = with.exchange.current();
-        const std::uint64_t self = with.exchange.self();
+        const node_id self = with.exchange.self();
         if (with.exchange.is_leaving()) {
             return list_outcome::rejected("this node was told to leave: restart it to join again");
         }
         if (!has_room_for(list, self)) {
-            return list_outcome::rejected(fmt::format("the list is full: it holds at most {} members, and {} nodes with the former members", list_members_max, list_rows_max));
+            return list_outcome::rejected(fmt::format(
+                "the list is full: it holds at most {} members, and {} nodes with the former members",
+                list_members_max, list_rows_max));
         }
         if (has_member(list, self) && find_row(list, self)->address == with.options.address) {
             return list_outcome::committed(list.number);
@@ -363,7 +368,7 @@ net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
     co_return co_await parts_->wait(has_left, deadline - parts_->loop.now());
 }
 
-net::task<list_outcome> member_service::remove(std::uint64_t node, departure kind, net::nanoseconds timeout) {
+net::task<list_outcome> member_service::remove(node_id node, departure kind, net::nanoseconds timeout) {
     const list_exchange& lists = parts_->exchange;
     const std::string name = fmt::format("node {}", node);
     if (node == lists.self() || lists.list_at(node)) {

@@ -14,6 +14,7 @@
 // rules. Use the service only on the loop's thread, and only while its node runs. It must outlive the node.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/cluster/departure.hpp>
@@ -83,7 +84,7 @@ struct [[nodiscard]] list_outcome {
 /// The member list, as one node sees it. node_status::forgetting names the member that blocks forgetting.
 struct members_status {
     struct member {
-        std::uint64_t node = 0;
+        node_id node = 0;
         std::string address;
         /// True if the node has a disk for the Raft group.
         bool can_vote = false;
@@ -99,8 +100,8 @@ struct members_status {
     /// Sorted by node.
     std::vector<member> members;
     /// The voters and their leader. Both are known only to voters; elsewhere, they are empty and 0.
-    std::vector<std::uint64_t> voters;
-    std::uint64_t leader = 0;
+    std::vector<node_id> voters;
+    node_id leader = 0;
 };
 
 class member_service {
@@ -149,7 +150,7 @@ public:
     /// Takes an unreachable node off the list, so that the others no longer wait for it. If the node returns, it joins
     /// again and hands over its changes. Rejected if `node` is the local node, is linked to the local node, or was
     /// never a member.
-    [[nodiscard]] net::task<list_outcome> remove(std::uint64_t node, departure kind = departure::for_now,
+    [[nodiscard]] net::task<list_outcome> remove(node_id node, departure kind = departure::for_now,
                                                  net::nanoseconds timeout = default_timeout);
 
     /// Makes this voter the only one, after a majority of the voters has been lost for good; see

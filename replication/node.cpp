@@ -39,8 +39,8 @@ handshake_options handshake_of(const node_options& options, const type_registry&
     return made;
 }
 
-net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta, const consistency_level& wanted,
-                                               net::nanoseconds timeout) {
+net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta,
+                                               const consistency_level& wanted, net::nanoseconds timeout) {
     PHOENIX_ASSERT(owner != nullptr, "a write with a level needs a handle from node::open()");
     // A write without a delta relies on an earlier write with the same effect, and any node may have made that one.
     return has_own_delta ? owner->until_acknowledged(owner->mark(), wanted, timeout)
@@ -55,7 +55,7 @@ void node_options::validate() const {
     expect(!codec::is_admin_client(id), "id", "at most 2^64 - 3");
     expect(members.empty() || std::ranges::find(members, id) != members.end(), "members",
            "empty, or to contain this node's id");
-    expect(std::ranges::find(members, 0U) == members.end(), "members", "ids above 0");
+    expect(std::ranges::find(members, node_id()) == members.end(), "members", "ids above 0");
     constexpr std::size_t memory_min = 16UL * 1024 * 1024;
     expect(memory_max == 0 || memory_max >= memory_min, "memory_max", "0, or at least 16 MiB");
     expect(updates_kept <= 100'000, "updates_kept", "at most 100,000");
@@ -75,7 +75,8 @@ void node_options::validate() const {
 }
 
 node::node(net::loop& owner, type_registry types, const node_options& options)
-    : impl_(std::make_unique<detail::node_impl>(owner, std::move(types), detail::with_memory_shares(options))),
+    : impl_(
+          std::make_unique<detail::node_impl>(owner, std::move(types), detail::with_memory_shares(options))),
       objects_(impl_->objects()), changes_(impl_->changes()) {}
 
 node::~node() = default;
@@ -117,7 +118,7 @@ std::uint64_t node::cluster_time() const {
     return impl_->cluster_time();
 }
 
-std::vector<std::uint64_t> node::absent_members() const {
+std::vector<node_id> node::absent_members() const {
     return impl_->absences().absent();
 }
 
@@ -199,7 +200,7 @@ bool node::is_disk_behind() const noexcept {
     return impl_->is_disk_behind();
 }
 
-net::task<full_sync_result> node::request_full_sync(std::uint64_t peer) {
+net::task<full_sync_result> node::request_full_sync(node_id peer) {
     return impl_->request_full_sync(peer);
 }
 
@@ -207,19 +208,19 @@ void node::repair_now() {
     impl_->repairs().repair_now();
 }
 
-bool node::repair_now(std::uint64_t peer) {
+bool node::repair_now(node_id peer) {
     return impl_->repairs().repair_now(peer);
 }
 
-bool node::forget(std::uint64_t node, departure kind) {
-    return impl_->forget(node, kind);
+bool node::remove_member(node_id node, departure kind) {
+    return impl_->remove_member(node, kind);
 }
 
 std::shared_ptr<presence_registry> node::rooms() noexcept {
     return impl_->rooms();
 }
 
-bool node::is_suspected(std::uint64_t node) const noexcept {
+bool node::is_suspected(node_id node) const noexcept {
     return impl_->is_suspected(node);
 }
 
@@ -227,11 +228,11 @@ void node::replace_credentials(const net::tls_credentials& credentials) {
     impl_->sessions().replace_credentials(credentials);
 }
 
-void node::cut(std::uint64_t node) {
+void node::cut(node_id node) {
     impl_->sessions().cut(node);
 }
 
-void node::heal(std::uint64_t node) {
+void node::heal(node_id node) {
     impl_->sessions().heal(node);
 }
 

@@ -30,26 +30,27 @@
 // waiting itself, even if a handler throws: see examples/embed-node.cpp.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/change.hpp>
-#include <phoenix/replication/shard/delta/delta_options.hpp>
-#include <phoenix/replication/shard/persistence/durability_options.hpp>
-#include <phoenix/replication/shard/gc/gc_options.hpp>
 #include <phoenix/replication/cluster/departure.hpp>
 #include <phoenix/replication/cluster/failure_detector_options.hpp>
-#include <phoenix/replication/shard/progress/life_cycle_options.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/peer_event.hpp>
 #include <phoenix/replication/presence/presence_options.hpp>
-#include <phoenix/replication/transport/security_options.hpp>
-#include <phoenix/replication/transport/session_options.hpp>
+#include <phoenix/replication/shard/delta/delta_options.hpp>
+#include <phoenix/replication/shard/gc/gc_options.hpp>
+#include <phoenix/replication/shard/persistence/durability_options.hpp>
+#include <phoenix/replication/shard/progress/life_cycle_options.hpp>
+#include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
 #include <phoenix/replication/telemetry/recording_options.hpp>
 #include <phoenix/replication/telemetry/trace_options.hpp>
+#include <phoenix/replication/transport/security_options.hpp>
+#include <phoenix/replication/transport/session_options.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -109,7 +110,7 @@ public:
 
 struct node_options {
     /// Id of this node, unique in the cluster; 1 to 2^64 - 3.
-    std::uint64_t id = 0;
+    node_id id = {};
     /// Must increase with each start of the node. The value 0 selects the wall-clock time, in microseconds since 1970.
     std::uint64_t incarnation = 0;
     /// Name of the cluster, not empty. Nodes of other clusters are refused.
@@ -128,8 +129,8 @@ struct node_options {
     /// node waits only for the peers in its list. All nodes may have the same list: a node ignores its own addresses.
     std::vector<std::string> peers = {};
     /// Ids of all nodes of the cluster, this one included. If the list is empty, every node that becomes known is a
-    /// member until forget() removes it. New object types and higher limits are used once all members support them.
-    std::vector<std::uint64_t> members = {};
+    /// member until remove_member() removes it. New object types and higher limits are used once all members support them.
+    std::vector<node_id> members = {};
     /// An existing directory for this node's data, not shared with other nodes. If no directory is given, the node
     /// keeps everything in memory, and gets its data from its peers after a restart.
     std::string directory = {};
@@ -224,7 +225,7 @@ public:
     [[nodiscard]] std::uint64_t stable_time() const noexcept;
 
     /// Returns the ids of the unreachable members that keep this node from freeing expired and removed data, ascending.
-    [[nodiscard]] std::vector<std::uint64_t> absent_members() const;
+    [[nodiscard]] std::vector<node_id> absent_members() const;
 
     /// Sets a function that returns the bytes in use, for a program that enforces node_options::memory_max. Above three
     /// quarters of the limit, a majority then excludes absent members early. A minority leaves it to the program to refuse
@@ -308,20 +309,23 @@ public:
 
     /// Returns the members that are known to have all writes up to `mark`. Include consistency_level.hpp. Copies lost in a restart
     /// do not count, and durable copies count only while their node is linked to this one.
-    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, const consistency_level& wanted) const;
+    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark,
+                                                const consistency_level& wanted) const;
 
     /// Waits until the writes up to `mark` meet a level, or until `timeout` has passed. The writes stay in either case.
     /// For a durable level, the nodes sync their disks at once. object::edit() does this for a single write.
-    [[nodiscard]] net::task<acknowledgements> until_acknowledged(write_mark mark, const consistency_level& wanted,
-                                                                 net::nanoseconds timeout);
+    [[nodiscard]] net::task<acknowledgements>
+    until_acknowledged(write_mark mark, const consistency_level& wanted, net::nanoseconds timeout);
 
     /// Like until_acknowledged(mark(), ...), but also waits for all writes that this node has received from others.
-    [[nodiscard]] net::task<acknowledgements> write_barrier(const consistency_level& wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<acknowledgements> write_barrier(const consistency_level& wanted,
+                                                            net::nanoseconds timeout);
 
     /// Waits until this node has everything that enough members had when the wait began, or until `timeout` has passed.
     /// Once consistency_level::majority is met, local reads see every write that a majority had acknowledged before the wait. Nodes
     /// that are loading do not count. Include consistency_level.hpp. Throws errc::invalid_options for a durable level.
-    [[nodiscard]] net::task<acknowledgements> read_barrier(const consistency_level& wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<acknowledgements> read_barrier(const consistency_level& wanted,
+                                                           net::nanoseconds timeout);
 
     /// Returns a token for everything that was written or could be read on this node so far. Include causal_token.hpp.
     /// It covers only ordinary objects: no placed objects, causal operations, presence or Raft groups.
@@ -352,21 +356,21 @@ public:
 
     /// Like repair_now(), but with a single peer. Does nothing and returns false if that peer is not linked.
     /// If objects are repaired, a comparison with all peers follows.
-    bool repair_now(std::uint64_t peer);
+    bool repair_now(node_id peer);
 
     /// Fetches all ordinary objects of a linked peer and joins them, even if the nodes seem to be equal (BEHAVIOUR.md,
     /// "Full sync"). Local changes are kept, and both nodes go on serving. Failures are results: include
     /// shard/delta/full_sync.hpp. Cancelling the task ends only the wait, not the transfer. The node must outlive the task.
-    [[nodiscard]] net::task<full_sync_result> request_full_sync(std::uint64_t peer);
+    [[nodiscard]] net::task<full_sync_result> request_full_sync(node_id peer);
 
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the
     /// node returns, it becomes a member again, and may have to reload its data. Returns false if the node is linked to
     /// this node or to a peer, if it is unknown, if it was already removed with the same `options`, or if
     /// node_options::members is set or the list is agreed (member_service.hpp).
-    bool forget(std::uint64_t node, departure kind = departure::for_now);
+    bool remove_member(node_id node, departure kind = departure::for_now);
 
     /// True if the heartbeats of a node are overdue (cluster/failure_detector.hpp). False if it was never linked.
-    [[nodiscard]] bool is_suspected(std::uint64_t node) const noexcept;
+    [[nodiscard]] bool is_suspected(node_id node) const noexcept;
 
     /// Uses other TLS credentials for new links. Within security_options::check_interval, links whose peers they revoke
     /// or no longer trust are closed. After a change of the certificate, the links are opened again, one at a time.
@@ -374,9 +378,9 @@ public:
     void replace_credentials(const net::tls_credentials& credentials);
 
     /// Ends the link to a node and refuses new ones until heal(). Simulates a partition.
-    void cut(std::uint64_t node);
+    void cut(node_id node);
 
-    void heal(std::uint64_t node);
+    void heal(node_id node);
 
     /// True while a later process runs with this node's id. Changing an object then throws errc::overtaken. Give
     /// each process an id of its own.

@@ -43,7 +43,8 @@ namespace detail {
 /// Marks the writes that `owner` has made so far, and returns a task that waits for their acknowledgements.
 /// `has_own_delta` is false if the last write may have changed nothing.
 [[nodiscard]] net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta,
-                                                             const consistency_level& wanted, net::nanoseconds timeout);
+                                                             const consistency_level& wanted,
+                                                             net::nanoseconds timeout);
 
 } // namespace detail
 
@@ -116,10 +117,9 @@ public:
     /// The object's memory is freed once all members know of the removal. Returns false if there was nothing to remove.
     /// Throws like edit().
     bool remove() {
-        static_assert(
-            crdt::removable<T>,
-            "remove() expects a removable type (crdt/gc.hpp): a folding_counter instead of a "
-            "pn_counter, or an or_map instead of an lww_map, for example");
+        static_assert(crdt::removable<T>,
+                      "remove() expects a removable type (crdt/gc.hpp): a folding_counter instead of a "
+                      "pn_counter, or an or_map instead of an lww_map, for example");
         const stored_object* const found = store().find_object(*type_, key_);
         if (found == nullptr || found->is_removed()) {
             return false;

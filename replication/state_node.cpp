@@ -3,13 +3,14 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/agents/core/field_service.hpp>
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
+
+#include <fmt/format.h>
 
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -21,19 +22,25 @@ constexpr std::size_t agent_id_bytes_max = 256;
 void check_policies(const agents::schema& declared, const node_options& options) {
     for (const auto& field : declared.fields()) {
         const agents::policy& rules = field->declared;
-        const std::string start = fmt::format("the field {} has the policy \"{}\", ", field->name, to_string(rules));
+        const std::string start =
+            fmt::format("the field {} has the policy \"{}\", ", field->name, to_string(rules));
         if (rules.durability() != agents::durability_level::memory && options.directory.empty()) {
             throw_error(errc::invalid_options, start + "which needs a disk: set node_options::directory");
         }
         const bool counts_nodes = rules.durability() == agents::durability_level::replicated ||
                                   rules.consistency() == agents::tier::consensus;
         if (counts_nodes && !options.members.empty() && options.members.size() < rules.factor()) {
-            throw_error(errc::invalid_options, fmt::format("{}but the number of node_options::members is {}: add members, or use with_factor()", start, options.members.size()));
+            throw_error(
+                errc::invalid_options,
+                fmt::format(
+                    "{}but the number of node_options::members is {}: add members, or use with_factor()",
+                    start, options.members.size()));
         }
     }
 }
 
-[[nodiscard]] raft::service_options raft_options_for(const node_options& options, raft::service_options given) {
+[[nodiscard]] raft::service_options raft_options_for(const node_options& options,
+                                                     raft::service_options given) {
     if (given.directory.empty() && !options.directory.empty()) {
         given.directory = options.directory + "/raft";
     }
@@ -118,7 +125,8 @@ private:
         return self.read_barrier(wanted, timeout);
     }
 
-    [[nodiscard]] net::task<acknowledgements> acknowledge_writes(bool has_own_delta, const consistency_level& wanted,
+    [[nodiscard]] net::task<acknowledgements> acknowledge_writes(bool has_own_delta,
+                                                                 const consistency_level& wanted,
                                                                  net::nanoseconds timeout) override {
         return detail::acknowledge_writes(&self, has_own_delta, wanted, timeout);
     }
@@ -149,7 +157,9 @@ const agents::schema::kind& state_node::kind_of(std::type_index type) const {
 std::vector<std::shared_ptr<agents::detail::field_slot>>
 state_node::open_slots(const agents::schema::kind& kind, std::size_t count, std::string_view id) {
     if (id.empty() || id.size() > agent_id_bytes_max) {
-        throw_error(errc::invalid_options, fmt::format("opening a {}: expected an id of 1 to 256 bytes, found {}", kind.name, id.size()));
+        throw_error(
+            errc::invalid_options,
+            fmt::format("opening a {}: expected an id of 1 to 256 bytes, found {}", kind.name, id.size()));
     }
     std::vector<std::shared_ptr<agents::detail::field_slot>> slots;
     for (const auto& field : parts_->fields.declared().fields().subspan(kind.first_field, count)) {

@@ -15,14 +15,14 @@
 // Use the node only on its loop's thread. Destroy it after its agents and after run() has ended, but before the loop.
 #pragma once
 
-#include <phoenix/replication/member_service.hpp>
-#include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/group/service_options.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/agents/cache/cache_options.hpp>
 #include <phoenix/replication/agents/conflict.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/agents/types.hpp>
+#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/raft/group/service_options.hpp>
 
 #include <cstddef>
 #include <memory>
@@ -40,7 +40,7 @@ class group;
 namespace agents {
 struct cache_status;
 struct dispute;
-} // namespace state
+} // namespace agents
 
 struct state_options {
     agents::cache_options cache = {};
@@ -84,7 +84,7 @@ public:
 
     /// Resolves a conflict in favour of `found.writes[write]`. agents::field::resolve() takes any value instead.
     [[nodiscard]] net::task<agents::update_result> resolve(const agents::field_conflict& found,
-                                                          std::size_t write);
+                                                           std::size_t write);
 
     /// Returns the fields that a member declares differently. Include agents/exchange/schema_exchange.hpp.
     [[nodiscard]] std::vector<agents::dispute> disputes() const;

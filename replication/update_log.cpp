@@ -7,7 +7,7 @@
 
 namespace phoenix::replication {
 
-std::vector<logged_update> update_log::last(std::size_t count, std::uint64_t node,
+std::vector<logged_update> update_log::last(std::size_t count, node_id node,
                                             const crdt::version_vector& joined, net::monotonic_time now,
                                             std::uint64_t cluster_time) const {
     std::vector<logged_update> found(std::min<std::uint64_t>({count, count_, entries_.size()}));

@@ -81,7 +81,7 @@ public:
 
     /// Returns the last `count` writes, newest first. `node` and `joined` are the id and the version vector of the
     /// node. `now` and `cluster_time` are the same moment on two clocks.
-    [[nodiscard]] std::vector<logged_update> last(std::size_t count, std::uint64_t node,
+    [[nodiscard]] std::vector<logged_update> last(std::size_t count, node_id node,
                                                   const crdt::version_vector& joined, net::monotonic_time now,
                                                   std::uint64_t cluster_time) const;
 

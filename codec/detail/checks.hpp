@@ -1,4 +1,4 @@
-// Common checks for the fields of messages. `index` names the field, as in "report.has".
+// Common checks for the fields of messages. `where` names the field, as in "ack.has".
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -13,35 +13,35 @@
 namespace phoenix::codec::detail {
 
 /// Throws errc::malformed_message: "place: expected ..., found ...".
-[[noreturn, gnu::cold]] void refuse(std::string_view index, std::string_view expected,
+[[noreturn, gnu::cold]] void refuse(std::string_view where, std::string_view expected,
                                     std::string_view found);
-[[noreturn, gnu::cold]] void refuse(std::string_view index, std::string_view expected, std::uint64_t found);
+[[noreturn, gnu::cold]] void refuse(std::string_view where, std::string_view expected, std::uint64_t found);
 
-[[noreturn, gnu::cold]] void refuse_limit(std::string_view index, std::uint64_t most, std::uint64_t found);
+[[noreturn, gnu::cold]] void refuse_limit(std::string_view where, std::uint64_t most, std::uint64_t found);
 
-inline void require_at_most(std::string_view index, std::uint64_t most, std::uint64_t found) {
+inline void require_at_most(std::string_view where, std::uint64_t most, std::uint64_t found) {
     if (found > most) [[unlikely]] {
-        refuse_limit(index, most, found);
+        refuse_limit(where, most, found);
     }
 }
 
-inline void require_rows(std::string_view index, std::size_t count, std::size_t found) {
+inline void require_rows(std::string_view where, std::size_t count, std::size_t found) {
     if (found != count) [[unlikely]] {
-        refuse(index, std::to_string(count) + " elements, one for each row", found);
+        refuse(where, std::to_string(count) + " elements, one for each row", found);
     }
 }
 
 /// Checks the positions at which the parts of a column end: none may be lower than the one before it, and the last must
 /// equal the column's size.
-void require_ends(std::string_view index, std::span<const std::uint32_t> ends, std::size_t size);
+void require_ends(std::string_view where, std::span<const std::uint32_t> ends, std::size_t size);
 
-void require_ascending(std::string_view index, std::span<const std::uint64_t> numbers);
-void require_ascending(std::string_view index, std::span<const identity> identities);
+void require_ascending(std::string_view where, std::span<const std::uint64_t> numbers);
+void require_ascending(std::string_view where, std::span<const identity> identities);
 
 /// Requires that the type ids ascend, and that there are at most `bounds.types_max` of them.
-void require_types(std::string_view index, std::span<const std::uint64_t> ids, const limits& bounds);
+void require_types(std::string_view where, std::span<const std::uint64_t> ids, const limits& bounds);
 
 /// Requires entries sorted by origin, each origin at most once, and numbers of at least 1.
-void require_version_vector(std::string_view index, std::span<const vector_entry> has);
+void require_version_vector(std::string_view where, std::span<const vector_entry> has);
 
 } // namespace phoenix::codec::detail

@@ -2,8 +2,9 @@
 
 #include <phoenix/codec/error.hpp>
 
-#include <utility>
 #include <fmt/format.h>
+
+#include <utility>
 
 namespace phoenix::codec::detail {
 
@@ -50,7 +51,7 @@ message_builder::message_builder(frame_kind kind, const limits& bounds, std::siz
     : kind_(kind), lane_(lane_of(kind)), bytes_max_(bounds.frame_bytes_max),
       builder_(table_bytes + bytes, &memory_) {
     // Makes Finish() pad the message to a multiple of 8 bytes, so that its beginning is aligned like its end.
-        builder_.Align(sizeof(std::uint64_t));
+    builder_.Align(sizeof(std::uint64_t));
 }
 
 frame message_builder::seal() {
@@ -80,9 +81,9 @@ void refuse_buffer(frame_kind kind, std::size_t size) {
            fmt::format("{} bytes that do not form one", size));
 }
 
-void require_aligned(std::string_view index, const void* at, std::size_t alignment) {
+void require_aligned(std::string_view where, const void* at, std::size_t alignment) {
     if (reinterpret_cast<std::uintptr_t>(at) % alignment != 0) [[unlikely]] {
-        refuse(index, fmt::format("elements aligned to {} bytes", alignment), "misaligned ones");
+        refuse(where, fmt::format("elements aligned to {} bytes", alignment), "misaligned ones");
     }
 }
 

@@ -99,26 +99,26 @@ template <class Table>
 
 /// Checks the alignment of a vector's elements. FlatBuffers' verifier checks only the alignment of the vector's length.
 /// Empty vectors are exempt, since many builders do not align them.
-void require_aligned(std::string_view index, const void* at, std::size_t alignment);
+void require_aligned(std::string_view where, const void* at, std::size_t alignment);
 
 template <class Number>
-[[nodiscard]] std::span<const Number> column(std::string_view index,
+[[nodiscard]] std::span<const Number> column(std::string_view where,
                                              const flatbuffers::Vector<Number>* values) {
     if (values == nullptr || values->size() == 0) {
         return {};
     }
-    require_aligned(index, values->Data(), alignof(Number));
+    require_aligned(where, values->Data(), alignof(Number));
     return {reinterpret_cast<const Number*>(values->Data()), values->size()};
 }
 
 template <class Row, class Struct>
-[[nodiscard]] std::span<const Row> rows(std::string_view index,
+[[nodiscard]] std::span<const Row> rows(std::string_view where,
                                         const flatbuffers::Vector<const Struct*>* values) {
     static_assert(sizeof(Struct) == sizeof(Row) && alignof(Struct) == alignof(Row));
     if (values == nullptr || values->size() == 0) {
         return {};
     }
-    require_aligned(index, values->Data(), alignof(Row));
+    require_aligned(where, values->Data(), alignof(Row));
     return {reinterpret_cast<const Row*>(values->Data()), values->size()};
 }
 

@@ -1,6 +1,7 @@
 // lz4: blocks in the LZ4 block format. Each block may refer to the window, which is the data just before the block.
 #include <phoenix/codec/detail/methods.hpp>
 #include <phoenix/config.hpp>
+
 #include <fmt/format.h>
 
 #if PHOENIX_HAS_LZ4

@@ -1,6 +1,7 @@
 // Snappy: each block is compressed alone, since the format has no window.
 #include <phoenix/codec/detail/methods.hpp>
 #include <phoenix/config.hpp>
+
 #include <fmt/format.h>
 
 #if PHOENIX_HAS_SNAPPY

@@ -33,9 +33,9 @@ inline constexpr std::size_t sparse_word_bytes_max = 9;
 /// Reads sparse words and plain bytes from a payload. Throws errc::malformed_message if the payload ends too early.
 class sparse_reader {
 public:
-    /// `index` names the message in errors.
-    sparse_reader(std::string_view index, std::span<const std::byte> payload) noexcept
-        : index_(index), next_(payload.data()), end_(payload.data() + payload.size()) {}
+    /// `where` names the message in errors.
+    sparse_reader(std::string_view where, std::span<const std::byte> payload) noexcept
+        : where_(where), next_(payload.data()), end_(payload.data() + payload.size()) {}
 
     [[nodiscard]] std::uint64_t read_word() {
         std::uint64_t word = 0;
@@ -55,14 +55,14 @@ public:
 
     void require_end() const {
         if (left() != 0) [[unlikely]] {
-            refuse(index_, "the end of the payload", std::to_string(left()) + " more bytes");
+            refuse(where_, "the end of the payload", std::to_string(left()) + " more bytes");
         }
     }
 
 private:
     void require_left(std::size_t count) const {
         if (left() < count) [[unlikely]] {
-            refuse(index_, "more bytes", "the end of the payload");
+            refuse(where_, "more bytes", "the end of the payload");
         }
     }
 
@@ -71,7 +71,7 @@ private:
         return std::to_integer<unsigned>(*next_++);
     }
 
-    std::string_view index_;
+    std::string_view where_;
     const std::byte* next_;
     const std::byte* end_;
 };

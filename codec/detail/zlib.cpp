@@ -5,11 +5,12 @@
 #include <phoenix/codec/detail/methods.hpp>
 #include <phoenix/config.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <new>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::codec::detail {
 

@@ -1,6 +1,7 @@
 // zstd: one endless frame of the Zstandard format for each direction, at level 1. Each block is flushed.
 #include <phoenix/codec/detail/methods.hpp>
 #include <phoenix/config.hpp>
+
 #include <fmt/format.h>
 
 #if PHOENIX_HAS_ZSTD

@@ -2,6 +2,8 @@
 
 #include <phoenix/crdt/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdint>
 #include <functional>
@@ -9,7 +11,6 @@
 #include <string>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::crdt::conflict {
 
@@ -55,7 +56,9 @@ public:
                 return way_back();
             }
         }
-        throw_error(errc::limit_exceeded, fmt::format("expected lists that differ by at most {} edits, found more: raise edits_max, or keep lists shorter", edits_max));
+        throw_error(errc::limit_exceeded, fmt::format("expected lists that differ by at most {} edits, found "
+                                                      "more: raise edits_max, or keep lists shorter",
+                                                      edits_max));
     }
 
 private:

@@ -5,6 +5,8 @@
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/explain.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cmath>
 #include <cstddef>
@@ -12,7 +14,6 @@
 #include <numeric>
 #include <optional>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::crdt::conflict {
 
@@ -101,8 +102,7 @@ verdict merge(const std::vector<const metric_histogram*>& histograms, const metr
         each->validate();
         parts.push_back(ancestor != nullptr ? news(*each, *ancestor) : *each);
     }
-    return verdict::resolved(merged(parts),
-                             fmt::format("the total of {} histograms", histograms.size()));
+    return verdict::resolved(merged(parts), fmt::format("the total of {} histograms", histograms.size()));
 }
 
 verdict unite(const std::vector<const metric_set*>& sets) {
@@ -123,12 +123,16 @@ const Kind* ancestor_of(const context<metric>& about) {
 void metric_histogram::validate() const {
     if (counts.size() != bounds.size() + 1) {
         throw_error(errc::invalid_operation,
-                    fmt::format("metric_histogram: expected {} counts for {} bounds, found {}", bounds.size() + 1, bounds.size(), counts.size()));
+                    fmt::format("metric_histogram: expected {} counts for {} bounds, found {}",
+                                bounds.size() + 1, bounds.size(), counts.size()));
     }
     for (std::size_t i = 0; i < bounds.size(); ++i) {
         if (!std::isfinite(bounds[i]) || (i > 0 && !(bounds[i - 1] < bounds[i]))) {
-            throw_error(errc::invalid_operation,
-                        fmt::format("metric_histogram: expected finite bounds in ascending order, found {} at index {}", bounds[i], i));
+            throw_error(
+                errc::invalid_operation,
+                fmt::format(
+                    "metric_histogram: expected finite bounds in ascending order, found {} at index {}",
+                    bounds[i], i));
         }
     }
     (void)std::accumulate(counts.begin(), counts.end(), std::uint64_t(0), sum_of);
@@ -186,8 +190,10 @@ std::string to_string(const metric& shown) {
     if (const auto* const histogram = std::get_if<metric_histogram>(&shown)) {
         std::string text;
         for (std::size_t i = 0; i < histogram->counts.size(); ++i) {
-            text +=
-                fmt::format("{}{}: {}", i > 0 ? ", " : "", i < histogram->bounds.size() ? fmt::format("up to {}", histogram->bounds[i]) : "above", histogram->counts[i]);
+            text += fmt::format("{}{}: {}", i > 0 ? ", " : "",
+                                i < histogram->bounds.size() ? fmt::format("up to {}", histogram->bounds[i])
+                                                             : "above",
+                                histogram->counts[i]);
         }
         return text;
     }

@@ -4,11 +4,12 @@
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/explain.hpp>
 
+#include <fmt/format.h>
+
 #include <charconv>
 #include <limits>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::crdt::conflict {
 
@@ -23,7 +24,10 @@ void add(std::int64_t& total, std::int64_t amount) {
 
 void expect_positive(const std::string& name, std::int64_t amount) {
     if (amount < 1) {
-        throw_error(errc::invalid_operation, fmt::format("expected claims of 1 or more, found {} for {}: omit names that claim nothing", amount, quoted_text(name)));
+        throw_error(
+            errc::invalid_operation,
+            fmt::format("expected claims of 1 or more, found {} for {}: omit names that claim nothing",
+                        amount, quoted_text(name)));
     }
 }
 
@@ -99,7 +103,8 @@ std::string to_string(const claims& shown) {
 void resource_options::validate() const {
     if (available && *available < 0) {
         throw_error(errc::negative_amount,
-                    fmt::format("resource_options: expected the field `available` to be at least 0, found {}", *available));
+                    fmt::format("resource_options: expected the field `available` to be at least 0, found {}",
+                                *available));
     }
 }
 
@@ -123,18 +128,18 @@ claims share(const claims& asked, std::int64_t available) {
 
 strategy<claims> resource_allocation(const resource_options& options) {
     options.validate();
-    return {"resource_allocation", [options](const context<claims>& about) {
-                const claims asked = total_of(latest(about.siblings));
-                const std::int64_t sum = sum_of(asked);
-                const auto given = about.metadata.find("available");
-                const std::int64_t available = given != about.metadata.end()
-                                                   ? number_from(given->second)
-                                                   : options.available.value_or(sum);
-                claims granted = share(asked, available);
-                return outcome<claims>::resolved(
-                    std::move(granted),
-                    fmt::format("{} asked for, {} available: {}", sum, available, sum <= available ? "all granted" : "scaled in proportion"));
-            }};
+    return {
+        "resource_allocation", [options](const context<claims>& about) {
+            const claims asked = total_of(latest(about.siblings));
+            const std::int64_t sum = sum_of(asked);
+            const auto given = about.metadata.find("available");
+            const std::int64_t available =
+                given != about.metadata.end() ? number_from(given->second) : options.available.value_or(sum);
+            claims granted = share(asked, available);
+            return outcome<claims>::resolved(
+                std::move(granted), fmt::format("{} asked for, {} available: {}", sum, available,
+                                                sum <= available ? "all granted" : "scaled in proportion"));
+        }};
 }
 
 } // namespace phoenix::crdt::conflict

@@ -3,6 +3,8 @@
 #include <phoenix/crdt/conflict/list_merge.hpp>
 #include <phoenix/crdt/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdint>
 #include <limits>
@@ -12,7 +14,6 @@
 #include <type_traits>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::crdt::conflict {
 
@@ -59,10 +60,11 @@ template <class Number>
 std::string reason_of(const fork<Number>& counts) {
     std::string ancestor = "the ancestor";
     if constexpr (std::is_integral_v<Number>) {
-        ancestor =
-            counts.ancestor != nullptr ? fmt::format("the ancestor's {}", *counts.ancestor) : ancestor;
+        ancestor = counts.ancestor != nullptr ? fmt::format("the ancestor's {}", *counts.ancestor) : ancestor;
     }
-    return fmt::format("{}{} counts", counts.ancestor != nullptr ? ancestor + " plus the changes in " : "the sum of ", counts.siblings.size());
+    return fmt::format("{}{} counts",
+                       counts.ancestor != nullptr ? ancestor + " plus the changes in " : "the sum of ",
+                       counts.siblings.size());
 }
 
 said sum(const fork<std::int64_t>& counts) {
@@ -130,8 +132,10 @@ said merge_all_lists(const context<value>& about, std::size_t edits_max) {
     value::list merged = merge_lists(
         lists->ancestor != nullptr ? *lists->ancestor : common_subsequence(lists->siblings, edits_max),
         lists->siblings, edits_max);
-    return said::resolved(value(std::move(merged)),
-                          fmt::format("the changes of {} lists to {}", lists->siblings.size(), lists->ancestor != nullptr ? "their ancestor" : "their common subsequence"));
+    return said::resolved(
+        value(std::move(merged)),
+        fmt::format("the changes of {} lists to {}", lists->siblings.size(),
+                    lists->ancestor != nullptr ? "their ancestor" : "their common subsequence"));
 }
 
 const value* find(const value::map* entries, const std::string& key) {
@@ -202,7 +206,8 @@ public:
     }
 
     [[nodiscard]] std::string text() const {
-        return fmt::format("{} keys in conflict{}{}", count_, text_, count_ > shown_max ? fmt::format("; and {} more", count_ - shown_max) : "");
+        return fmt::format("{} keys in conflict{}{}", count_, text_,
+                           count_ > shown_max ? fmt::format("; and {} more", count_ - shown_max) : "");
     }
 
 private:

@@ -3,10 +3,11 @@
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/explain.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <limits>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::crdt::conflict {
 
@@ -44,8 +45,11 @@ value::value(Items items, std::size_t deepest) : depth_(static_cast<std::uint8_t
         depth_ = std::max(depth_, static_cast<std::uint8_t>(held_by(each).depth_ + 1));
     }
     if (depth_ > depth_max) {
-        throw_error(errc::limit_exceeded,
-                    fmt::format("expected at most {} levels of nesting, found one more: store the parts as separate values", depth_max));
+        throw_error(
+            errc::limit_exceeded,
+            fmt::format(
+                "expected at most {} levels of nesting, found one more: store the parts as separate values",
+                depth_max));
     }
     held_ = std::make_shared<const Items>(std::move(items));
 }

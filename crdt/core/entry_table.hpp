@@ -267,7 +267,7 @@ public:
     /// skipped unless `wanted(dot)` is true. Precondition: prefers_index() returned true.
     template <class Wanted>
     [[nodiscard]] index_list indices_of(const causal_context& dots, const slot_map& to_mine,
-                                       Wanted&& wanted) const {
+                                        Wanted&& wanted) const {
         index_list found;
         for_each_translated(dots, to_mine, [&](compact_dot each) {
             const std::uint32_t index = wanted(each) ? tables_->by_dot.find(each) : no_position;

@@ -21,14 +21,14 @@
 
 namespace phoenix::crdt::detail {
 
-template <class Place>
+template <class Index>
 class hash_index {
 public:
     [[nodiscard]] std::size_t size() const noexcept { return size_; }
 
     /// Searches the places that may have this hash. Returns the first for which `is_sought(place)` is true, or null.
     template <class IsSought>
-    [[nodiscard]] const Place* find(std::uint64_t hash, IsSought&& is_sought) const {
+    [[nodiscard]] const Index* find(std::uint64_t hash, IsSought&& is_sought) const {
         if (size_ == 0) {
             return nullptr;
         }
@@ -56,7 +56,7 @@ public:
     }
 
     /// Preconditions: make_room() was called, and the place is absent.
-    void insert(std::uint64_t hash, Place index) noexcept {
+    void insert(std::uint64_t hash, Index index) noexcept {
         const std::uint32_t tag = tag_of(hash);
         slots_[free_slot(tag)] = {tag, index};
         ++size_;
@@ -65,7 +65,7 @@ public:
     /// Like find(), but if no place is found, calls add() and inserts the returned place without a second search. add()
     /// must not change this index. If add() throws, nothing is inserted.
     template <class IsSought, class Add>
-    [[nodiscard, gnu::always_inline]] Place find_or_insert(std::uint64_t hash, IsSought&& is_sought,
+    [[nodiscard, gnu::always_inline]] Index find_or_insert(std::uint64_t hash, IsSought&& is_sought,
                                                            Add&& add) {
         if (room_ == 0) [[unlikely]] {
             resize(1);
@@ -81,14 +81,14 @@ public:
             resize(size_ + 1);
             at = free_slot(tag);
         }
-        const Place index = add();
+        const Index index = add();
         slots_[at] = {tag, index};
         ++size_;
         return index;
     }
 
     /// Precondition: the place is present.
-    void erase(std::uint64_t hash, const Place& index) noexcept {
+    void erase(std::uint64_t hash, const Index& index) noexcept {
         std::size_t hole = home_of(tag_of(hash));
         while (slots_[hole].index != index) {
             hole = next(hole);
@@ -115,7 +115,7 @@ private:
     struct slot {
         /// Upper half of the hash, with the lowest bit set; 0 marks an empty slot.
         std::uint32_t tag = 0;
-        Place index{};
+        Index index{};
     };
 
     static constexpr std::size_t least_slots = 16;

@@ -1,7 +1,8 @@
 #include <phoenix/crdt/core/replica_totals.hpp>
 
-#include <limits>
 #include <fmt/format.h>
+
+#include <limits>
 
 namespace phoenix::crdt::detail {
 
@@ -57,7 +58,10 @@ std::uint64_t unsigned_amount(const char* call, std::int64_t amount) {
 
 std::uint64_t raised_total(const char* call, std::uint64_t total, std::uint64_t amount) {
     if (amount > highest - total) {
-        throw_error(errc::counter_overflow, fmt::format("{}: expected a total of at most 2^64 - 1, found {} and {} more: count in a larger unit, or use a new counter", call, total, amount));
+        throw_error(errc::counter_overflow,
+                    fmt::format("{}: expected a total of at most 2^64 - 1, found {} and {} more: count in a "
+                                "larger unit, or use a new counter",
+                                call, total, amount));
     }
     return total + amount;
 }

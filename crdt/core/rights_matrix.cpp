@@ -1,8 +1,9 @@
 #include <phoenix/crdt/core/rights_matrix.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <limits>
-#include <fmt/format.h>
 
 namespace phoenix::crdt::detail {
 
@@ -141,7 +142,8 @@ void rights_matrix::explain(explanation& facts) const {
         const auto [received, given] = flow_of(each);
         facts.path.push_back(replica_text(each));
         facts.add(explanation::verdict::stands, std::to_string(rights(each)),
-                  fmt::format("rights: minted {}, received {}, gave {}, spent {}", total[minted], saturated(received), saturated(given), total[spent]));
+                  fmt::format("rights: minted {}, received {}, gave {}, spent {}", total[minted],
+                              saturated(received), saturated(given), total[spent]));
         facts.path.pop_back();
     }
 }
@@ -175,7 +177,9 @@ std::vector<replica_id> rights_matrix::replicas() const {
 
 void rights_matrix::require(const char* call, const replica_id& here, std::uint64_t amount) const {
     if (const std::uint64_t held = rights(here); amount > held) {
-        throw_error(errc::insufficient_rights, fmt::format("{}: expected an amount of at most {} (the rights of replica {}), found {}", call, held, replica_text(here), amount));
+        throw_error(errc::insufficient_rights,
+                    fmt::format("{}: expected an amount of at most {} (the rights of replica {}), found {}",
+                                call, held, replica_text(here), amount));
     }
 }
 

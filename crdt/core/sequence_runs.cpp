@@ -1,8 +1,9 @@
 #include <phoenix/crdt/core/sequence_tree.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
-#include <fmt/format.h>
 
 namespace phoenix::crdt::detail {
 

@@ -39,7 +39,8 @@ public:
     /// Returns the value of this dot and all later values in the same chunk. Precondition: the dot has a value.
     [[nodiscard]] std::span<const Value> from(replica_slot slot, std::uint64_t counter) const noexcept {
         const chunk& position = *(after(replicas_[slot], counter) - 1);
-        return std::span<const Value>(position.values).subspan(static_cast<std::size_t>(counter - position.first));
+        return std::span<const Value>(position.values)
+            .subspan(static_cast<std::size_t>(counter - position.first));
     }
 
     /// Calls visit(values) with the values of these counters, one chunk at a time. Each counter must have a value.

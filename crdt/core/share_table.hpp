@@ -113,7 +113,7 @@ public:
 
     /// Drops each share that is reset in `stable` and has not changed since. New shares of `here` start counting from
     /// `above` (see add()). Returns the highest total in the dropped share of `here`, or 0 if none was dropped.
-    std::uint64_t forget(const share_table& stable, const replica_id& here, std::uint64_t above);
+    std::uint64_t collect(const share_table& stable, const replica_id& here, std::uint64_t above);
 
     void keep_only(std::span<const replica_id> writers);
 
@@ -266,8 +266,8 @@ std::uint64_t share_table<Lanes>::add(const replica_id& here, std::size_t lane, 
 }
 
 template <std::size_t Lanes>
-std::uint64_t share_table<Lanes>::forget(const share_table& stable, const replica_id& here,
-                                         std::uint64_t above) {
+std::uint64_t share_table<Lanes>::collect(const share_table& stable, const replica_id& here,
+                                          std::uint64_t above) {
     // Once this replica drops one of its own totals, its new shares in all counters start above that total. Dropping a
     // few huge totals would thus exhaust the 64-bit range everywhere, so they are kept until this incarnation ends.
     constexpr std::uint64_t step_max = std::uint64_t{1} << 40;

@@ -16,24 +16,24 @@ void span_index::insert(entry added) {
         chunks_.emplace_back();
     }
     const std::size_t at = chunk_of(added);
-    chunk& index = chunks_[at];
-    index.insert(std::lower_bound(index.begin(), index.end(), added), added);
-    if (index.size() <= chunk_size) {
+    chunk& target = chunks_[at];
+    target.insert(std::lower_bound(target.begin(), target.end(), added), added);
+    if (target.size() <= chunk_size) {
         return;
     }
     // Keys usually arrive in ascending order. If the added entry is the highest, move only that entry to a new chunk.
-    const bool appended = at + 1 == chunks_.size() && index.back() == added;
-    const auto cut = index.begin() + static_cast<std::ptrdiff_t>(appended ? chunk_size : chunk_size / 2);
-    chunk rest(cut, index.end());
-    index.erase(cut, index.end());
+    const bool appended = at + 1 == chunks_.size() && target.back() == added;
+    const auto cut = target.begin() + static_cast<std::ptrdiff_t>(appended ? chunk_size : chunk_size / 2);
+    chunk rest(cut, target.end());
+    target.erase(cut, target.end());
     chunks_.insert(chunks_.begin() + static_cast<std::ptrdiff_t>(at) + 1, std::move(rest));
 }
 
 void span_index::erase(entry removed) noexcept {
     const std::size_t at = chunk_of(removed);
-    chunk& index = chunks_[at];
-    index.erase(std::lower_bound(index.begin(), index.end(), removed));
-    if (index.empty()) {
+    chunk& target = chunks_[at];
+    target.erase(std::lower_bound(target.begin(), target.end(), removed));
+    if (target.empty()) {
         chunks_.erase(chunks_.begin() + static_cast<std::ptrdiff_t>(at));
     }
 }
@@ -43,8 +43,8 @@ const span_index::entry* span_index::at_or_before(std::uint64_t key) const noexc
     if (chunks_.empty() || last < chunks_.front().front()) {
         return nullptr;
     }
-    const chunk& index = chunks_[chunk_of(last)];
-    return &*(std::upper_bound(index.begin(), index.end(), last) - 1);
+    const chunk& target = chunks_[chunk_of(last)];
+    return &*(std::upper_bound(target.begin(), target.end(), last) - 1);
 }
 
 } // namespace phoenix::crdt::detail

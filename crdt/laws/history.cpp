@@ -1,4 +1,5 @@
 #include <phoenix/crdt/laws/history.hpp>
+
 #include <fmt/format.h>
 
 namespace phoenix::crdt::laws {

@@ -1,12 +1,13 @@
 #include <phoenix/crdt/laws.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <exception>
 #include <functional>
 #include <numeric>
 #include <optional>
 #include <string>
-#include <fmt/format.h>
 
 namespace phoenix::crdt::laws::detail {
 
@@ -81,42 +82,42 @@ law about_outcomes(const any_subject& of, const char* name, outcome_judge judge)
 
 /// A law about three states of a history, each a replica or a delta.
 law about_states(const any_subject& of, const char* name, states_judge judge) {
-    return about_outcomes(of, name,
-                          [judge = std::move(judge)](const any_subject& subject, const outcome& from,
-                                                     random_source& random) -> finding {
-                              const auto one = [&]() -> const any_state& {
-                                  const std::uint64_t index =
-                                      random.below(from.replicas.size() + from.deltas.size());
-                                  return index < from.replicas.size()
-                                             ? from.replicas[index]
-                                             : from.deltas[index - from.replicas.size()];
-                              };
-                              const any_state& a = one();
-                              const any_state& b = one();
-                              const any_state& c = one();
-                              finding found = judge(subject, a, b, c);
-                              if (found) {
-                                  *found += fmt::format("\n{}{}{}", shown("a", a), shown("b", b), shown("c", c));
-                              }
-                              return found;
-                          });
+    return about_outcomes(
+        of, name,
+        [judge = std::move(judge)](const any_subject& subject, const outcome& from,
+                                   random_source& random) -> finding {
+            const auto one = [&]() -> const any_state& {
+                const std::uint64_t index = random.below(from.replicas.size() + from.deltas.size());
+                return index < from.replicas.size() ? from.replicas[index]
+                                                    : from.deltas[index - from.replicas.size()];
+            };
+            const any_state& a = one();
+            const any_state& b = one();
+            const any_state& c = one();
+            finding found = judge(subject, a, b, c);
+            if (found) {
+                *found += fmt::format("\n{}{}{}", shown("a", a), shown("b", b), shown("c", c));
+            }
+            return found;
+        });
 }
 
 /// A law about one more mutation after a history.
 law about_changes(const any_subject& of, const char* name,
                   finding (*judge)(const any_state& before, const any_state& delta, const any_state& after)) {
-    return about_outcomes(
-        of, name, [judge](const any_subject& subject, const outcome& states, random_source& random) {
-            const std::size_t here = random.below(states.replicas.size());
-            const any_state& before = states.replicas[here];
-            any_state after = before;
-            const any_state delta = subject.mutate(after, replica_number(here), random);
-            finding found = judge(before, delta, after);
-            if (found) {
-                *found += fmt::format("\n{}{}{}", shown("before", before), shown("delta", delta), shown("after", after));
-            }
-            return found;
-        });
+    return about_outcomes(of, name,
+                          [judge](const any_subject& subject, const outcome& states, random_source& random) {
+                              const std::size_t here = random.below(states.replicas.size());
+                              const any_state& before = states.replicas[here];
+                              any_state after = before;
+                              const any_state delta = subject.mutate(after, replica_number(here), random);
+                              finding found = judge(before, delta, after);
+                              if (found) {
+                                  *found += fmt::format("\n{}{}{}", shown("before", before),
+                                                        shown("delta", delta), shown("after", after));
+                              }
+                              return found;
+                          });
 }
 
 using state = const any_state&;
@@ -181,7 +182,8 @@ finding judge_order_of(const std::vector<std::size_t>& order, state expected, of
     for (const std::size_t index : order) {
         text += fmt::format(" {}", index);
     }
-    return fmt::format("{}\n{}{}", text, shown("in the original order", expected), shown("in that order", reached));
+    return fmt::format("{}\n{}{}", text, shown("in the original order", expected),
+                       shown("in that order", reached));
 }
 
 finding judge_every_order(of_type of, const outcome& states, random_source& random) {
@@ -236,7 +238,9 @@ finding judge_damaged(of_type /*of*/, const outcome& states, random_source& rand
         damaged[random.below(damaged.size())] ^= static_cast<std::byte>(1 + random.below(255));
         try {
             if (whole.decode(damaged).encode() != damaged) {
-                return fmt::format("  expected: decode_error, or a state whose encoding is exactly these bytes: {}\n{}", hex(damaged), shown("undamaged", whole));
+                return fmt::format(
+                    "  expected: decode_error, or a state whose encoding is exactly these bytes: {}\n{}",
+                    hex(damaged), shown("undamaged", whole));
             }
         } catch (const decode_error&) {
             continue;

@@ -2,8 +2,9 @@
 
 #include <phoenix/crdt/error.hpp>
 
-#include <algorithm>
 #include <fmt/format.h>
+
+#include <algorithm>
 
 namespace phoenix::crdt::laws {
 
@@ -45,7 +46,8 @@ law_result check_one(const law& each, const options& settings) {
         }
         result.holds = false;
         const history least = shortest(each, tried, settings.replicas, seed, *found);
-        result.counterexample = fmt::format("  after these steps (case {} of seed {})\n{}{}", result.cases, settings.seed, to_string(least), *found);
+        result.counterexample = fmt::format("  after these steps (case {} of seed {})\n{}{}", result.cases,
+                                            settings.seed, to_string(least), *found);
         break;
     }
     return result;
@@ -65,8 +67,7 @@ const law_result* report::find(const std::string& law) const noexcept {
 std::string to_string(const report& results) {
     std::string text;
     for (const law_result& each : results.laws) {
-        text +=
-            each.law + (each.holds ? fmt::format(": holds, {} cases\n", each.cases) : ": BROKEN\n");
+        text += each.law + (each.holds ? fmt::format(": holds, {} cases\n", each.cases) : ": BROKEN\n");
         if (!each.holds) {
             text += each.counterexample + "\n";
         }

@@ -14,15 +14,17 @@
 #include <phoenix/replication/telemetry/json_log.hpp>
 
 #include <peer/commands/command.hpp>
-#include <peer/server/descriptor_limit.hpp>
 #include <peer/commands/executor.hpp>
 #include <peer/commands/heap.hpp>
-#include <peer/config/maintenance.hpp>
-#include <peer/server/metrics_server.hpp>
 #include <peer/commands/operation_commands.hpp>
+#include <peer/config/maintenance.hpp>
 #include <peer/config/options.hpp>
+#include <peer/server/descriptor_limit.hpp>
+#include <peer/server/metrics_server.hpp>
 #include <peer/server/program_metrics.hpp>
 #include <peer/server/server.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -40,7 +42,6 @@
 
 #include <fcntl.h>
 #include <unistd.h>
-#include <fmt/format.h>
 
 namespace {
 
@@ -58,9 +59,7 @@ public:
 
     ~node_cluster() override { self_.set_memory_gauge({}); }
 
-    [[nodiscard]] std::vector<std::uint64_t> absent_members() const override {
-        return self_.absent_members();
-    }
+    [[nodiscard]] std::vector<node_id> absent_members() const override { return self_.absent_members(); }
 
     [[nodiscard]] replication::node_status status() const override { return self_.status(); }
 
@@ -74,15 +73,17 @@ public:
 
     [[nodiscard]] replication::update_log& updates() noexcept override { return self_.updates(); }
 
-    void cut(std::uint64_t node) override { self_.cut(node); }
+    void cut(node_id node) override { self_.cut(node); }
 
-    void heal(std::uint64_t node) override { self_.heal(node); }
+    void heal(node_id node) override { self_.heal(node); }
 
-    bool forget(std::uint64_t node, replication::departure kind) override { return self_.forget(node, kind); }
+    bool remove_member(node_id node, replication::departure kind) override {
+        return self_.remove_member(node, kind);
+    }
 
     void repair_now() override { self_.repair_now(); }
 
-    bool repair_now(std::uint64_t peer) override { return self_.repair_now(peer); }
+    bool repair_now(node_id peer) override { return self_.repair_now(peer); }
 
     bool dial(const std::string& address) override { return self_.dial(address); }
 
@@ -280,14 +281,16 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     run.access().configure(options.access);
     self.set_client_handler(self.objects().types().at<redis_value>(),
                             [&run](const auto& write) { run_client_write(run, write); });
-    options.announce(
-        net::log_level::info, "started",
-        fmt::format("node {}, incarnation {}, driver {}; listens for peers: {}, for clients: {}", options.id, self.self().incarnation, here.driver_name(), to_string(self.status().listens), doors.describe()));
+    options.announce(net::log_level::info, "started",
+                     fmt::format("node {}, incarnation {}, driver {}; listens for peers: {}, for clients: {}",
+                                 options.id, self.self().incarnation, here.driver_name(),
+                                 to_string(self.status().listens), doors.describe()));
     const std::size_t clients_wanted = options.clients.clients_max;
     fit_into_descriptors(options.clients, !options.ports.tls.empty());
     if (options.clients.clients_max < clients_wanted) {
         here.log(net::log_level::warning, "resp.server", "few_descriptors",
-                 fmt::format("serving at most {} clients instead of {}: raise RLIMIT_NOFILE (ulimit -n)", options.clients.clients_max, clients_wanted));
+                 fmt::format("serving at most {} clients instead of {}: raise RLIMIT_NOFILE (ulimit -n)",
+                             options.clients.clients_max, clients_wanted));
     }
     if (options.peers.empty()) {
         constexpr auto margin = std::chrono::seconds(1);

@@ -6,6 +6,8 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 
+#include <fmt/format.h>
+
 #include <cerrno>
 #include <exception>
 #include <optional>
@@ -14,7 +16,6 @@
 #include <utility>
 
 #include <sys/socket.h>
-#include <fmt/format.h>
 
 namespace phoenix::net::detail {
 
@@ -295,7 +296,11 @@ void* hosting_context(loop& guest, std::string_view name) {
     void* const context =
         found != nullptr && found->capabilities().hosted ? found->backend().context_if(name) : nullptr;
     if (context == nullptr) {
-        throw_error(errc::not_supported, fmt::format("expected a loop inside the program's {}: create the loop from make_asio_driver(context)", name));
+        throw_error(
+            errc::not_supported,
+            fmt::format(
+                "expected a loop inside the program's {}: create the loop from make_asio_driver(context)",
+                name));
     }
     return context;
 }

@@ -2,12 +2,13 @@
 
 #include <phoenix/net/error.hpp>
 
+#include <fmt/format.h>
+
 #include <cerrno>
 #include <string>
 #include <system_error>
 
 #include <netdb.h>
-#include <fmt/format.h>
 
 namespace phoenix::net::detail {
 

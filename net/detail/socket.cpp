@@ -3,13 +3,14 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 
+#include <fmt/format.h>
+
 #include <cerrno>
 #include <string>
 
 #include <netinet/tcp.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include <fmt/format.h>
 
 namespace phoenix::net::detail {
 
@@ -215,8 +216,8 @@ std::error_code socket_error(int fd) noexcept {
 
 std::error_code shutdown(int fd, shutdown_side side) noexcept {
     const int options = side == shutdown_side::receive ? SHUT_RD
-                    : side == shutdown_side::send  ? SHUT_WR
-                                                   : SHUT_RDWR;
+                        : side == shutdown_side::send  ? SHUT_WR
+                                                       : SHUT_RDWR;
     return make_error(::shutdown(fd, options) == 0 ? 0 : errno);
 }
 

@@ -2,11 +2,12 @@
 
 #include <phoenix/net/sim/detail/page.hpp>
 
+#include <fmt/format.h>
+
 #include <array>
 #include <cstdio>
 #include <ostream>
 #include <string_view>
-#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -54,7 +55,9 @@ diagram::diagram(std::ostream& out, const diagram_heading& heading) : out_(out) 
 }
 
 void diagram::add(const journal_entry& told) {
-    std::string row = fmt::format("[{},{}{}{}{},{}", told.at.count(), script_string(to_string(told.what)), number(told.node), number(told.peer), number(told.number), told.duration.count());
+    std::string row =
+        fmt::format("[{},{}{}{}{},{}", told.at.count(), script_string(to_string(told.what)),
+                    number(told.node), number(told.peer), number(told.number), told.duration.count());
     if (told.is_message()) {
         row += number(told.bytes) + number(told.connection);
     } else {

@@ -3,11 +3,12 @@
 #include <phoenix/net/detail/require_option.hpp>
 #include <phoenix/net/sim/random.hpp>
 
+#include <fmt/format.h>
+
 #include <initializer_list>
 #include <string>
 #include <string_view>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 

@@ -1,7 +1,8 @@
 #include <phoenix/net/sim/disk_statistics.hpp>
 
-#include <array>
 #include <fmt/format.h>
+
+#include <array>
 
 namespace phoenix::net::sim {
 

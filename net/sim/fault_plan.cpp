@@ -3,12 +3,13 @@
 #include <phoenix/net/detail/require_option.hpp>
 #include <phoenix/net/sim/random.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <string>
 #include <string_view>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 

@@ -1,8 +1,9 @@
 #include <phoenix/net/sim/journal.hpp>
 
+#include <fmt/format.h>
+
 #include <array>
 #include <cstdio>
-#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -61,7 +62,8 @@ std::string details_of(const journal_entry& told) {
     case happening::sent:
     case happening::arrived:
     case happening::lost:
-        return fmt::format("message {}, {} bytes, {}{}", number, told.bytes, connection_of(told.connection), told.what == happening::sent ? "" : ", after " + in_milliseconds(told.duration));
+        return fmt::format("message {}, {} bytes, {}{}", number, told.bytes, connection_of(told.connection),
+                           told.what == happening::sent ? "" : ", after " + in_milliseconds(told.duration));
     case happening::file:
         return text + ", after " + in_milliseconds(told.duration);
     case happening::calm:

@@ -4,12 +4,13 @@
 #include <phoenix/net/sim/detail/sim_driver.hpp>
 #include <phoenix/net/sim/detail/world_core.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <exception>
 #include <functional>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -56,7 +57,7 @@ void node::start() {
 void node::end(ending kind, bool by_itself) {
     around_.tell({.what = kind == ending::killed       ? happening::killed
                           : kind == ending::lost_power ? happening::lost_power
-                                                      : happening::stopped,
+                                                       : happening::stopped,
                   .node = number_});
     if (kind == ending::lost_power) {
         around_.lose_power(number_);
@@ -175,7 +176,8 @@ void node::journal(log_options& said) {
         if (own) {
             own(record);
         }
-        const std::string text = fmt::format("{} {}: {}", to_string(record.level), record.component, record.message);
+        const std::string text =
+            fmt::format("{} {}: {}", to_string(record.level), record.component, record.message);
         around_.tell({.what = happening::logged, .node = number_, .text = text});
     };
 }

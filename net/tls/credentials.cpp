@@ -5,11 +5,12 @@
 #include <phoenix/net/tls/detail/defects.hpp>
 #include <phoenix/net/tls/error.hpp>
 
+#include <fmt/format.h>
+
 #include <chrono>
 #include <cstdint>
 #include <set>
 #include <span>
-#include <fmt/format.h>
 
 namespace phoenix::net {
 

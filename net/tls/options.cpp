@@ -1,6 +1,7 @@
 #include <phoenix/net/tls/options.hpp>
 
 #include <phoenix/net/detail/require_option.hpp>
+
 #include <fmt/format.h>
 
 namespace phoenix::net {

@@ -7,10 +7,11 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/tls/detail/connection.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <new>
 #include <system_error>
-#include <fmt/format.h>
 
 namespace phoenix::net {
 
@@ -86,8 +87,7 @@ tls_connection& opened(const shared_connection& connection) {
         while (filled < out.size()) {
             const std::size_t taken = co_await read_into(from, out.subspan(filled));
             if (taken == 0) {
-                throw_error(errc::end_of_stream,
-                            fmt::format("expected {} more bytes", out.size() - filled));
+                throw_error(errc::end_of_stream, fmt::format("expected {} more bytes", out.size() - filled));
             }
             filled += taken;
         }
@@ -270,7 +270,8 @@ task<tls_stream> tls_stream::shake_hands(stream socket, std::shared_ptr<detail::
         if (e.code() == errc::timed_out) {
             throw_error(tls_errc::handshake_timed_out, "TLS handshake with " + peer);
         }
-        throw_error(e.code(), fmt::format("TLS handshake with {}{}{}", peer, cause.empty() ? "" : ": ", cause));
+        throw_error(e.code(),
+                    fmt::format("TLS handshake with {}{}{}", peer, cause.empty() ? "" : ": ", cause));
     }
     co_return made;
 }

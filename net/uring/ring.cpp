@@ -3,6 +3,8 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/uring/uring_driver.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <bit>
 #include <cerrno>
@@ -13,7 +15,6 @@
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <unistd.h>
-#include <fmt/format.h>
 
 namespace phoenix::net::detail {
 

@@ -22,7 +22,7 @@ namespace {
 /// A visitor knows nothing of the cluster.
 class no_view final : public cluster_view {
 public:
-    [[nodiscard]] std::uint64_t highest_incarnation(std::uint64_t /*node*/) const override { return 0; }
+    [[nodiscard]] std::uint64_t highest_incarnation(node_id /*node*/) const override { return 0; }
 
     [[nodiscard]] std::uint64_t kept_time() const override { return 0; }
 };

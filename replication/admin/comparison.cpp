@@ -3,10 +3,12 @@
 #include <phoenix/codec/repair_messages.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
-#include <phoenix/replication/shard/repair/merkle_tree.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/repair/merkle_tree.hpp>
 #include <phoenix/replication/shard/store/stored_object.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -18,7 +20,6 @@
 #include <span>
 #include <tuple>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -63,7 +64,9 @@ public:
         auto reply = codec::decode<codec::merkle_reply>(received.payload(), node_.limits());
         const std::size_t expected = request->prefixes.size() * merkle_tree::fanout * request->hash_bytes;
         if (reply.hashes.size() != expected) {
-            throw_error(errc::protocol_violation, fmt::format("comparing two nodes: expected {} bytes of hashes, found {}", expected, reply.hashes.size()));
+            throw_error(errc::protocol_violation,
+                        fmt::format("comparing two nodes: expected {} bytes of hashes, found {}", expected,
+                                    reply.hashes.size()));
         }
         co_return reply;
     }
@@ -231,7 +234,10 @@ private:
 
 net::task<comparison> compare_nodes(admin_client* first, admin_client* second, const type_registry* types) {
     if (first->node() == second->node()) {
-        throw_error(errc::invalid_options, fmt::format("comparing two nodes: expected two different nodes, found node {} at both addresses", first->node().node));
+        throw_error(
+            errc::invalid_options,
+            fmt::format("comparing two nodes: expected two different nodes, found node {} at both addresses",
+                        first->node().node));
     }
     comparer both(*first, *second, *types);
     comparison found = co_await both.run();

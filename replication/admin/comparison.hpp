@@ -11,9 +11,9 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/admin/admin_client.hpp>
 #include <phoenix/replication/core/sha256.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
-#include <phoenix/replication/admin/admin_client.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <phoenix/codec/recording.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/admin/printable_types.hpp>
 
 #include <cstddef>
@@ -27,7 +28,7 @@ struct print_options {
     std::set<codec::frame_kind> kinds = {};
     /// Selects the frames that contain one of these keys, and hides their other objects.
     std::set<std::string, std::less<>> keys = {};
-    std::set<std::uint64_t> peers = {};
+    std::set<node_id> peers = {};
     std::set<std::uint64_t> links = {};
     std::optional<bool> is_sent = {};
     /// Memory for objects that arrive in parts. The parts of larger objects are not decoded.

@@ -55,8 +55,10 @@ void set_frames_filter(print_options& options, std::string_view name, const char
         options.kinds.insert(parse_frame_kind(value()));
     } else if (name == "--key") {
         options.keys.insert(value());
-    } else if (name == "--peer" || name == "--link") {
-        (name == "--peer" ? options.peers : options.links).insert(net::parse_number<std::uint64_t>(value()));
+    } else if (name == "--link") {
+        options.links.insert(net::parse_number<std::uint64_t>(value()));
+    } else if (name == "--peer") {
+        options.peers.emplace(net::parse_number<std::uint64_t>(value()));
     } else if (name != "--direction") {
         throw std::invalid_argument("expected one of the options that --help lists");
     } else if (value() == "sent" || value() == "received") {

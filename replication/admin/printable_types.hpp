@@ -7,8 +7,8 @@
 
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/explain.hpp>
-#include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/core/reflection.hpp>
+#include <phoenix/replication/core/type_id.hpp>
 
 #include <boost/pfr/core.hpp>
 

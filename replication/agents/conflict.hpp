@@ -16,7 +16,7 @@ namespace phoenix::replication::agents {
 
 struct field_conflict {
     struct write {
-        std::uint64_t node = 0;
+        node_id node = 0;
         crdt::timestamp time;
         /// The value as readable text. A function `to_string(value)` in the value's namespace supplies it, if there is one.
         std::string value;

@@ -5,8 +5,9 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/error.hpp>
 
-#include <system_error>
 #include <fmt/format.h>
+
+#include <system_error>
 
 namespace phoenix::replication {
 
@@ -44,7 +45,8 @@ namespace {
 net::task<> conflict_client::connect(net::endpoint where) {
     co_await visitor_.connect(where);
     if ((visitor_.features() & codec::feature::conflicts) == 0) {
-        throw_error(errc::refused, fmt::format("expected a node with fields, but node {} has none", visitor_.node().node));
+        throw_error(errc::refused,
+                    fmt::format("expected a node with fields, but node {} has none", visitor_.node().node));
     }
 }
 
@@ -52,7 +54,8 @@ net::task<conflict_list> conflict_client::list() {
     const codec::frame request = codec::encode(codec::conflict_request{}, visitor_.limits());
     const codec::conflict_reply reply = co_await ask_about_conflicts(&visitor_, request);
     if (reply.outcome != codec::conflict_outcome::done) {
-        throw_error(errc::unavailable, fmt::format("node {} cannot list its conflicts: {}", visitor_.node().node, reply.reason));
+        throw_error(errc::unavailable,
+                    fmt::format("node {} cannot list its conflicts: {}", visitor_.node().node, reply.reason));
     }
     conflict_list found;
     for (const codec::listed_conflict& each : reply.conflicts) {
@@ -63,7 +66,7 @@ net::task<conflict_list> conflict_client::list() {
 }
 
 net::task<agents::update_result> conflict_client::resolve(std::string field, std::string agent,
-                                                         std::uint64_t ticket, std::uint32_t write) {
+                                                          std::uint64_t ticket, std::uint32_t write) {
     const codec::conflict_request decision{codec::conflict_action::resolve, std::move(field),
                                            std::move(agent), ticket, write};
     const codec::frame request = codec::encode(decision, visitor_.limits());

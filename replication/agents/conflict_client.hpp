@@ -12,9 +12,9 @@
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/admin/admin_client.hpp>
 #include <phoenix/replication/agents/conflict.hpp>
 #include <phoenix/replication/agents/update_result.hpp>
-#include <phoenix/replication/admin/admin_client.hpp>
 
 #include <cstdint>
 #include <string>
@@ -45,7 +45,7 @@ public:
     /// the connection fails; the client must not be used again then. Throws codec::errc::limit_exceeded if the names
     /// do not fit into a frame.
     [[nodiscard]] net::task<agents::update_result> resolve(std::string field, std::string agent,
-                                                          std::uint64_t ticket, std::uint32_t write);
+                                                           std::uint64_t ticket, std::uint32_t write);
 
 private:
     admin_client visitor_;

@@ -20,10 +20,10 @@
 #include <phoenix/crdt/conflict/strategy.hpp>
 #include <phoenix/crdt/memberwise.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/agents/computed.hpp>
 #include <phoenix/replication/agents/core/field_base.hpp>
 #include <phoenix/replication/agents/core/slot_of.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 
 #include <concepts>
 #include <cstdint>
@@ -78,7 +78,8 @@ public:
     /// faster. So it should have no other effects. Its exceptions propagate. A local field or a CRDT keeps the changes
     /// that were made before the exception.
     template <class Change>
-    net::task<update_result> update(Change&& change, const consistency_level& wanted = consistency_level::local,
+    net::task<update_result> update(Change&& change,
+                                    const consistency_level& wanted = consistency_level::local,
                                     net::nanoseconds timeout = default_timeout) {
         detail::check_argument<Change>();
         using operation = typename slot_type::template operation<std::decay_t<Change>>;
@@ -112,7 +113,9 @@ public:
         return detail::visit(&slot(), detail::copy_or_default<T>(), wanted, timeout);
     }
 
-    [[nodiscard]] net::task<T> read(net::nanoseconds timeout) const { return read(consistency_level::local, timeout); }
+    [[nodiscard]] net::task<T> read(net::nanoseconds timeout) const {
+        return read(consistency_level::local, timeout);
+    }
 
     /// Returns the result of `inspect(value)`, and so saves the copy of a large value.
     template <std::invocable<const T&> Inspect>
@@ -198,14 +201,16 @@ public:
 
     template <class Change>
         requires(!detail::change_of<std::decay_t<Change>, T>)
-    net::task<update_result> update(Change&&, const consistency_level& = consistency_level::local, net::nanoseconds = {}) {
+    net::task<update_result> update(Change&&, const consistency_level& = consistency_level::local,
+                                    net::nanoseconds = {}) {
         detail::refuse_change<T, std::decay_t<Change>>();
         co_return update_result();
     }
 
     template <class Value>
         requires(detail::mergeable<T> || !std::convertible_to<Value, T>)
-    net::task<update_result> set(Value&&, const consistency_level& = consistency_level::local, net::nanoseconds = {}) {
+    net::task<update_result> set(Value&&, const consistency_level& = consistency_level::local,
+                                 net::nanoseconds = {}) {
         static_assert(!detail::mergeable<T>, "a CRDT cannot be assigned: change it with update(), as in "
                                              "update([](auto counter) { counter.increment(); })");
         static_assert(

@@ -8,7 +8,7 @@ std::string to_string(const field_status& status) {
         text.insert(0, status.phase == move_phase::promoting ? "promoting to " : "demoting to ");
     }
     const char* separator = ", waiting for ";
-    for (const std::uint64_t node : status.awaited) {
+    for (const node_id node : status.awaited) {
         text += separator + std::to_string(node);
         separator = ", ";
     }

@@ -1,6 +1,7 @@
 // The tier of a field, and the progress of its promotion or demotion, as one node sees them.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/agents/policy.hpp>
 
 #include <cstdint>
@@ -21,7 +22,7 @@ struct field_status {
     std::uint64_t epoch = 0;
     move_phase phase = move_phase::settled;
     /// The members that have not confirmed the epoch, ascending.
-    std::vector<std::uint64_t> awaited;
+    std::vector<node_id> awaited;
 
     [[nodiscard]] bool is_settled() const noexcept { return phase == move_phase::settled; }
 };

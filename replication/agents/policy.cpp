@@ -1,7 +1,8 @@
 #include <phoenix/replication/agents/policy.hpp>
 
-#include <array>
 #include <fmt/format.h>
+
+#include <array>
 
 namespace phoenix::replication::agents {
 

@@ -2,9 +2,10 @@
 
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string_view>
-#include <fmt/format.h>
 
 namespace phoenix::replication::agents {
 
@@ -42,7 +43,10 @@ void schema::check_kind(const std::string& name, std::type_index type) const {
     }
     for (const kind& each : kinds_) {
         if (each.name == name || each.type == type) {
-            throw_error(errc::invalid_options, fmt::format("adding the kind {}: expected a new name and a new struct, found those of {}: add each kind once, and open() it for each agent", name, each.name));
+            throw_error(errc::invalid_options,
+                        fmt::format("adding the kind {}: expected a new name and a new struct, found those "
+                                    "of {}: add each kind once, and open() it for each agent",
+                                    name, each.name));
         }
     }
 }
@@ -65,7 +69,8 @@ void schema::insert(std::string name, const field_base& member, detail::field_tr
     made->values.strategy = detail::field_access::strategy(member);
     traits.has_strategy = static_cast<bool>(made->values.strategy.decide);
     if (const char* const advice = detail::find_violation(made->declared, traits)) {
-        throw_error(errc::invalid_options, fmt::format("the field {} has the policy \"{}\": {}", made->name, to_string(made->declared), advice));
+        throw_error(errc::invalid_options, fmt::format("the field {} has the policy \"{}\": {}", made->name,
+                                                       to_string(made->declared), advice));
     }
     if (traits.has_strategy) {
         made->declared = made->declared.with_conflicts(conflict_strategy::custom);
@@ -75,7 +80,9 @@ void schema::insert(std::string name, const field_base& member, detail::field_tr
         made->stored = &made->cells->register_in(types_, cell_type_name(*made, traits.is_crdt));
     } catch (const std::system_error&) {
         throw_error(errc::invalid_options,
-                    fmt::format("the field {}: another type has the name {}, too: give one of them a `static constexpr std::string_view type_name`", made->name, made->type));
+                    fmt::format("the field {}: another type has the name {}, too: give one of them a `static "
+                                "constexpr std::string_view type_name`",
+                                made->name, made->type));
     }
     fields_.push_back(std::move(made));
 }

@@ -7,9 +7,11 @@
 #include <phoenix/replication/causal/detail/progress_exchange.hpp>
 #include <phoenix/replication/causal/detail/publish_queue.hpp>
 #include <phoenix/replication/causal/detail/stability_tracker.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/cluster/membership.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -17,7 +19,6 @@
 #include <optional>
 #include <tuple>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::causal {
 
@@ -89,10 +90,14 @@ void causal_service::expect_fits(std::size_t payload_bytes) const {
     const std::size_t bytes =
         codec::causal_overhead_bytes + codec::causal_operation::bytes(entries, payload_bytes);
     if (bytes > frame_bytes_max_) {
-        throw_error(errc::limit_exceeded, fmt::format("publishing an operation: expected a message of at most {} bytes, found {}", frame_bytes_max_, bytes));
+        throw_error(errc::limit_exceeded,
+                    fmt::format("publishing an operation: expected a message of at most {} bytes, found {}",
+                                frame_bytes_max_, bytes));
     }
     if (constexpr std::size_t entries_max = codec::limits{}.vector_entries_max; entries > entries_max) {
-        throw_error(errc::limit_exceeded, fmt::format("publishing an operation: expected at most {} origins, found {}", entries_max, entries));
+        throw_error(errc::limit_exceeded,
+                    fmt::format("publishing an operation: expected at most {} origins, found {}", entries_max,
+                                entries));
     }
 }
 
@@ -162,7 +167,8 @@ void causal_service::observe_node() {
 void causal_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     ++parts_->events;
     parts_->shared.links.emplace(
-        link, detail::causal_link{peer.replica, lowered({}, peer.capabilities).frame_bytes_max, peer.backlog});
+        link,
+        detail::causal_link{peer.replica, lowered({}, peer.capabilities).frame_bytes_max, peer.backlog});
 }
 
 void causal_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
@@ -238,7 +244,8 @@ void causal_service::advance_loading(net::monotonic_time now, protocol_output& o
         parts_->load_deadline = net::no_deadline;
         return;
     }
-    parts_->load_deadline = std::min(parts_->load_deadline, net::later(now, parts_->shared.options.load_timeout));
+    parts_->load_deadline =
+        std::min(parts_->load_deadline, net::later(now, parts_->shared.options.load_timeout));
     has_loaded_ = now >= parts_->load_deadline;
     if (has_loaded_) {
         out.log(net::log_level::warning, "causal_opened_alone",
@@ -280,7 +287,8 @@ std::string causal_service::leaving_obstacle() const {
     bool has_peer = false;
     for (const auto& [id, link] : parts_->shared.links) {
         if (link.report && !parts_->to_hand_over.leq(link.report->delivered)) {
-            return fmt::format("node {} has not delivered all causal operations of this node", link.peer.node);
+            return fmt::format("node {} has not delivered all causal operations of this node",
+                               link.peer.node);
         }
         has_peer = has_peer || link.report;
     }
@@ -299,7 +307,8 @@ const crdt::version_vector& causal_service::stable() const noexcept {
 
 causal_status causal_service::status() const {
     return {.is_loading = is_loading(),
-            .stability_blocker = stable() != delivered() ? parts_->stability.find_blocker(delivered()) : 0,
+            .stability_blocker =
+                stable() != delivered() ? parts_->stability.find_blocker(delivered()) : node_id(),
             .failure = parts_->fetcher.failure(),
             .queue = parts_->queue.usage(),
             .pending = parts_->order.pending(),

@@ -16,8 +16,8 @@
 #include <phoenix/replication/causal/causal_options.hpp>
 #include <phoenix/replication/causal/causal_status.hpp>
 #include <phoenix/replication/causal/handler.hpp>
-#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/cluster/membership_client.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
 #include <cstddef>

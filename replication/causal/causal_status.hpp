@@ -4,6 +4,8 @@
 //   if (now.stability_blocker != 0) { ... }         // the log grows until this node has reported its progress
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -47,7 +49,7 @@ struct buffer_usage {
 struct causal_status {
     bool is_loading = true;
     /// A member that keeps operations from becoming stable; 0 if there is none.
-    std::uint64_t stability_blocker = 0;
+    node_id stability_blocker = 0;
     /// The reason why this node cannot get a state that it needs; otherwise empty.
     std::string failure;
     /// The buffers that causal_options describes.

@@ -3,9 +3,10 @@
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -41,7 +42,8 @@ void client_copy::assemble(codec::client_objects& message) {
                                                       ", found another entry or none");
         }
         if (partial_->state.size() + entries[0].state.size() > object_bytes_max_) {
-            throw_error(errc::protocol_violation, fmt::format("expected at most {} bytes of {}, found more", object_bytes_max_, quote_key(partial_->key)));
+            throw_error(errc::protocol_violation, fmt::format("expected at most {} bytes of {}, found more",
+                                                              object_bytes_max_, quote_key(partial_->key)));
         }
         partial_->state.insert(partial_->state.end(), entries[0].state.begin(), entries[0].state.end());
         entries[0] = std::move(*partial_);
@@ -74,7 +76,7 @@ bool client_copy::store(const codec::copy_entry& entry) {
     } else if (exists) {
         crdt::byte_writer bottom;
         type->create({})->write_state(bottom);
-        target.forget(target.restore(type->id(), entry.key, bottom.bytes()));
+        target.collect(target.restore(type->id(), entry.key, bottom.bytes()));
     }
     return exists;
 }

@@ -2,12 +2,13 @@
 
 #include <phoenix/replication/core/identity.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <string>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -26,8 +27,9 @@ constexpr std::uint32_t client_timeout_ms = 5000;
 
 [[nodiscard]] consistency_level requested_level(const codec::client_write& write) noexcept {
     // In the order of codec::client_level.
-    const consistency_level levels[] = {consistency_level::local, consistency_level::nodes(write.level_nodes), consistency_level::others(write.level_nodes),
-                            consistency_level::majority, consistency_level::all};
+    const consistency_level levels[] = {consistency_level::local, consistency_level::nodes(write.level_nodes),
+                                        consistency_level::others(write.level_nodes),
+                                        consistency_level::majority, consistency_level::all};
     const consistency_level wanted = levels[static_cast<std::size_t>(write.level)];
     return write.is_durable ? wanted.durable() : wanted;
 }
@@ -69,7 +71,9 @@ void client_server::link_down(net::monotonic_time /*now*/, link_id link) noexcep
 void client_server::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
     const auto found = links_.find(link);
     if (found == links_.end()) {
-        throw_error(errc::protocol_violation, fmt::format("expected {} only from a client, found another sender", codec::to_string(frame.kind())));
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected {} only from a client, found another sender",
+                                codec::to_string(frame.kind())));
     }
     client_link& sender = found->second;
     if (frame.kind() == codec::frame_kind::client_write) {
@@ -93,10 +97,13 @@ void client_server::receive(net::monotonic_time now, link_id link, const codec::
 void client_server::receive_write(net::monotonic_time now, client_link& link,
                                   const codec::client_write& write) {
     if (write.number <= link.last_write) {
-        throw_error(errc::protocol_violation, fmt::format("expected a write with a number above {}, found {}", link.last_write, write.number));
+        throw_error(errc::protocol_violation, fmt::format("expected a write with a number above {}, found {}",
+                                                          link.last_write, write.number));
     }
     if (link.results.size() >= codec::client_write::in_flight_max) {
-        throw_error(errc::protocol_violation, fmt::format("expected at most {} writes without a result: wait for results", link.results.size()));
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected at most {} writes without a result: wait for results",
+                                link.results.size()));
     }
     link.last_write = write.number;
     unsent_result& added = link.results.emplace_back(unsent_result{apply(write)});

@@ -9,9 +9,9 @@
 
 #include <phoenix/codec/client_messages.hpp>
 #include <phoenix/replication/client/copy_stream.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/core/state_budget.hpp>
-#include <phoenix/replication/consistency_level.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -10,9 +10,9 @@
 
 #include <phoenix/codec/client_messages.hpp>
 #include <phoenix/codec/repair_messages.hpp>
+#include <phoenix/replication/client/client_copy.hpp>
 #include <phoenix/replication/shard/repair/difference_search.hpp>
 #include <phoenix/replication/shard/repair/state_index.hpp>
-#include <phoenix/replication/client/client_copy.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -2,8 +2,9 @@
 
 #include <phoenix/replication/core/identity.hpp>
 
-#include <utility>
 #include <fmt/format.h>
+
+#include <utility>
 
 namespace phoenix::replication {
 
@@ -51,8 +52,8 @@ void copy_stream::step(const admission& admit) {
         return;
     }
     if (!pass_) {
-        pass_ =
-            pass{source_->objects().changes(), source_->objects().indices(), source_->changed_since(covered_)};
+        pass_ = pass{source_->objects().changes(), source_->objects().indices(),
+                     source_->changed_since(covered_)};
     }
     const std::size_t index = next_index(*pass_);
     if (index == no_index) {
@@ -102,7 +103,9 @@ void copy_stream::check_limits(const unsent_entry& entry) const {
     constexpr std::size_t overhead = codec::client_objects::fixed_bytes + codec::copy_entry::fixed_bytes + 1;
     const auto expect = [&](const std::string& part, std::uint64_t limit, std::uint64_t size) {
         if (size > limit) {
-            throw_error(errc::limit_exceeded, fmt::format("sending {} to a client: expected a {} of at most {} bytes, found {}: raise the client's limits", quote_key(entry.key), part, limit, size));
+            throw_error(errc::limit_exceeded, fmt::format("sending {} to a client: expected a {} of at most "
+                                                          "{} bytes, found {}: raise the client's limits",
+                                                          quote_key(entry.key), part, limit, size));
         }
     };
     expect("key", std::min<std::size_t>(bounds_.key_bytes_max, bounds_.frame_bytes_max - overhead),
@@ -162,7 +165,8 @@ void copy_stream::acknowledge(std::uint64_t frames) {
     const std::uint64_t sent = acknowledged_ + unacknowledged_.size();
     if (frames < acknowledged_ || frames > sent) {
         throw_error(errc::protocol_violation,
-                    fmt::format("expected an acknowledgement of {} to {} frames, found {}", acknowledged_, sent, frames));
+                    fmt::format("expected an acknowledgement of {} to {} frames, found {}", acknowledged_,
+                                sent, frames));
     }
     for (; acknowledged_ < frames; ++acknowledged_) {
         unacknowledged_bytes_ -= unacknowledged_.front();

@@ -3,12 +3,13 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <set>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -39,7 +40,7 @@ constexpr std::chrono::microseconds start_error_min = std::chrono::seconds(30);
     return std::chrono::floor<std::chrono::microseconds>(time);
 }
 
-[[nodiscard]] codec::clock_reading to_reading(std::uint64_t node, const clock_vote& vote,
+[[nodiscard]] codec::clock_reading to_reading(node_id node, const clock_vote& vote,
                                               std::uint64_t now_us) noexcept {
     const auto absolute = [now_us](std::chrono::microseconds ahead) {
         return static_cast<std::uint64_t>(std::clamp<std::int64_t>(
@@ -135,7 +136,7 @@ std::optional<std::uint64_t> clock_exchange::corrected_start(net::monotonic_time
 // --- Verdicts.
 
 clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) const {
-    std::set<std::uint64_t> first_hand{objects_.self().node};
+    std::set<node_id> first_hand{objects_.self().node};
     for (const auto& [id, link] : links_) {
         first_hand.insert(link.peer.node);
     }
@@ -295,11 +296,12 @@ void clock_exchange::warn_of_adoption(microseconds amount) {
     }
     const auto seconds = static_cast<std::uint64_t>(
         std::chrono::round<std::chrono::seconds>(std::chrono::abs(amount)).count());
-    warnings_.push_back(
-        {net::log_level::warning,
-         "time_adopted",
-         fmt::format("this node's clock was {}{} the cluster time, which the node has adopted: check the clocks of the machines", seconds, amount.count() < 0 ? " s ahead of" : " s behind"),
-         {{"seconds", seconds}}});
+    warnings_.push_back({net::log_level::warning,
+                         "time_adopted",
+                         fmt::format("this node's clock was {}{} the cluster time, which the node has "
+                                     "adopted: check the clocks of the machines",
+                                     seconds, amount.count() < 0 ? " s ahead of" : " s behind"),
+                         {{"seconds", seconds}}});
 }
 
 void clock_exchange::warn_if_provisional(net::monotonic_time now, const clock_poll& poll) {
@@ -308,11 +310,13 @@ void clock_exchange::warn_if_provisional(net::monotonic_time now, const clock_po
     }
     warning_due_ = net::later(now, clock_warning_interval);
     const std::uint64_t compared = poll.others.size() + 1;
-    warnings_.push_back(
-        {net::log_level::warning,
-         "time_provisional",
-         fmt::format("the cluster time is provisional, so no expired object is deleted: expected a majority of {} clocks to agree, found no such majority among the {} within reach: start the missing nodes, or set the clocks", poll.expected, compared),
-         {{"compared", compared}, {"members", std::uint64_t{poll.expected}}}});
+    warnings_.push_back({net::log_level::warning,
+                         "time_provisional",
+                         fmt::format("the cluster time is provisional, so no expired object is deleted: "
+                                     "expected a majority of {} clocks to agree, found no such majority "
+                                     "among the {} within reach: start the missing nodes, or set the clocks",
+                                     poll.expected, compared),
+                         {{"compared", compared}, {"members", std::uint64_t{poll.expected}}}});
 }
 
 // --- Links.
@@ -370,13 +374,13 @@ void clock_exchange::receive(net::monotonic_time now, link_id link, const codec:
     }
 }
 
-bool clock_exchange::needs_reading(const link_state& link, std::uint64_t node) const noexcept {
+bool clock_exchange::needs_reading(const link_state& link, node_id node) const noexcept {
     const known_peer* const known = acks_.peers().find(link.peer);
     return node == objects_.self().node ||
            (node != link.peer.node && (known == nullptr || !known->is_neighbour(node)));
 }
 
-void clock_exchange::announce(net::monotonic_time due, std::uint64_t node) noexcept {
+void clock_exchange::announce(net::monotonic_time due, node_id node) noexcept {
     for (auto& [id, link] : links_) {
         if (needs_reading(link, node)) {
             link.due = std::min(link.due, due);
@@ -390,8 +394,8 @@ clock_exchange::readings_for(net::monotonic_time now, const link_state& link, co
     clock_vote own = own_vote(now);
     own.ahead = is_provisional() ? own.ahead : microseconds(0);
     std::vector readings{to_reading(objects_.self().node, own, at(now))};
-    const std::size_t rows_max = codec::clock_readings::rows_max(
-        acks_.members().limits_for(link.peer.node, frames_).frame_bytes_max);
+    const std::size_t rows_max =
+        codec::clock_readings::rows_max(acks_.members().limits_for(link.peer.node, frames_).frame_bytes_max);
     for (const auto& [node, vote] : votes) {
         const auto theirs = std::ranges::lower_bound(link.readings, node, {}, &codec::clock_reading::node);
         const bool is_peer_closer =

@@ -11,9 +11,10 @@
 #pragma once
 
 #include <phoenix/codec/clock_messages.hpp>
-#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/cluster/clock_rules.hpp>
 #include <phoenix/replication/cluster/cluster_clock.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
@@ -126,9 +127,9 @@ private:
     void warn_of_adoption(microseconds amount);
     void warn_if_provisional(net::monotonic_time now, const clock_poll& poll);
     /// True if the peer depends on this node for the reading of `node`.
-    [[nodiscard]] bool needs_reading(const link_state& link, std::uint64_t node) const noexcept;
+    [[nodiscard]] bool needs_reading(const link_state& link, node_id node) const noexcept;
     /// Schedules an exchange with each peer that needs the reading of `node`.
-    void announce(net::monotonic_time due, std::uint64_t node) noexcept;
+    void announce(net::monotonic_time due, node_id node) noexcept;
     [[nodiscard]] std::vector<codec::clock_reading>
     readings_for(net::monotonic_time now, const link_state& link, const vote_map& votes) const;
     void send_due_frames(net::monotonic_time now, protocol_output& out);
@@ -165,7 +166,7 @@ private:
     std::optional<net::monotonic_time> disputed_since_;
 
     /// The result of quorum_members(), which is slow if many nodes have passed through the cluster.
-    std::vector<std::uint64_t> quorum_;
+    std::vector<node_id> quorum_;
     std::optional<std::array<std::uint64_t, 3>> quorum_revision_;
 
     std::map<link_id, link_state> links_;

@@ -94,7 +94,7 @@ void failure_detector::heartbeat_sent(net::monotonic_time now, const crdt::repli
     }
 }
 
-double failure_detector::phi(net::monotonic_time now, std::uint64_t node) const noexcept {
+double failure_detector::phi(net::monotonic_time now, node_id node) const noexcept {
     const auto found = nodes_.find(node);
     if (found == nodes_.end()) {
         return 0;

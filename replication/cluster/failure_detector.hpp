@@ -52,9 +52,9 @@ public:
     void heartbeat_sent(net::monotonic_time now, const crdt::replica_id& peer) noexcept;
 
     /// Returns a value from 0 to `phi_max`; 0 for a node without a history.
-    [[nodiscard]] double phi(net::monotonic_time now, std::uint64_t node) const noexcept;
+    [[nodiscard]] double phi(net::monotonic_time now, node_id node) const noexcept;
 
-    [[nodiscard]] bool is_suspected(net::monotonic_time now, std::uint64_t node) const noexcept {
+    [[nodiscard]] bool is_suspected(net::monotonic_time now, node_id node) const noexcept {
         return phi(now, node) >= options_.threshold;
     }
 
@@ -83,7 +83,7 @@ private:
 
     const failure_detector_options options_;
     const net::nanoseconds interval_;
-    std::map<std::uint64_t, history> nodes_;
+    std::map<node_id, history> nodes_;
 };
 
 } // namespace phoenix::replication

@@ -25,7 +25,7 @@ void identity_watch::see_rival(net::monotonic_time now) noexcept {
     silent_since_ = now;
 }
 
-void identity_watch::dispute(net::monotonic_time now, std::uint64_t peer) noexcept {
+void identity_watch::dispute(net::monotonic_time now, node_id peer) noexcept {
     // A peer that disputes one incarnation after the other is at fault itself.
     if (std::exchange(disputer_, peer) != peer || disputes_ > 0 || now >= wary_until_) {
         ++disputes_;

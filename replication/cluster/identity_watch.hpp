@@ -15,6 +15,7 @@
 // incarnation, too. A new incarnation closes all links, so both reactions are rate-limited. Not thread-safe.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 
 #include <chrono>
@@ -34,7 +35,7 @@ public:
     void see_rival(net::monotonic_time now) noexcept;
 
     /// Records that the node `peer` has reported batches that this process has not made.
-    void dispute(net::monotonic_time now, std::uint64_t peer) noexcept;
+    void dispute(net::monotonic_time now, node_id peer) noexcept;
 
     /// Records whether this node has links. Without any, the silence of a rival that was running means nothing.
     void set_linked(net::monotonic_time now, bool is_linked) noexcept;
@@ -64,7 +65,7 @@ private:
     net::nanoseconds patience_ = patience_min;
     /// The number of disputes of this incarnation, and the peer of the last one of any incarnation.
     std::uint64_t disputes_ = 0;
-    std::uint64_t disputer_ = 0;
+    node_id disputer_ = 0;
     /// The end of the rate limits that the last renewal has started.
     net::monotonic_time wary_until_{};
 };

@@ -2,38 +2,42 @@
 #include <phoenix/replication/cluster/list_exchange.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
-#include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/transport/close_reason.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 #include <exception>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
 namespace {
 
-[[nodiscard]] std::string describe_exclusion(const codec::raft_member_list& list, std::uint64_t self,
-                                             std::uint64_t peer) {
-    return fmt::format("member list {} of node {} does not contain node {}", list.number, self, has_member(list, self) ? peer : self);
+[[nodiscard]] std::string describe_exclusion(const codec::raft_member_list& list, node_id self,
+                                             node_id peer) {
+    return fmt::format("member list {} of node {} does not contain node {}", list.number, self,
+                       has_member(list, self) ? peer : self);
 }
 
-[[nodiscard]] std::string describe_refusal(const codec::raft_member_list& list, std::uint64_t self,
-                                           std::uint64_t peer) {
-    return fmt::format("{}. Node {} does not take part in agreed lists: restart it with a member_service (phoenix-peer --agreed-members)", describe_exclusion(list, self, peer), peer);
+[[nodiscard]] std::string describe_refusal(const codec::raft_member_list& list, node_id self, node_id peer) {
+    return fmt::format("{}. Node {} does not take part in agreed lists: restart it with a member_service "
+                       "(phoenix-peer --agreed-members)",
+                       describe_exclusion(list, self, peer), peer);
 }
 
 } // namespace
 
 list_exchange::list_exchange(std::string address, bool can_vote, std::uint64_t initial_members,
                              std::function<void()> changed)
-    : address_(std::move(address)), can_vote_(can_vote), initial_members_(initial_members), changed_(std::move(changed)) {}
+    : address_(std::move(address)), can_vote_(can_vote), initial_members_(initial_members),
+      changed_(std::move(changed)) {}
 
 std::span<const codec::frame_kind> list_exchange::kinds() const noexcept {
     static constexpr std::array all{codec::frame_kind::raft_member_list, codec::frame_kind::list_status,
@@ -74,7 +78,7 @@ void list_exchange::adopt(codec::raft_member_list list, protocol_output& out) {
     has_adopted_ = is_unsettled_ = true;
     retry_due_ = {};
     // Links close first, so that nothing arrives from a former member while the node uses the new list.
-    std::vector<std::pair<link_id, std::uint64_t>> closing;
+    std::vector<std::pair<link_id, node_id>> closing;
     for (const auto& [id, link] : links_) {
         if (link.is_admitted && !may_link(link.node)) {
             closing.emplace_back(id, link.node);
@@ -87,7 +91,8 @@ void list_exchange::adopt(codec::raft_member_list list, protocol_output& out) {
     node_->adopt(current_);
     if (current_.number != 0) {
         out.log(net::log_level::info, "member_list_adopted",
-                fmt::format("member list {} has {} members{}", current_.number, count_members(current_), has_member(current_, self_) ? "" : ", but not this node"),
+                fmt::format("member list {} has {} members{}", current_.number, count_members(current_),
+                            has_member(current_, self_) ? "" : ", but not this node"),
                 {{"list", current_.number}, {"members", count_members(current_)}});
     }
     if (was_member && has_left_with_last_disk()) {
@@ -129,22 +134,25 @@ std::string list_exchange::bootstrap_obstacle() const {
     if (const std::string missing = node_->missing_peers(); !missing.empty()) {
         return "expected links to all peers, found none to " + missing;
     }
-    std::vector<std::uint64_t> all = other_members(others_->peers(), others_->members());
+    std::vector<node_id> all = other_members(others_->peers(), others_->members());
     for (const auto& [id, link] : links_) {
         all.push_back(link.node);
     }
-    for (const std::uint64_t node : all) {
+    for (const node_id node : all) {
         if (list_at(node) != std::uint64_t{0}) {
-            return fmt::format("node {} is not linked to this node, or does not take part in agreed member lists", node);
+            return fmt::format(
+                "node {} is not linked to this node, or does not take part in agreed member lists", node);
         }
     }
     // All members see the same candidates, so only one of them founds a list, even if all try at once.
-    std::uint64_t founder = self_;
+    node_id founder = self_;
     for (const auto& [id, link] : links_) {
         founder = link.theirs && link.theirs->can_vote ? std::min(founder, link.node) : founder;
     }
     if (founder != self_) {
-        return fmt::format("only node {} can found the list, since it has the lowest id among the members that can vote", founder);
+        return fmt::format(
+            "only node {} can found the list, since it has the lowest id among the members that can vote",
+            founder);
     }
     return {};
 }
@@ -157,9 +165,9 @@ codec::raft_member_list list_exchange::draft_first() const {
 
 // --- Links.
 
-bool list_exchange::may_link(std::uint64_t node) const noexcept {
-    return has_adopted_ && (current_.number == 0 ||
-                            (has_member(current_, node) && has_member(current_, self_)));
+bool list_exchange::may_link(node_id node) const noexcept {
+    return has_adopted_ &&
+           (current_.number == 0 || (has_member(current_, node) && has_member(current_, self_)));
 }
 
 bool list_exchange::is_foreign(const link_state& link) const noexcept {
@@ -167,7 +175,7 @@ bool list_exchange::is_foreign(const link_state& link) const noexcept {
            link.theirs->cluster_id != current_.cluster_id;
 }
 
-std::optional<std::uint64_t> list_exchange::list_at(std::uint64_t node) const noexcept {
+std::optional<std::uint64_t> list_exchange::list_at(node_id node) const noexcept {
     for (const auto& [id, link] : links_) {
         if (link.node == node && link.is_open && link.theirs) {
             return link.theirs->number;
@@ -179,9 +187,10 @@ std::optional<std::uint64_t> list_exchange::list_at(std::uint64_t node) const no
 void list_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     const bool takes_part = (peer.features & codec::feature::raft_member_list) != 0;
     if (!takes_part && !may_link(peer.replica.node)) {
-        throw handshake_refused(close_reason::not_member,
-                                has_adopted_ ? describe_refusal(current_, self_, peer.replica.node)
-                                             : fmt::format("node {} has not read its member list from disk yet", self_));
+        throw handshake_refused(
+            close_reason::not_member,
+            has_adopted_ ? describe_refusal(current_, self_, peer.replica.node)
+                         : fmt::format("node {} has not read its member list from disk yet", self_));
     }
     links_[link] = {.node = peer.replica.node,
                     .takes_part = takes_part,
@@ -212,7 +221,9 @@ void list_exchange::receive(net::monotonic_time /*now*/, link_id link, const cod
 void list_exchange::check_number(link_id link, std::uint64_t cluster_id, std::uint64_t number) const {
     if ((cluster_id == 0) != (number == 0) || number > latest_.number + list_lead_max) {
         throw_error(errc::protocol_violation,
-                    fmt::format("expected node {} to name no member list, or one with a founding id and a number from 1 to {}, found {} and {}", links_.at(link).node, latest_.number + list_lead_max, cluster_id, number));
+                    fmt::format("expected node {} to name no member list, or one with a founding id and a "
+                                "number from 1 to {}, found {} and {}",
+                                links_.at(link).node, latest_.number + list_lead_max, cluster_id, number));
     }
 }
 
@@ -271,7 +282,9 @@ void list_exchange::serve(link_id id, link_state& link, protocol_output& out) {
         return;
     }
     if (is_foreign(link)) {
-        const std::string why = fmt::format("node {} has a member list that was founded separately. Keep one list, and restart the nodes of the other with empty directories", link.node);
+        const std::string why = fmt::format("node {} has a member list that was founded separately. Keep one "
+                                            "list, and restart the nodes of the other with empty directories",
+                                            link.node);
         if (!std::exchange(link.has_logged_bootstrap, true)) {
             out.log(net::log_level::error, "member_list_founded_twice", why, {{"peer", link.node}});
         }
@@ -310,7 +323,6 @@ void list_exchange::check() const noexcept {
     }
 }
 
-
 codec::list_row list_exchange::own_row(const codec::raft_member_list& in) const {
     return joining_row(
         in, {.node = self_, .address = address_, .can_vote = can_vote_, .keeps_data = node_->keeps_data()});
@@ -346,10 +358,13 @@ void list_exchange::request(const codec::list_row& wanted) {
 void list_exchange::receive_request(link_id link, const codec::list_request& message) {
     const codec::list_row& wanted = message.row;
     check_row(wanted);
-    if (const std::uint64_t sender = links_.at(link).node;
+    if (const node_id sender = links_.at(link).node;
         wanted.is_member() && (wanted.is_dismissed || (!message.is_relayed && wanted.node != sender))) {
         throw_error(errc::protocol_violation,
-                    fmt::format("expected node {} to request a removal or its own membership, found {}{}", sender, wanted.is_dismissed ? "a dismissed member, node " : "the membership of node ", wanted.node));
+                    fmt::format("expected node {} to request a removal or its own membership, found {}{}",
+                                sender,
+                                wanted.is_dismissed ? "a dismissed member, node " : "the membership of node ",
+                                wanted.node));
     }
     if (current_.number == 0 || message.cluster_id != current_.cluster_id) {
         return;
@@ -446,8 +461,8 @@ void list_exchange::repeat_handover() {
 bool list_exchange::try_confirm_disks() {
     // If the data stayed only in the memory of the others, their crash would lose durable writes. This node could then
     // also return with changes that no member has. So without another disk, the members must expect its return.
-    const std::vector<std::uint64_t> disks = other_disks();
-    if (!disks.empty() && !is_held_by(disks, [this](std::uint64_t node) { return is_on_disk_of(node); })) {
+    const std::vector<node_id> disks = other_disks();
+    if (!disks.empty() && !is_held_by(disks, [this](node_id node) { return is_on_disk_of(node); })) {
         return false;
     }
     departure_ = node_->keeps_data() && disks.empty() ? departure::for_now : departure::for_good;
@@ -479,32 +494,32 @@ bool list_exchange::try_hand_over() {
     if (!to_hand_over_ || !has_member(current_, self_)) {
         return false;
     }
-    return is_held_by(other_members(others_->peers(), others_->members()), [this](std::uint64_t node) {
+    return is_held_by(other_members(others_->peers(), others_->members()), [this](node_id node) {
         const known_peer* const known = others_->peers().find(node);
         return known != nullptr && to_hand_over_->leq(known->has.entries());
     });
 }
 
-bool list_exchange::is_held_by(const std::vector<std::uint64_t>& members,
-                               const std::function<bool(std::uint64_t)>& holds) const {
+bool list_exchange::is_held_by(const std::vector<node_id>& members,
+                               const std::function<bool(node_id)>& holds) const {
     // A majority is needed, so that majority reads see all writes of this node. A member that has skipped objects
     // does not count.
-    const auto counts = [&](std::uint64_t node) {
+    const auto counts = [&](node_id node) {
         return holds(node) && others_->members().has_all_for(node, self_);
     };
     // The nodes of that majority may be leaving, too. So every linked member needs the data as well.
-    const auto lags = [&](std::uint64_t node) {
+    const auto lags = [&](node_id node) {
         return list_at(node) && !holds(node);
     };
     return 2 * static_cast<std::size_t>(std::ranges::count_if(members, counts)) > members.size() &&
            std::ranges::none_of(members, lags);
 }
 
-std::vector<std::uint64_t> list_exchange::other_disks() const {
-    return node_->keeps_data() ? other_members_with_data(current_, self_) : std::vector<std::uint64_t>();
+std::vector<node_id> list_exchange::other_disks() const {
+    return node_->keeps_data() ? other_members_with_data(current_, self_) : std::vector<node_id>();
 }
 
-bool list_exchange::is_on_disk_of(std::uint64_t node) const noexcept {
+bool list_exchange::is_on_disk_of(node_id node) const noexcept {
     const known_peer* const known = others_->peers().find(node);
     return known != nullptr && node_->is_durable_at(known->replica, *to_hand_over_);
 }
@@ -515,12 +530,12 @@ std::string list_exchange::handover_obstacle() const {
         return text;
     }
     text = "too few members have all data of this node";
-    for (const std::uint64_t node : other_members(others_->peers(), others_->members())) {
+    for (const node_id node : other_members(others_->peers(), others_->members())) {
         if (!others_->members().has_all_for(node, self_)) {
             text += fmt::format("; node {} lacks a type or has lower limits", node);
         }
     }
-    for (const std::uint64_t node : other_disks()) {
+    for (const node_id node : other_disks()) {
         if (is_in_second_round_ && to_hand_over_ && !is_on_disk_of(node)) {
             text += fmt::format("; node {} has not confirmed that the data is on its disk", node);
         }

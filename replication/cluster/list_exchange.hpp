@@ -16,10 +16,11 @@
 #pragma once
 
 #include <phoenix/codec/list_messages.hpp>
-#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/cluster/departure.hpp>
 #include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/cluster/membership_client.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
 #include <chrono>
@@ -41,7 +42,7 @@ class list_exchange final : public protocol,
                             public telemetry::metric_source {
 public:
     /// Requests, indexed by the node that they concern.
-    using requests = std::map<std::uint64_t, codec::list_row>;
+    using requests = std::map<node_id, codec::list_row>;
 
     /// The pause between two attempts of a request.
     static constexpr net::nanoseconds retry_interval = std::chrono::milliseconds(250);
@@ -53,7 +54,8 @@ public:
 
     /// `address` and `can_vote` are the values for this node's row. `changed` is called after a list or a request has
     /// arrived, and after a list was adopted. `founders` is raft::service_options::bootstrap_expect.
-    list_exchange(std::string address, bool can_vote, std::uint64_t initial_members, std::function<void()> changed);
+    list_exchange(std::string address, bool can_vote, std::uint64_t initial_members,
+                  std::function<void()> changed);
 
     // --- Lists.
 
@@ -88,7 +90,7 @@ public:
 
     // --- The node. The functions below require that the exchange was added to a node that still exists.
 
-    [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
+    [[nodiscard]] node_id self() const noexcept { return self_; }
 
     [[nodiscard]] bool is_initial_member() const noexcept override { return self_ <= initial_members_; }
 
@@ -100,7 +102,7 @@ public:
 
     /// Returns the number of the list that a node uses. Returns nothing if there is no open link to that node, or if
     /// the node does not support lists.
-    [[nodiscard]] std::optional<std::uint64_t> list_at(std::uint64_t node) const noexcept;
+    [[nodiscard]] std::optional<std::uint64_t> list_at(node_id node) const noexcept;
 
     /// Returns the reason why a leaving node has not handed over its data yet.
     [[nodiscard]] std::string handover_obstacle() const;
@@ -116,7 +118,7 @@ public:
 
 private:
     struct link_state {
-        std::uint64_t node = 0;
+        node_id node = 0;
         bool takes_part = false;
         /// The last status that was received, and the last that was sent.
         std::optional<codec::list_status> theirs = {};
@@ -160,7 +162,7 @@ private:
     void update_dialling();
     void serve(link_id id, link_state& link, protocol_output& out);
     void open_if_admitted(link_id id, link_state& link);
-    [[nodiscard]] bool may_link(std::uint64_t node) const noexcept;
+    [[nodiscard]] bool may_link(node_id node) const noexcept;
     [[nodiscard]] bool is_foreign(const link_state& link) const noexcept;
     /// Returns the request that gives this node an up-to-date row in a list.
     [[nodiscard]] codec::list_row own_row(const codec::raft_member_list& in) const;
@@ -173,12 +175,12 @@ private:
     /// Sets `to_hand_over_` if it is missing. Returns true once enough members have these batches.
     [[nodiscard]] bool try_hand_over();
     /// True if all linked nodes among `members` pass the test, and so does a majority of `members`.
-    [[nodiscard]] bool is_held_by(const std::vector<std::uint64_t>& members,
-                                  const std::function<bool(std::uint64_t)>& holds) const;
+    [[nodiscard]] bool is_held_by(const std::vector<node_id>& members,
+                                  const std::function<bool(node_id)>& holds) const;
     /// Returns the members whose disks need this node's data; none if this node keeps no data on disk itself.
-    [[nodiscard]] std::vector<std::uint64_t> other_disks() const;
+    [[nodiscard]] std::vector<node_id> other_disks() const;
     /// True if a member would have `to_hand_over_` after a crash. Precondition: `to_hand_over_` is set.
-    [[nodiscard]] bool is_on_disk_of(std::uint64_t node) const noexcept;
+    [[nodiscard]] bool is_on_disk_of(node_id node) const noexcept;
     void cancel_leaving(protocol_output& out);
     void send_requests(protocol_output& out);
     void check() const noexcept;
@@ -187,7 +189,7 @@ private:
     const bool can_vote_;
     const std::uint64_t initial_members_;
     const std::function<void()> changed_;
-    std::uint64_t self_ = 0;
+    node_id self_ = 0;
     /// Both are null until the exchange is added to a node.
     member_host* node_ = nullptr;
     const membership* others_ = nullptr;
@@ -201,7 +203,7 @@ private:
 
     requests collected_;
     /// At most one request for each node.
-    std::map<std::uint64_t, outgoing_request> outgoing_;
+    std::map<node_id, outgoing_request> outgoing_;
     /// The link that carried the last attempt.
     link_id last_asked_{};
     net::monotonic_time retry_due_ = net::no_deadline;

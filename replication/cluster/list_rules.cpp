@@ -6,20 +6,21 @@
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <optional>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
-const codec::list_row* find_row(const codec::raft_member_list& in, std::uint64_t node) noexcept {
+const codec::list_row* find_row(const codec::raft_member_list& in, node_id node) noexcept {
     const auto found = std::ranges::lower_bound(in.rows, node, {}, &codec::list_row::node);
     return found != in.rows.end() && found->node == node ? &*found : nullptr;
 }
 
-bool has_member(const codec::raft_member_list& in, std::uint64_t node) noexcept {
+bool has_member(const codec::raft_member_list& in, node_id node) noexcept {
     const codec::list_row* const row = find_row(in, node);
     return row != nullptr && row->is_member();
 }
@@ -28,19 +29,19 @@ std::size_t count_members(const codec::raft_member_list& in) noexcept {
     return static_cast<std::size_t>(std::ranges::count_if(in.rows, &codec::list_row::is_member));
 }
 
-bool has_other_voter(const codec::raft_member_list& in, std::uint64_t node) noexcept {
+bool has_other_voter(const codec::raft_member_list& in, node_id node) noexcept {
     return std::ranges::any_of(in.rows, [node](const codec::list_row& each) {
         return each.is_member() && each.can_vote && each.node != node;
     });
 }
 
-bool has_room_for(const codec::raft_member_list& in, std::uint64_t node) noexcept {
+bool has_room_for(const codec::raft_member_list& in, node_id node) noexcept {
     return has_member(in, node) || (count_members(in) < list_members_max &&
                                     (find_row(in, node) != nullptr || in.rows.size() < list_rows_max));
 }
 
-std::vector<std::uint64_t> other_members_with_data(const codec::raft_member_list& in, std::uint64_t node) {
-    std::vector<std::uint64_t> found;
+std::vector<node_id> other_members_with_data(const codec::raft_member_list& in, node_id node) {
+    std::vector<node_id> found;
     for (const codec::list_row& each : in.rows) {
         if (each.is_member() && each.keeps_data && each.node != node) {
             found.push_back(each.node);
@@ -49,7 +50,7 @@ std::vector<std::uint64_t> other_members_with_data(const codec::raft_member_list
     return found;
 }
 
-std::uint64_t hash_other_disks(const codec::raft_member_list& in, std::uint64_t node) {
+std::uint64_t hash_other_disks(const codec::raft_member_list& in, node_id node) {
     return crdt::bytes_hash(other_members_with_data(in, node));
 }
 
@@ -97,7 +98,7 @@ codec::raft_member_list first_list(const membership& known) {
                 {.node = node, .revision = 1, .listing = row.listing, .is_dismissed = row.is_dismissed});
         }
     }
-    for (const std::uint64_t node : other_members(known.peers(), members)) {
+    for (const node_id node : other_members(known.peers(), members)) {
         if (!has_member(first, node)) {
             put_row(first, joining_row(first, {.node = node}));
         }
@@ -122,10 +123,11 @@ bool is_member_address(const std::string& address) {
 }
 
 void check_row(const codec::list_row& row) {
-    const std::string action =
-        fmt::format("reading the row of node {} in the member list: ", row.node);
+    const std::string action = fmt::format("reading the row of node {} in the member list: ", row.node);
     if (std::max(row.revision, row.listing) > number_max) {
-        throw_error(errc::protocol_violation, fmt::format("{}expected numbers of at most {}, found {}", action, number_max, std::max(row.revision, row.listing)));
+        throw_error(errc::protocol_violation,
+                    fmt::format("{}expected numbers of at most {}, found {}", action, number_max,
+                                std::max(row.revision, row.listing)));
     }
     if (!is_member_address(row.address) || (!row.is_member() && !row.address.empty())) {
         throw_error(errc::protocol_violation,
@@ -138,10 +140,15 @@ void check_list(const codec::raft_member_list& list) {
     if (list.cluster_id == 0 || list.number > number_max || count_members(list) == 0 ||
         count_members(list) > list_members_max) {
         throw_error(errc::protocol_violation,
-                    fmt::format("reading a member list: expected a founding id, a number of at most {} and 1 to {} members, found {}, {} and {}", number_max, list_members_max, list.cluster_id, list.number, count_members(list)));
+                    fmt::format("reading a member list: expected a founding id, a number of at most {} and 1 "
+                                "to {} members, found {}, {} and {}",
+                                number_max, list_members_max, list.cluster_id, list.number,
+                                count_members(list)));
     }
     if (const std::uint32_t expected = codec::checksum_of(list); list.checksum != expected) {
-        throw_error(errc::protocol_violation, fmt::format("reading member list {}: expected the checksum {}, found {}", list.number, expected, list.checksum));
+        throw_error(errc::protocol_violation,
+                    fmt::format("reading member list {}: expected the checksum {}, found {}", list.number,
+                                expected, list.checksum));
     }
 }
 

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <phoenix/codec/list_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/cluster/departure.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
 
@@ -28,24 +29,23 @@ inline constexpr std::size_t list_rows_max = codec::limits().peers_max;
 inline constexpr std::uint64_t list_lead_max = std::uint64_t{1} << 50;
 
 /// Returns null if the node has never been a member.
-[[nodiscard]] const codec::list_row* find_row(const codec::raft_member_list& in, std::uint64_t node) noexcept;
+[[nodiscard]] const codec::list_row* find_row(const codec::raft_member_list& in, node_id node) noexcept;
 
-[[nodiscard]] bool has_member(const codec::raft_member_list& in, std::uint64_t node) noexcept;
+[[nodiscard]] bool has_member(const codec::raft_member_list& in, node_id node) noexcept;
 
 [[nodiscard]] std::size_t count_members(const codec::raft_member_list& in) noexcept;
 
 /// True if a member other than `node` can vote. Without such a member, `node` cannot leave.
-[[nodiscard]] bool has_other_voter(const codec::raft_member_list& in, std::uint64_t node) noexcept;
+[[nodiscard]] bool has_other_voter(const codec::raft_member_list& in, node_id node) noexcept;
 
 /// True if the list contains the node, or can take it without exceeding a limit.
-[[nodiscard]] bool has_room_for(const codec::raft_member_list& in, std::uint64_t node) noexcept;
+[[nodiscard]] bool has_room_for(const codec::raft_member_list& in, node_id node) noexcept;
 
 /// Returns the members other than `node` that keep their objects on disk, ascending.
-[[nodiscard]] std::vector<std::uint64_t> other_members_with_data(const codec::raft_member_list& in,
-                                                                 std::uint64_t node);
+[[nodiscard]] std::vector<node_id> other_members_with_data(const codec::raft_member_list& in, node_id node);
 
 /// Returns the value of codec::list_row::disks for a node that leaves this list.
-[[nodiscard]] std::uint64_t hash_other_disks(const codec::raft_member_list& in, std::uint64_t node);
+[[nodiscard]] std::uint64_t hash_other_disks(const codec::raft_member_list& in, node_id node);
 
 /// Returns the request that adds a node, or updates its row: `wanted` with the next revision and a member's listing.
 [[nodiscard]] codec::list_row joining_row(const codec::raft_member_list& in, codec::list_row wanted);

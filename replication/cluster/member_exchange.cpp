@@ -5,11 +5,12 @@
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/shard/progress/ack_guard.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -52,13 +53,13 @@ std::span<const codec::frame_kind> member_exchange::kinds() const noexcept {
     return all;
 }
 
-bool member_exchange::forget(std::uint64_t node, bool is_reported, bool is_for_good) {
+bool member_exchange::remove_member(node_id node, bool is_reported, bool is_for_good) {
     const bool is_linked =
         std::ranges::any_of(links_, [&](const auto& each) { return each.second.node == node; });
     if (!is_linked && is_reported && !members_.rows().contains(node)) {
         members_.merge({.node = node});
     }
-    if (is_linked || !members_.forget(node, is_for_good)) {
+    if (is_linked || !members_.remove_member(node, is_for_good)) {
         return false;
     }
     changed_();
@@ -66,7 +67,7 @@ bool member_exchange::forget(std::uint64_t node, bool is_reported, bool is_for_g
     return true;
 }
 
-void member_exchange::exclude(std::uint64_t node) {
+void member_exchange::exclude(node_id node) {
     members_.exclude(node);
     changed_();
     request_tick();
@@ -77,22 +78,32 @@ void member_exchange::check_rows(std::span<const codec::member> rows) const {
     for (const codec::member& each : rows) {
         limits_of(each).validate();
         if (each.incarnation > number_max || each.listing > number_max) {
-            throw_error(errc::protocol_violation, fmt::format("adding node {} to the members: expected numbers of at most {}, found incarnation {} and listing {}", each.node, number_max, each.incarnation, each.listing));
+            throw_error(errc::protocol_violation,
+                        fmt::format("adding node {} to the members: expected numbers of at most {}, found "
+                                    "incarnation {} and listing {}",
+                                    each.node, number_max, each.incarnation, each.listing));
         }
         if (!each.uncovered.empty() && each.uncovered.back().origin.incarnation > number_max) {
-            throw_error(errc::protocol_violation,
-                        fmt::format("adding uncovered batches of node {}: expected incarnations of at most {}", each.node, number_max));
+            throw_error(
+                errc::protocol_violation,
+                fmt::format("adding uncovered batches of node {}: expected incarnations of at most {}",
+                            each.node, number_max));
         }
         const auto known = members_.rows().find(each.node);
         nodes += known == members_.rows().end() ? 1 : 0;
         if (known != members_.rows().end() && known->second.incarnation == each.incarnation &&
             std::max(joined_size(known->second.types, each.types),
                      joined_size(known->second.skipped, each.skipped)) > frames_.types_max) {
-            throw_error(errc::limit_exceeded, fmt::format("adding types of node {}: expected at most {} (frames.types_max)", each.node, frames_.types_max));
+            throw_error(errc::limit_exceeded,
+                        fmt::format("adding types of node {}: expected at most {} (frames.types_max)",
+                                    each.node, frames_.types_max));
         }
     }
     if (nodes > members_.rows().size() && nodes > nodes_max_ + 1) {
-        throw_error(errc::limit_exceeded, fmt::format("adding nodes to the members: expected at most {} others (nodes_max), found {}", nodes_max_, nodes - 1));
+        throw_error(
+            errc::limit_exceeded,
+            fmt::format("adding nodes to the members: expected at most {} others (nodes_max), found {}",
+                        nodes_max_, nodes - 1));
     }
 }
 
@@ -169,7 +180,9 @@ void member_exchange::restore(const codec::member& row) {
     limits_of(row).validate();
     // The clock may be wrong at a start, so the limit for incarnations is the highest of any time.
     if (row.incarnation > incarnation_max_at(number_max) || row.listing > number_max / 2) {
-        throw_error(errc::protocol_violation, fmt::format("expected numbers that a node can reach, found incarnation {} and listing {}", row.incarnation, row.listing));
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected numbers that a node can reach, found incarnation {} and listing {}",
+                                row.incarnation, row.listing));
     }
     merge(row);
 }
@@ -197,7 +210,7 @@ void member_exchange::send_changes(link_id link, link_state& to, protocol_output
         used += size_of(row);
         page.rows.push_back(row);
     };
-    const auto add_changed = [&](std::uint64_t node) {
+    const auto add_changed = [&](node_id node) {
         add(members_.rows().at(node));
     };
     if (!members_.changes().visit_since(to.changes_sent, add_changed)) {

@@ -16,8 +16,9 @@ namespace {
     return row.listing % 2 != 0;
 }
 
-void merge_into(std::vector<std::uint64_t>& list, const std::vector<std::uint64_t>& more) {
-    std::vector<std::uint64_t> both;
+template <class T>
+void merge_into(std::vector<T>& list, const std::vector<T>& more) {
+    std::vector<T> both;
     std::ranges::set_union(list, more, std::back_inserter(both));
     list = std::move(both);
 }
@@ -72,7 +73,7 @@ codec::limits lowered(codec::limits own, const codec::member& to) noexcept {
     return own;
 }
 
-member_list::member_list(std::uint64_t self, std::vector<std::uint64_t> configured)
+member_list::member_list(node_id self, std::vector<node_id> configured)
     : self_(self), configured_(std::move(configured)) {
     std::ranges::sort(configured_);
 }
@@ -108,7 +109,7 @@ void member_list::add_uncovered(const crdt::replica_id& origin, std::uint64_t nu
     }
 }
 
-bool member_list::forget(std::uint64_t node, bool is_for_good) {
+bool member_list::remove_member(node_id node, bool is_for_good) {
     const auto found = rows_.find(node);
     if (!configured_.empty() || node == self_ || found == rows_.end()) {
         return false;
@@ -125,13 +126,13 @@ bool member_list::forget(std::uint64_t node, bool is_for_good) {
     return true;
 }
 
-void member_list::exclude(std::uint64_t node) {
+void member_list::exclude(node_id node) {
     const auto found = rows_.find(node);
     const std::uint32_t before = found != rows_.end() ? found->second.exclusion : 0;
     merge({.node = node, .exclusion = std::min(before | 1, codec::member::exclusion_max)});
 }
 
-void member_list::restore(std::uint64_t node) {
+void member_list::restore(node_id node) {
     const auto found = rows_.find(node);
     if (found != rows_.end() && found->second.exclusion % 2 != 0) {
         ++found->second.exclusion;
@@ -171,7 +172,7 @@ void member_list::adopt(const codec::raft_member_list& list) {
     check();
 }
 
-bool member_list::is_listed(std::uint64_t node) const noexcept {
+bool member_list::is_listed(node_id node) const noexcept {
     if (!configured_.empty()) {
         return std::ranges::binary_search(configured_, node);
     }
@@ -179,18 +180,18 @@ bool member_list::is_listed(std::uint64_t node) const noexcept {
     return found == rows_.end() || !is_forgotten(found->second);
 }
 
-bool member_list::is_awaited(std::uint64_t node) const {
+bool member_list::is_awaited(node_id node) const {
     return is_listed(node) && !std::ranges::binary_search(excluded(), node);
 }
 
-bool member_list::is_majority_without(std::vector<std::uint64_t> absent) const {
+bool member_list::is_majority_without(std::vector<node_id> absent) const {
     std::ranges::sort(absent);
     merge_into(absent, excluded());
     return derived().is_majority_without(absent);
 }
 
-bool member_list::derived_lists::is_majority_without(const std::vector<std::uint64_t>& absent) const {
-    const auto is_present = [&](std::uint64_t node) {
+bool member_list::derived_lists::is_majority_without(const std::vector<node_id>& absent) const {
+    const auto is_present = [&](node_id node) {
         return !std::ranges::binary_search(absent, node);
     };
     // Each link has a dialled node at one end. So if only two were dialled, no group of linked nodes can lack both.
@@ -226,7 +227,7 @@ const member_list::derived_lists& member_list::derived() const {
     return derived_ = std::move(lists);
 }
 
-std::uint64_t member_list::find_without(std::uint64_t type) const noexcept {
+node_id member_list::find_without(std::uint64_t type) const noexcept {
     for (const auto& [node, row] : rows_) {
         if (!row.types.empty() && is_listed(node) && !std::ranges::binary_search(row.types, type)) {
             return node;
@@ -235,13 +236,13 @@ std::uint64_t member_list::find_without(std::uint64_t type) const noexcept {
     return 0;
 }
 
-std::uint64_t member_list::find_absent() const noexcept {
+node_id member_list::find_absent() const noexcept {
     if (!excluded().empty()) {
         return excluded().front();
     }
     const auto found = std::ranges::find_if(
         rows_, [](const auto& each) { return is_forgotten(each.second) && !each.second.is_dismissed; });
-    return (configured_.empty() || number_ != 0) && found != rows_.end() ? found->first : 0;
+    return (configured_.empty() || number_ != 0) && found != rows_.end() ? found->first : node_id();
 }
 
 std::vector<crdt::replica_id> member_list::find_uncovered(const crdt::version_vector& joined) const {
@@ -266,7 +267,7 @@ codec::limits member_list::lowest_limits(const codec::limits& own) const noexcep
     return lowest;
 }
 
-codec::limits member_list::limits_for(std::uint64_t node, const codec::limits& own) const noexcept {
+codec::limits member_list::limits_for(node_id node, const codec::limits& own) const noexcept {
     const auto found = rows_.find(node);
     return found != rows_.end() ? lowered(own, found->second) : own;
 }
@@ -280,13 +281,13 @@ bool member_list::may_send(const crdt::replica_id& sender, std::uint64_t type) c
            });
 }
 
-bool member_list::lacks_type(std::uint64_t node, std::uint64_t type) const noexcept {
+bool member_list::lacks_type(node_id node, std::uint64_t type) const noexcept {
     const auto found = rows_.find(node);
     return found != rows_.end() && !found->second.types.empty() &&
            !std::ranges::binary_search(found->second.types, type);
 }
 
-bool member_list::has_all_for(std::uint64_t from, std::uint64_t to) const noexcept {
+bool member_list::has_all_for(node_id from, node_id to) const noexcept {
     const auto source = rows_.find(from);
     const auto target = rows_.find(to);
     return source == rows_.end() || target == rows_.end() ||

@@ -2,7 +2,7 @@
 //
 //   member_list members(self, {});                  // every node ever heard of, until it is forgotten
 //   members.merge(row);                             // from a peer
-//   if (const std::uint64_t node = members.find_without(type)) { ... }      // `node` does not know the type yet
+//   if (const node_id node = members.find_without(type)) { ... }      // `node` does not know the type yet
 //
 // New types and higher limits are used only once every listed node supports them, whether it is linked or not. A node
 // whose types are unknown is assumed to support all types, and the same holds for limits.
@@ -33,7 +33,7 @@ namespace phoenix::replication {
 class member_list {
 public:
     /// `configured` contains all members' ids. If it is empty, every known node is a member until it is forgotten.
-    member_list(std::uint64_t self, std::vector<std::uint64_t> configured);
+    member_list(node_id self, std::vector<node_id> configured);
 
     /// Joins a row. Returns true if it contained anything new.
     bool merge(const codec::member& row);
@@ -43,13 +43,13 @@ public:
 
     /// Removes a node from the list until it returns. Returns false if the members are configured or agreed, or if the
     /// node is the local one, is unknown, or was already removed with the same `is_for_good`.
-    bool forget(std::uint64_t node, bool is_for_good = false);
+    bool remove_member(node_id node, bool is_for_good = false);
 
     /// Lets expiry and forgetting go on without a member (shard/gc/absence_monitor.hpp).
-    void exclude(std::uint64_t node);
+    void exclude(node_id node);
 
-    /// Undoes forget() and exclude().
-    void restore(std::uint64_t node);
+    /// Undoes remove_member() and exclude().
+    void restore(node_id node);
 
     /// Replaces the members by those of an agreed list, which need not contain the local node.
     void adopt(const codec::raft_member_list& list);
@@ -58,32 +58,32 @@ public:
     [[nodiscard]] std::uint64_t number() const noexcept { return number_; }
 
     /// The id of the local node.
-    [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
+    [[nodiscard]] node_id self() const noexcept { return self_; }
 
-    [[nodiscard]] bool is_listed(std::uint64_t node) const noexcept;
+    [[nodiscard]] bool is_listed(node_id node) const noexcept;
 
     /// The ids of the excluded members, ascending. Exclusions count only while the other members are a majority.
-    [[nodiscard]] const std::vector<std::uint64_t>& excluded() const { return derived().excluded; }
+    [[nodiscard]] const std::vector<node_id>& excluded() const { return derived().excluded; }
 
     /// True if expiry and forgetting wait for this node: it is listed, and not excluded.
-    [[nodiscard]] bool is_awaited(std::uint64_t node) const;
+    [[nodiscard]] bool is_awaited(node_id node) const;
 
     /// The ids of the members that count when majorities are computed, ascending. Configured and agreed members all
     /// count. Otherwise, a node that no other node has dialled may only have passed through. Such nodes count only if
     /// fewer than three nodes were dialled, since they are then needed to tell a majority from a minority.
-    [[nodiscard]] const std::vector<std::uint64_t>& electorate() const { return derived().electorate; }
+    [[nodiscard]] const std::vector<node_id>& electorate() const { return derived().electorate; }
 
     /// True if a majority remains without the excluded members and those in `absent`.
-    [[nodiscard]] bool is_majority_without(std::vector<std::uint64_t> absent) const;
+    [[nodiscard]] bool is_majority_without(std::vector<node_id> absent) const;
 
     /// The ids of all members if they are configured or agreed, ascending; otherwise empty.
-    [[nodiscard]] const std::vector<std::uint64_t>& configured() const noexcept { return configured_; }
+    [[nodiscard]] const std::vector<node_id>& configured() const noexcept { return configured_; }
 
     /// Returns a listed node that does not know a type; 0 if there is none.
-    [[nodiscard]] std::uint64_t find_without(std::uint64_t type) const noexcept;
+    [[nodiscard]] node_id find_without(std::uint64_t type) const noexcept;
 
     /// Returns a node that is excluded, or that was removed, but not for good; 0 if there is none.
-    [[nodiscard]] std::uint64_t find_absent() const noexcept;
+    [[nodiscard]] node_id find_absent() const noexcept;
 
     /// Returns the replicas, sorted, for which any node has called add_uncovered() with a batch beyond `joined`.
     [[nodiscard]] std::vector<crdt::replica_id> find_uncovered(const crdt::version_vector& joined) const;
@@ -95,41 +95,41 @@ public:
     [[nodiscard]] codec::limits lowest_limits(const codec::limits& own) const noexcept;
 
     /// Returns `own`, lowered to the limits of one node, for frames that go only to that node.
-    [[nodiscard]] codec::limits limits_for(std::uint64_t node, const codec::limits& own) const noexcept;
+    [[nodiscard]] codec::limits limits_for(node_id node, const codec::limits& own) const noexcept;
 
     /// False if the types of `sender` are known, and no node has announced or skipped this type.
     [[nodiscard]] bool may_send(const crdt::replica_id& sender, std::uint64_t type) const noexcept;
 
     /// True if the types of a node are known, and do not include this one.
-    [[nodiscard]] bool lacks_type(std::uint64_t node, std::uint64_t type) const noexcept;
+    [[nodiscard]] bool lacks_type(node_id node, std::uint64_t type) const noexcept;
 
     /// False if `from` has skipped objects or changes of a type that `to` knows. A state transfer between them would
     /// then be incomplete.
-    [[nodiscard]] bool has_all_for(std::uint64_t from, std::uint64_t to) const noexcept;
+    [[nodiscard]] bool has_all_for(node_id from, node_id to) const noexcept;
 
-    [[nodiscard]] const std::map<std::uint64_t, codec::member>& rows() const noexcept { return rows_; }
+    [[nodiscard]] const std::map<node_id, codec::member>& rows() const noexcept { return rows_; }
 
-    [[nodiscard]] const change_log<std::uint64_t>& changes() const noexcept { return changes_; }
+    [[nodiscard]] const change_log<node_id>& changes() const noexcept { return changes_; }
 
 private:
     /// Lists that follow from the rows, as of change number `changes`.
     struct derived_lists {
-        std::optional<std::uint64_t> changes;
-        std::vector<std::uint64_t> named;
-        std::vector<std::uint64_t> electorate;
-        std::vector<std::uint64_t> excluded;
+        std::optional<node_id> changes;
+        std::vector<node_id> named;
+        std::vector<node_id> electorate;
+        std::vector<node_id> excluded;
 
-        [[nodiscard]] bool is_majority_without(const std::vector<std::uint64_t>& absent) const;
+        [[nodiscard]] bool is_majority_without(const std::vector<node_id>& absent) const;
     };
 
     [[nodiscard]] const derived_lists& derived() const;
     void check() const noexcept;
 
-    std::uint64_t self_;
+    node_id self_;
     /// Ascending.
-    std::vector<std::uint64_t> configured_;
-    std::map<std::uint64_t, codec::member> rows_;
-    change_log<std::uint64_t> changes_;
+    std::vector<node_id> configured_;
+    std::map<node_id, codec::member> rows_;
+    change_log<node_id> changes_;
     std::uint64_t arrivals_ = 0;
     std::uint64_t number_ = 0;
     mutable derived_lists derived_;

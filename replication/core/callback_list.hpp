@@ -24,7 +24,7 @@ public:
 
     [[nodiscard]] subscription add(callback handler) {
         if (all_.size() >= next_sweep_ && !is_calling_) {
-            std::erase_if(all_, [](const entry& each) { return each.callback.expired(); });
+            std::erase_if(all_, [](const entry& each) { return each.handler.expired(); });
             // Waiting until the list has doubled keeps the amortized cost of add() constant.
             next_sweep_ = std::max<std::size_t>(8, 2 * all_.size());
         }
@@ -38,7 +38,7 @@ public:
 
     /// True if no subscription is active.
     [[nodiscard]] bool is_over() const noexcept {
-        return std::ranges::all_of(all_, [](const entry& each) { return each.callback.expired(); });
+        return std::ranges::all_of(all_, [](const entry& each) { return each.handler.expired(); });
     }
 
     /// Calls all callbacks that were added before this call. Passes their exceptions to `failed`.
@@ -46,7 +46,7 @@ public:
         is_calling_ = true;
         const std::uint64_t last = added_;
         for (auto at = all_.begin(); at != all_.end() && at->number <= last;) {
-            const std::shared_ptr<callback> alive = at->callback.lock();
+            const std::shared_ptr<callback> alive = at->handler.lock();
             if (alive == nullptr) {
                 at = all_.erase(at);
                 continue;

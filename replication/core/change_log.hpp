@@ -39,7 +39,7 @@ public:
     }
 
     /// Records that every key may have changed.
-    void forget() noexcept {
+    void discard() noexcept {
         recent_.clear();
         forgotten_ = ++count_;
     }

@@ -1,4 +1,5 @@
 #include <phoenix/replication/core/error.hpp>
+
 #include <fmt/format.h>
 
 namespace phoenix::replication {

@@ -16,7 +16,7 @@ enum class errc : int {
     limit_exceeded,      ///< a size or a number is above its limit
     refused,             ///< one side refused a new connection: see transport/close_reason.hpp
     cryptography_failed, ///< a function of OpenSSL failed
-    fenced,           ///< a later process runs with this node's id, so this process accepts no more writes
+    fenced,              ///< a later process runs with this node's id, so this process accepts no more writes
     stopping,            ///< the node is stopping or has stopped, and accepts no more writes
     unsupported_type,    ///< a member of the cluster does not know the type of an object yet
     closed,              ///< one side closed a session: see transport/close_reason.hpp

@@ -1,4 +1,5 @@
 #include <phoenix/replication/core/identity.hpp>
+
 #include <fmt/format.h>
 
 namespace phoenix::replication {
@@ -32,7 +33,7 @@ crdt::version_vector from_wire(const std::vector<codec::vector_entry>& entries) 
     return has;
 }
 
-std::string describe_nodes(std::span<const std::uint64_t> ids) {
+std::string describe_nodes(std::span<const node_id> ids) {
     std::string text = ids.size() == 1 ? "node" : "nodes";
     for (std::size_t index = 0; index < ids.size(); ++index) {
         text += index == 0 ? " " : ", ";

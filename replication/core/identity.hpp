@@ -35,6 +35,14 @@ namespace phoenix::replication {
 
 [[nodiscard]] crdt::version_vector from_wire(const std::vector<codec::vector_entry>& entries);
 
+[[nodiscard]] inline std::vector<std::uint64_t> to_wire(const std::vector<node_id>& nodes) {
+    return {nodes.begin(), nodes.end()};
+}
+
+[[nodiscard]] inline std::vector<node_id> from_wire(const std::vector<std::uint64_t>& nodes) {
+    return {nodes.begin(), nodes.end()};
+}
+
 [[nodiscard]] inline std::string_view key_text(std::span<const std::byte> key) noexcept {
     return {reinterpret_cast<const char*>(key.data()), key.size()};
 }
@@ -44,6 +52,6 @@ namespace phoenix::replication {
 }
 
 /// Returns a text such as "node 3" or "nodes 2, 3".
-[[nodiscard]] std::string describe_nodes(std::span<const std::uint64_t> ids);
+[[nodiscard]] std::string describe_nodes(std::span<const node_id> ids);
 
 } // namespace phoenix::replication

@@ -2,9 +2,10 @@
 
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -48,8 +49,11 @@ void state_budget::dequeue(link_id link) noexcept {
 
 void state_budget::check_progress(net::nanoseconds idle) const {
     if (!queue_.empty() && idle > idle_max) {
-        throw_error(errc::limit_exceeded,
-                    fmt::format("expected progress with a large object within {} s, since clients wait for memory, found none: read faster, or raise the member's session.client_bytes_max", idle_max.count()));
+        throw_error(
+            errc::limit_exceeded,
+            fmt::format("expected progress with a large object within {} s, since clients wait for memory, "
+                        "found none: read faster, or raise the member's session.client_bytes_max",
+                        idle_max.count()));
     }
 }
 

@@ -12,11 +12,12 @@
 #include <phoenix/replication/transport/backoff.hpp>
 #include <phoenix/replication/transport/socket_transport.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <span>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -25,7 +26,8 @@ namespace {
 constexpr std::string_view client_component = "replication.client";
 
 void set_client_level(codec::client_write& message, consistency_level wanted, net::nanoseconds timeout) {
-    static_assert(static_cast<int>(consistency_level::kind::all) == static_cast<int>(codec::client_level::all));
+    static_assert(static_cast<int>(consistency_level::kind::all) ==
+                  static_cast<int>(codec::client_level::all));
     message.level = static_cast<codec::client_level>(wanted.which());
     message.level_nodes = static_cast<std::uint32_t>(std::min<std::size_t>(wanted.node_count(), UINT32_MAX));
     message.is_durable = wanted.is_durable();
@@ -65,7 +67,9 @@ void warn_of_unknown_types(net::loop& loop, const type_registry& types, const se
         if (!std::ranges::binary_search(known, type->id()) &&
             !std::ranges::binary_search(known, type->previous_id())) {
             loop.log(net::log_level::warning, client_component, "type_unknown_to_member",
-                     fmt::format("node {} does not know the type \"{}\", so its objects read as empty: compare the names and versions of the types", member.replica.node, type->name()),
+                     fmt::format("node {} does not know the type \"{}\", so its objects read as empty: "
+                                 "compare the names and versions of the types",
+                                 member.replica.node, type->name()),
                      {{"peer", member.replica.node}, {"type", type->name()}});
         }
     }
@@ -379,7 +383,9 @@ std::string client_impl::describe_obstacle() const {
 void client_impl::receive_result(codec::client_result result) {
     const auto found = writes_.find(result.number);
     if (found == writes_.end()) {
-        throw_error(errc::protocol_violation, fmt::format("expected the result of an unanswered write, found number {}", result.number));
+        throw_error(
+            errc::protocol_violation,
+            fmt::format("expected the result of an unanswered write, found number {}", result.number));
     }
     found->second->result = std::move(result);
     found->second->ended.set();

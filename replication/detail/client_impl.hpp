@@ -1,6 +1,7 @@
 // The implementation of replication::client: dials the members, and connects the link with the copy and the writers.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
@@ -85,7 +86,7 @@ private:
     // --- session_receiver and cluster_view
     void received(session& from, const codec::received_frame& frame) override;
 
-    [[nodiscard]] std::uint64_t highest_incarnation(std::uint64_t /*node*/) const override { return 0; }
+    [[nodiscard]] std::uint64_t highest_incarnation(node_id /*node*/) const override { return 0; }
 
     [[nodiscard]] std::uint64_t kept_time() const override { return 0; }
 

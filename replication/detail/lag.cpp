@@ -55,7 +55,7 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
     return lag_reason::idle;
 }
 
-[[nodiscard]] lag_reason reason_of_unlinked(std::uint64_t node, const mesh& sessions) {
+[[nodiscard]] lag_reason reason_of_unlinked(node_id node, const mesh& sessions) {
     const session_table::history past = sessions.history_of(node);
     if (sessions.is_cut(node) || past.last_reason == close_reason::cut) {
         return lag_reason::cut;
@@ -106,8 +106,8 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
 
 } // namespace
 
-lag_status lag_of_link(net::monotonic_time now, const replicator& delta,
-                       const replicator::link_state& link, const session& connection) {
+lag_status lag_of_link(net::monotonic_time now, const replicator& delta, const replicator::link_state& link,
+                       const session& connection) {
     lag_status lag{.reason = reason_of_link(delta, link, connection)};
     // Before the first report on this link, earlier links or other nodes may have reported the peer's batches.
     const known_peer* const known = delta.acks().peers().find(link.peer.peer);
@@ -140,7 +140,7 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta, std
     // Peers also relay the last news of a node that has died. But every route without a direct link has a second hop.
     const bool has_relays = !second_hop_of(acks).empty();
     crdt::version_vector anywhere;
-    for (const std::uint64_t node : other_members(acks.peers(), acks.members())) {
+    for (const node_id node : other_members(acks.peers(), acks.members())) {
         const known_peer* const known = acks.peers().find(node);
         const lag_status backlog = backlog_of(now, delta, known);
         member_lag& row = all.members.emplace_back();

@@ -2,10 +2,10 @@
 #pragma once
 
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/shard/repair/convergence.hpp>
 #include <phoenix/replication/cluster_lag.hpp>
-#include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/lag_status.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/shard/repair/convergence.hpp>
 #include <phoenix/replication/transport/mesh.hpp>
 
 #include <cstddef>

@@ -1,18 +1,19 @@
 #include <phoenix/replication/detail/list_keeper.hpp>
 
 #include <phoenix/net/error.hpp>
+#include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/transport/protocol_host.hpp>
-#include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/raft/group/member_plan.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
 #include <system_error>
 #include <tuple>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -32,7 +33,8 @@ constexpr std::uint64_t numbers_skipped = 1'000'000;
 } // namespace
 
 codec::raft_member_list read_list(std::span<const std::byte> payload) {
-    const codec::frame aligned = codec::frame::of(codec::raft_member_list::kind, codec::lane::control, payload);
+    const codec::frame aligned =
+        codec::frame::of(codec::raft_member_list::kind, codec::lane::control, payload);
     try {
         auto list = codec::decode<codec::raft_member_list>(aligned.payload(), {});
         check_list(list);
@@ -142,7 +144,9 @@ net::task<list_outcome> list_keeper::commit_first(net::nanoseconds timeout) {
         }
     }
     if (first.rows.size() > list_rows_max || count_members(first) > list_members_max) {
-        co_return list_outcome::rejected(fmt::format("expected at most {} members, and {} nodes with the former members", list_members_max, list_rows_max));
+        co_return list_outcome::rejected(
+            fmt::format("expected at most {} members, and {} nodes with the former members", list_members_max,
+                        list_rows_max));
     }
     first.cluster_id = first.group = status().members.cluster_id;
     first.number = 1;
@@ -193,14 +197,14 @@ bool list_keeper::has_pending_entries() const {
     return now.applied != now.last;
 }
 
-bool list_keeper::can_vote(std::uint64_t node) const noexcept {
+bool list_keeper::can_vote(node_id node) const noexcept {
     const codec::list_row* const row = find_row(exchange_.latest(), node);
     return row != nullptr && row->is_member() && row->can_vote;
 }
 
 std::uint64_t list_keeper::find_misplaced() const {
     raft::wanted_members wanted{.voters_max = options_.voters_max, .adds_learners = false};
-    wanted.is_former = [this](std::uint64_t node) {
+    wanted.is_former = [this](node_id node) {
         return !can_vote(node);
     };
     for (const codec::list_row& each : exchange_.latest().rows) {
@@ -214,7 +218,7 @@ std::uint64_t list_keeper::find_misplaced() const {
     if (removal != changes.end()) {
         return removal->node;
     }
-    return changes.empty() ? 0 : changes.front().node;
+    return changes.empty() ? node_id() : changes.front().node;
 }
 
 net::task<> list_keeper::serve() {
@@ -233,7 +237,7 @@ net::task<> list_keeper::serve() {
     }
     const bool is_leaving = take_own_removal(wanted);
     co_await change_list(std::move(wanted));
-    const std::uint64_t node = leads() ? find_misplaced() : 0;
+    const node_id node = leads() ? find_misplaced() : 0;
     if (node != 0 && !can_vote(node)) {
         co_await dismiss_voter(node);
     } else if (node != 0 && !has_pending_entries()) {
@@ -281,7 +285,7 @@ net::task<> list_keeper::change_list(list_exchange::requests wanted) {
     }
 }
 
-net::task<bool> list_keeper::dismiss_voter(std::uint64_t node) {
+net::task<bool> list_keeper::dismiss_voter(node_id node) {
     if (node != exchange_.self()) {
         co_return co_await attempt(group_.remove_member(node, keeper_timeout));
     }

@@ -6,10 +6,11 @@
 #pragma once
 
 #include <phoenix/codec/list_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/cluster/list_exchange.hpp>
+#include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include <cstddef>
@@ -58,12 +59,12 @@ private:
     [[nodiscard]] bool has_pending_entries() const;
     /// Returns a node that must enter or leave the group; 0 if there is none.
     [[nodiscard]] std::uint64_t find_misplaced() const;
-    [[nodiscard]] bool can_vote(std::uint64_t node) const noexcept;
+    [[nodiscard]] bool can_vote(node_id node) const noexcept;
     /// Erases a valid request to remove this node. Returns true if there was one.
     [[nodiscard]] bool take_own_removal(list_exchange::requests& from) const;
     [[nodiscard]] net::task<> change_list(list_exchange::requests wanted);
     /// Takes a node out of the group. Returns true if it is out.
-    [[nodiscard]] net::task<bool> dismiss_voter(std::uint64_t node);
+    [[nodiscard]] net::task<bool> dismiss_voter(node_id node);
     [[nodiscard]] net::task<list_outcome> commit(codec::raft_member_list next, net::nanoseconds timeout);
     /// Runs a request to the group. Logs its failure and returns false.
     [[nodiscard]] net::task<bool> attempt(net::task<> request,

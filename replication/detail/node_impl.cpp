@@ -5,12 +5,14 @@
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -18,7 +20,6 @@
 #include <functional>
 #include <span>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -70,9 +71,10 @@ private:
 
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
     : loop_(owner), cluster_(options.cluster), types_(std::move(types)),
-      objects_(types_, begin_life(owner, options), options.store), delta_(objects_, options.delta, options.members),
-      domains_(domain_settings_of(options)), repair_(objects_, delta_.acks(), options.repair, options.delta.frames,
-                                                 domains_.repair_key, options.session.client_bytes_max / 2),
+      objects_(types_, begin_life(owner, options), options.store),
+      delta_(objects_, options.delta, options.members), domains_(domain_settings_of(options)),
+      repair_(objects_, delta_.acks(), options.repair, options.delta.frames, domains_.repair_key,
+              options.session.client_bytes_max / 2),
       timed_repair_(owner, repair_), durable_(objects_.self(), delta_.acks().guard(), options.delta.frames),
       quorum_(delta_.acks()), writes_(owner, delta_, durable_, quorum_),
       tokens_(owner, delta_, options.cluster), life_(delta_.acks(), options.life),
@@ -86,16 +88,17 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
                [this] { members_changed(); }),
       barriers_(objects_.self(), delta_.acks(), delta_.lowest_limits(), delta_.options().acks),
       gc_({objects_, delta_, barriers_, members_, options.gc, options.memory_max,
-                  [this] { return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()); },
-                  [this] {
-                      return loop_.backend().now();
-                  }}),
-      tracing_(owner, objects_, delta_, options.tracing), detector_(options.detector, options.session.ping_interval),
+           [this] { return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()); },
+           [this] {
+               return loop_.backend().now();
+           }}),
+      tracing_(owner, objects_, delta_, options.tracing),
+      detector_(options.detector, options.session.ping_interval),
       presence_(std::make_shared<presence_service>(
           options.presence, options.delta.frames,
           [this, timeout = options.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
-      clients_(objects_, *this, options.delta.frames, options.session.client_bytes_max), protocols_(owner, options.id),
-      subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
+      clients_(objects_, *this, options.delta.frames, options.session.client_bytes_max),
+      protocols_(owner, options.id), subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
       reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(options)),
       updates_(options.updates_kept), admits_restrictive_nodes_(options.admits_restrictive_nodes) {
     objects_.set_wall_clock([this] { return cluster_time(); });
@@ -120,13 +123,14 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     add(clients_);
     publish_capabilities();
     if (!options.directory.empty()) {
-        disk_.emplace(owner, objects_, delta_, members_, clocks_, options.cluster, options.directory, options.durability,
-                      [this] { work_.set(); });
+        disk_.emplace(owner, objects_, delta_, members_, clocks_, options.cluster, options.directory,
+                      options.durability, [this] { work_.set(); });
         durable_.set_own(&disk_->durable());
         gc_.set_disk(*disk_);
     }
     if (!options.recording.path.empty()) {
-        mesh_.set_recorder(recorder_.emplace(owner, options.recording, recording_start_of(options.id, types_)));
+        mesh_.set_recorder(
+            recorder_.emplace(owner, options.recording, recording_start_of(options.id, types_)));
     }
     for (const std::string& each : options.peers) {
         mesh_.dial(each);
@@ -271,7 +275,8 @@ net::task<> node_impl::caught_up() {
         co_await has_loaded_.wait();
     } while (!has_loaded_.is_set());
     if (!delta_.acks().has_opened()) {
-        throw_error(errc::stopping, fmt::format("node {} stops before it has caught up with its peers", objects_.self().node));
+        throw_error(errc::stopping, fmt::format("node {} stops before it has caught up with its peers",
+                                                objects_.self().node));
     }
 }
 
@@ -390,9 +395,12 @@ void node_impl::advance_life() {
         return;
     }
     if (const std::uint64_t left = life_.undelivered()) {
-        loop_.log(disk_ ? net::log_level::info : net::log_level::warning, node_component, "undelivered",
-                  fmt::format("stopping with {}{} of changes that no linked peer has: {}", left, left == 1 ? " batch" : " batches", disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
-                  {{"node", objects_.self().node}, {"batches", left}});
+        loop_.log(
+            disk_ ? net::log_level::info : net::log_level::warning, node_component, "undelivered",
+            fmt::format("stopping with {}{} of changes that no linked peer has: {}", left,
+                        left == 1 ? " batch" : " batches",
+                        disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
+            {{"node", objects_.self().node}, {"batches", left}});
     }
     if (delta_.has_unsendable_changes() || delta_.has_unpublished_state()) {
         loop_.log(

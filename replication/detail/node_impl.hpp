@@ -1,41 +1,42 @@
 // The implementation of replication::node: owns the parts of a node, and connects them.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/shard/repair/anti_entropy.hpp>
 #include <phoenix/replication/client/client_server.hpp>
-#include <phoenix/replication/cluster_lag.hpp>
-#include <phoenix/replication/shard/delta/replicator.hpp>
-#include <phoenix/replication/shard/write_tracing.hpp>
-#include <phoenix/replication/shard/notifier.hpp>
-#include <phoenix/replication/transport/protocol_host.hpp>
-#include <phoenix/replication/shard/consistency/quorum.hpp>
-#include <phoenix/replication/shard/consistency/read_tracker.hpp>
-#include <phoenix/replication/detail/status_rows.hpp>
-#include <phoenix/replication/transport/timed_protocol.hpp>
-#include <phoenix/replication/shard/consistency/token_tracker.hpp>
-#include <phoenix/replication/shard/consistency/write_tracker.hpp>
-#include <phoenix/replication/shard/persistence/persistence.hpp>
-#include <phoenix/replication/shard/gc/garbage_collector.hpp>
-#include <phoenix/replication/shard/progress/barriers.hpp>
 #include <phoenix/replication/cluster/clock_exchange.hpp>
 #include <phoenix/replication/cluster/failure_detector.hpp>
 #include <phoenix/replication/cluster/identity_watch.hpp>
-#include <phoenix/replication/shard/progress/life_cycle.hpp>
 #include <phoenix/replication/cluster/member_exchange.hpp>
 #include <phoenix/replication/cluster/member_source.hpp>
+#include <phoenix/replication/cluster_lag.hpp>
+#include <phoenix/replication/detail/status_rows.hpp>
+#include <phoenix/replication/keyspace/domain_settings.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
-#include <phoenix/replication/keyspace/domain_settings.hpp>
 #include <phoenix/replication/presence/presence_service.hpp>
-#include <phoenix/replication/transport/mesh.hpp>
+#include <phoenix/replication/shard/consistency/quorum.hpp>
+#include <phoenix/replication/shard/consistency/read_tracker.hpp>
+#include <phoenix/replication/shard/consistency/token_tracker.hpp>
+#include <phoenix/replication/shard/consistency/write_tracker.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/shard/gc/garbage_collector.hpp>
+#include <phoenix/replication/shard/notifier.hpp>
+#include <phoenix/replication/shard/persistence/persistence.hpp>
+#include <phoenix/replication/shard/progress/barriers.hpp>
+#include <phoenix/replication/shard/progress/life_cycle.hpp>
+#include <phoenix/replication/shard/repair/anti_entropy.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/shard/write_tracing.hpp>
 #include <phoenix/replication/telemetry/frame_recorder.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/transport/mesh.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
+#include <phoenix/replication/transport/timed_protocol.hpp>
 #include <phoenix/replication/update_log.hpp>
 
 #include <cstdint>
@@ -71,7 +72,7 @@ public:
 
     void add(protocol& added);
 
-    bool forget(std::uint64_t node, departure kind);
+    bool remove_member(node_id node, departure kind);
 
     [[nodiscard]] net::task<> until_durable();
 
@@ -95,7 +96,7 @@ public:
 
     [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept { return presence_; }
 
-    [[nodiscard]] bool is_suspected(std::uint64_t node) const noexcept {
+    [[nodiscard]] bool is_suspected(node_id node) const noexcept {
         return detector_.is_suspected(loop_.now(), node);
     }
 
@@ -138,7 +139,7 @@ public:
 
     [[nodiscard]] convergence_status convergence() const;
 
-    [[nodiscard]] net::task<full_sync_result> request_full_sync(std::uint64_t peer);
+    [[nodiscard]] net::task<full_sync_result> request_full_sync(node_id peer);
 
     [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
 
@@ -213,13 +214,13 @@ private:
     void received(session& from, const codec::received_frame& frame) override;
     void ping_received(const session& from) noexcept override;
     void ping_sent(const session& to) noexcept override;
-    [[nodiscard]] std::uint64_t highest_incarnation(std::uint64_t node) const override;
+    [[nodiscard]] std::uint64_t highest_incarnation(node_id node) const override;
     void session_up(session& added) override;
     void session_down(session& gone, const std::string& why) noexcept override;
     void fenced(std::uint64_t highest) override;
     [[nodiscard]] std::uint64_t kept_time() const override;
 
-    [[nodiscard]] codec::admission_terms terms_for(std::uint64_t node, handshake::side side) const override;
+    [[nodiscard]] codec::admission_terms terms_for(node_id node, handshake::side side) const override;
     /// See codec::admission_terms::is_established.
     [[nodiscard]] bool is_established() const noexcept;
 
@@ -263,7 +264,7 @@ private:
     [[nodiscard]] std::string missing_peers() const override { return describe_missing(mesh_.targets()); }
 
     void set_source(member_source& source);
-    [[nodiscard]] bool is_held_back(std::uint64_t node) const noexcept;
+    [[nodiscard]] bool is_held_back(node_id node) const noexcept;
     /// True if this node seems to be outside a cluster with an agreed list, and so must not finish loading alone.
     [[nodiscard]] bool needs_open_peer() const;
     void log_blocked_loading(const std::vector<target_status>& targets);
@@ -351,7 +352,7 @@ private:
     /// The links that `source_` has not opened yet.
     std::set<link_id> held_back_;
     /// Without `source_`: the last node that has refused this one as a non-member, until it accepts a link; else 0.
-    std::uint64_t refused_by_ = 0;
+    node_id refused_by_ = 0;
     /// True until `source_` has supplied a list, and while that list does not contain this node.
     bool is_non_member_ = false;
     /// True while this node is stale and is waiting for a peer to receive all of this node's changes.

@@ -1,9 +1,10 @@
 // The functions of node_impl that keep a single peer from stopping this node's writes or its start.
 #include <phoenix/replication/detail/node_impl.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
-#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -14,7 +15,7 @@ bool node_impl::is_established() const noexcept {
            });
 }
 
-codec::admission_terms node_impl::terms_for(std::uint64_t node, handshake::side side) const {
+codec::admission_terms node_impl::terms_for(node_id node, handshake::side side) const {
     using codec::admission_terms;
     const member_list& members = others().members();
     const codec::limits lowest = members.lowest_limits(delta_.options().frames);
@@ -68,7 +69,9 @@ void node_impl::record_loading_progress(const session& from, codec::frame_kind k
 void node_impl::log_stalled_peers() {
     for (const auto& [node, fault] : life_.skipped_peers()) {
         loop_.log(net::log_level::warning, node_component, "loading_stalled",
-                  fmt::format("loading ends without node {}, which is linked but {}: it may have more data, so check its log", node, fault),
+                  fmt::format("loading ends without node {}, which is linked but {}: it may have more data, "
+                              "so check its log",
+                              node, fault),
                   {{"node", objects_.self().node}, {"peer", node}, {"reason", std::string(fault)}});
     }
 }

@@ -4,8 +4,7 @@
 namespace phoenix::replication::detail {
 
 bool node_impl::can_serve_clients() const noexcept {
-    return delta_.acks().has_opened() && !is_loading() && !is_handing_over_ && !is_fenced_ &&
-           !is_non_member_;
+    return delta_.acks().has_opened() && !is_loading() && !is_handing_over_ && !is_fenced_ && !is_non_member_;
 }
 
 client_host::level_check node_impl::watch_level(const object_type& type, consistency_level wanted) {
@@ -23,7 +22,9 @@ client_host::level_check node_impl::watch_level(const object_type& type, consist
     // A write that has changed nothing relies on an earlier one, which any node may have made.
     return [this, written, wanted, needs_disk, received = delta_.covered()] {
         const acknowledgements found = writes_.acknowledged(written, wanted, received);
-        return found && needs_disk ? writes_.acknowledged(written, consistency_level::local.durable(), received) : found;
+        return found && needs_disk
+                   ? writes_.acknowledged(written, consistency_level::local.durable(), received)
+                   : found;
     };
 }
 

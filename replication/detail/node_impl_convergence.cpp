@@ -17,7 +17,7 @@ convergence_status node_impl::convergence() const {
     convergence_status result = repair_.status();
     result.busy = timed_repair_.busy();
     const ack_exchange& acks = delta_.acks();
-    const std::vector<std::uint64_t> members = other_members(acks.peers(), acks.members());
+    const std::vector<node_id> members = other_members(acks.peers(), acks.members());
     result.other_members = members.size();
     for (const peer_convergence& row : result.peers) {
         // Of several processes with one node id, only the latest counts.
@@ -30,7 +30,7 @@ convergence_status node_impl::convergence() const {
     return result;
 }
 
-net::task<full_sync_result> node_impl::request_full_sync(std::uint64_t peer) {
+net::task<full_sync_result> node_impl::request_full_sync(node_id peer) {
     struct completion {
         full_sync_result result;
         net::event finished;

@@ -5,12 +5,13 @@
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <new>
 #include <set>
 #include <string>
-#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -46,8 +47,8 @@ void node_impl::received(session& from, const codec::received_frame& frame) {
         log_skipped_types(from);
         publish_capabilities();
     }
-    if (frame.kind() == codec::frame_kind::report) {
-        refused_by_ = refused_by_ == from.peer().replica.node ? 0 : refused_by_;
+    if (frame.kind() == codec::frame_kind::ack) {
+        refused_by_ = refused_by_ == from.peer().replica.node ? node_id() : refused_by_;
     }
     work_.set();
     check_fenced();
@@ -58,11 +59,14 @@ void node_impl::log_skipped_types(const session& from) {
     for (const std::uint64_t type : objects_.skipped_types()) {
         if (!std::ranges::binary_search(announced, type)) {
             const object_type* const known = types_.find(type);
-            loop_.log(net::log_level::warning, node_component, "type_skipped",
-                      fmt::format("skipped data from node {}{}: give this node the types and limits of its peers", to_string(from.peer().replica), known != nullptr ? " of type " + quote_key(known->name()) +
-                                                  ", which exceeds this node's limits or version"
-                                            : " of the unknown type " + type_to_string(type)),
-                      {{"node", objects_.self().node}, {"peer", from.peer().replica.node}, {"type", type}});
+            loop_.log(
+                net::log_level::warning, node_component, "type_skipped",
+                fmt::format("skipped data from node {}{}: give this node the types and limits of its peers",
+                            to_string(from.peer().replica),
+                            known != nullptr ? " of type " + quote_key(known->name()) +
+                                                   ", which exceeds this node's limits or version"
+                                             : " of the unknown type " + type_to_string(type)),
+                {{"node", objects_.self().node}, {"peer", from.peer().replica.node}, {"type", type}});
         }
     }
 }
@@ -95,7 +99,7 @@ bool node_impl::expects_peers() const {
 }
 
 std::size_t node_impl::named_nodes() const {
-    std::set<std::uint64_t> known;
+    std::set<node_id> known;
     std::size_t unknown = 0;
     for (const target_status& each : mesh_.targets()) {
         if (each.is_self || each.is_spare) {
@@ -112,7 +116,7 @@ std::size_t node_impl::named_nodes() const {
 
 void node_impl::check_fenced() {
     ack_guard& guard = delta_.acks().guard();
-    if (const std::uint64_t peer = guard.take_disputer()) {
+    if (const node_id peer = guard.take_disputer()) {
         identity_.dispute(loop_.now(), peer);
     }
     if (delta_.acks().has_opened() && clocks_.awaits_answer()) {
@@ -142,14 +146,15 @@ void node_impl::trace(const session& from, const codec::received_frame& frame) {
         const codec::batch_head head =
             codec::batch_view::read(frame.payload(), delta_.options().frames).head();
         loop_.log(net::log_level::trace, node_component, "batch_received",
-                  fmt::format("batch {}:{}..{}{}", to_string(from_wire(head.origin)), head.first, head.last, sender));
-    } else if (frame.kind() != codec::frame_kind::batch_ack && frame.kind() != codec::frame_kind::report) {
+                  fmt::format("batch {}:{}..{}{}", to_string(from_wire(head.origin)), head.first, head.last,
+                              sender));
+    } else if (frame.kind() != codec::frame_kind::batch_ack && frame.kind() != codec::frame_kind::ack) {
         loop_.log(net::log_level::trace, node_component, "frame_received",
                   std::string(codec::to_string(frame.kind())) + sender);
     }
 }
 
-std::uint64_t node_impl::highest_incarnation(std::uint64_t node) const {
+std::uint64_t node_impl::highest_incarnation(node_id node) const {
     std::uint64_t highest = 0;
     if (const known_peer* const known = delta_.acks().peers().find(node)) {
         highest = known->replica.incarnation;
@@ -198,7 +203,7 @@ void node_impl::session_down(session& gone, const std::string& why) noexcept {
         detector_.link_down(loop_.now(), gone.peer().replica);
     }
     const bool may_have_list = (gone.peer().features & codec::feature::raft_member_list) != 0;
-    if (const std::uint64_t node = gone.peer().replica.node;
+    if (const node_id node = gone.peer().replica.node;
         source_ == nullptr && may_have_list &&
         mesh_.history_of(node).last_reason == close_reason::not_member) {
         refused_by_ = node;
@@ -243,10 +248,13 @@ void node_impl::renew_if_due() {
     if (renewal_due() > loop_.now()) {
         return;
     }
-    const std::string why = identity_.rival() != 0
-                                ? fmt::format("peers have named incarnation {} of this node, but no such process shows signs of life", identity_.rival())
-                                : "peers have reported batches that this process has not made: one of them "
-                                  "is faulty, or this machine was reverted to a snapshot";
+    const std::string why =
+        identity_.rival() != 0
+            ? fmt::format(
+                  "peers have named incarnation {} of this node, but no such process shows signs of life",
+                  identity_.rival())
+            : "peers have reported batches that this process has not made: one of them "
+              "is faulty, or this machine was reverted to a snapshot";
     begin_incarnation(incarnation_above(identity_.rival()));
     if (std::exchange(is_fenced_, false)) {
         quorum_.set_fenced(false);
@@ -274,7 +282,9 @@ std::uint64_t node_impl::incarnation_above(std::uint64_t highest) {
 void node_impl::overtake(std::uint64_t highest) {
     begin_incarnation(incarnation_above(highest));
     loop_.log(net::log_level::warning, node_component, "new_incarnation",
-              fmt::format("node {} already ran in incarnation {}: the clock may have been set back; the node continues in incarnation {}", objects_.self().node, highest, objects_.self().incarnation),
+              fmt::format("node {} already ran in incarnation {}: the clock may have been set back; the node "
+                          "continues in incarnation {}",
+                          objects_.self().node, highest, objects_.self().incarnation),
               {{"node", objects_.self().node}, {"incarnation", objects_.self().incarnation}});
 }
 
@@ -298,9 +308,13 @@ void node_impl::stop_writing(std::uint64_t later) {
     quorum_.set_fenced(true);
     presence_->set_fenced(true);
     objects_.freeze(errc::fenced);
-    loop_.log(net::log_level::error, node_component, "overtaken",
-              fmt::format("another process runs as node {} in incarnation {}: this process accepts no writes while the other one runs, but its peers still get the earlier ones; give each process an id of its own", objects_.self().node, later),
-              {{"node", objects_.self().node}, {"incarnation", later}});
+    loop_.log(
+        net::log_level::error, node_component, "overtaken",
+        fmt::format(
+            "another process runs as node {} in incarnation {}: this process accepts no writes while the "
+            "other one runs, but its peers still get the earlier ones; give each process an id of its own",
+            objects_.self().node, later),
+        {{"node", objects_.self().node}, {"incarnation", later}});
 }
 
 } // namespace phoenix::replication::detail

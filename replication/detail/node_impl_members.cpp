@@ -2,22 +2,22 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
 namespace {
 
 /// True if this node and its linked peers are a majority of the members and `opponent`, which need not be a member.
-[[nodiscard]] bool linked_members_outvote(const ack_exchange& acks, std::uint64_t opponent) {
-    std::vector<std::uint64_t> voters = acks.members().electorate();
+[[nodiscard]] bool linked_members_outvote(const ack_exchange& acks, node_id opponent) {
+    std::vector<node_id> voters = acks.members().electorate();
     std::erase(voters, opponent);
-    const auto linked = std::ranges::count_if(voters, [&](std::uint64_t node) {
-        return node == acks.members().self() ||
-               std::ranges::any_of(acks.links(), [node](const auto& each) {
+    const auto linked = std::ranges::count_if(voters, [&](node_id node) {
+        return node == acks.members().self() || std::ranges::any_of(acks.links(), [node](const auto& each) {
                    return each.second.peer.node == node && each.second.has_reported;
                });
     });
@@ -26,14 +26,14 @@ namespace {
 
 } // namespace
 
-bool node_impl::forget(std::uint64_t node, departure kind) {
+bool node_impl::remove_member(node_id node, departure kind) {
     const ack_exchange& acks = delta_.acks();
     const bool is_linked_elsewhere = std::ranges::any_of(acks.links(), [&](const auto& each) {
         const known_peer* const peer = acks.peers().find(each.second.peer);
         return peer != nullptr && peer->is_neighbour(node);
     });
     return !is_linked_elsewhere &&
-           members_.forget(node, acks.peers().find(node) != nullptr, kind == departure::for_good);
+           members_.remove_member(node, acks.peers().find(node) != nullptr, kind == departure::for_good);
 }
 
 void node_impl::mark_named_members() {
@@ -71,7 +71,7 @@ void node_impl::adopt(const codec::raft_member_list& list) {
     work_.set();
 }
 
-bool node_impl::is_held_back(std::uint64_t node) const noexcept {
+bool node_impl::is_held_back(node_id node) const noexcept {
     const session* const found = mesh_.find(node);
     return found != nullptr && held_back_.contains(protocol_host::link_of(*found));
 }

@@ -3,10 +3,11 @@
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
@@ -37,10 +38,11 @@ void node_impl::begin_handover(std::uint64_t to) {
     delta_.close_batch(loop_.now());
     delta_.request_acks();
     work_.set();
-    loop_.log(
-        net::log_level::warning, node_component, "stale",
-        fmt::format("node {} has forgotten removals that this node has missed: this node hands over its changes, and then {}", to, is_fenced_ ? "must be restarted with an id of its own" : "loads again"),
-        {{"node", objects_.self().node}, {"peer", to}});
+    loop_.log(net::log_level::warning, node_component, "stale",
+              fmt::format("node {} has forgotten removals that this node has missed: this node hands over "
+                          "its changes, and then {}",
+                          to, is_fenced_ ? "must be restarted with an id of its own" : "loads again"),
+              {{"node", objects_.self().node}, {"peer", to}});
 }
 
 void node_impl::reload() {
@@ -54,7 +56,8 @@ void node_impl::reload() {
     ++reloads_;
     work_.set();
     loop_.log(net::log_level::info, node_component, "reloading",
-              fmt::format("a peer has all changes of this node: loading again in incarnation {}", objects_.self().incarnation),
+              fmt::format("a peer has all changes of this node: loading again in incarnation {}",
+                          objects_.self().incarnation),
               {{"node", objects_.self().node}, {"incarnation", objects_.self().incarnation}});
 }
 

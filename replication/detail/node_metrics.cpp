@@ -3,10 +3,10 @@
 #include <phoenix/config.hpp>
 
 #include <chrono>
-#include <string>
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <string>
 
 namespace phoenix::replication::detail {
 
@@ -195,7 +195,6 @@ void write_loop_metrics(metric_writer& out, const net::loop_statistics& counted)
         .add(counted.inline_completions);
     out.counter("phoenix_loop_posts_total", "Calls that were posted to the loop.").add(counted.posts);
 }
-
 
 namespace {
 

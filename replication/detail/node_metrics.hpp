@@ -2,8 +2,8 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/shard/consistency/quorum.hpp>
 #include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/shard/consistency/quorum.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
 namespace phoenix::replication::detail {

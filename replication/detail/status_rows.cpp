@@ -33,7 +33,7 @@ void keep_latest(std::vector<const known_peer*>& unlinked, const mesh& sessions)
 }
 
 /// Returns the link to the latest process of a node; null if there is none. `links` is sorted by peer.
-[[nodiscard]] const link_status* find_latest_link(const std::vector<link_status>& links, std::uint64_t node) {
+[[nodiscard]] const link_status* find_latest_link(const std::vector<link_status>& links, node_id node) {
     const auto found =
         std::ranges::equal_range(links, node, {}, [](const link_status& each) { return each.peer.node; });
     return found.empty() ? nullptr : &found.back();
@@ -90,8 +90,8 @@ std::vector<link_status> link_rows(net::monotonic_time now, const replicator& de
     return rows;
 }
 
-void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time now,
-                   const replicator& delta, const mesh& sessions, const failure_detector& detector) {
+void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time now, const replicator& delta,
+                   const mesh& sessions, const failure_detector& detector) {
     const member_list& members = delta.acks().members();
     std::vector<const known_peer*> listed;
     std::vector<const known_peer*> unlinked;

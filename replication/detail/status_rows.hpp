@@ -1,11 +1,11 @@
 // Parts of the status of a node.
 #pragma once
 
-#include <phoenix/replication/shard/delta/replicator.hpp>
-#include <phoenix/replication/transport/protocol_host.hpp>
 #include <phoenix/replication/cluster/failure_detector.hpp>
 #include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/transport/mesh.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
 
 #include <cstdint>
 #include <string>
@@ -21,8 +21,8 @@ enum class status_scope : std::uint8_t { full, brief };
                                                  const protocol_host& protocols, const mesh& sessions);
 
 /// Fills in `status.peers` and `status.peer_counts`. Precondition: `status.links` is filled in.
-void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time now,
-                   const replicator& delta, const mesh& sessions, const failure_detector& detector);
+void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time now, const replicator& delta,
+                   const mesh& sessions, const failure_detector& detector);
 
 /// Returns the addresses at which a peer is expected but not linked, with the reasons; empty if there are none.
 [[nodiscard]] std::string describe_missing(const std::vector<target_status>& targets);

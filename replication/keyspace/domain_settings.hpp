@@ -6,8 +6,8 @@
 //   here.add(own_archive);                          // calls configure()
 #pragma once
 
-#include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/shard/delta/delta_options.hpp>
+#include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/shard/store/store_options.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
 

@@ -4,8 +4,9 @@
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
 
-#include <algorithm>
 #include <fmt/format.h>
+
+#include <algorithm>
 
 namespace phoenix::replication::placement {
 
@@ -26,11 +27,12 @@ namespace {
             return copies;
         }
     }
-    throw_error(errc::invalid_options, fmt::format("{}that {} nodes can meet (space_options::factor)", expected, space.factor));
+    throw_error(errc::invalid_options,
+                fmt::format("{}that {} nodes can meet (space_options::factor)", expected, space.factor));
 }
 
 [[nodiscard]] acknowledgements acknowledged_in(const codec::placement_reply& reply, std::uint32_t copies,
-                                               std::uint64_t self) {
+                                               node_id self) {
     const auto own = static_cast<std::size_t>(std::ranges::count(reply.nodes, self));
     return {.is_met = reply.status == codec::reply_status::done && reply.nodes.size() >= copies,
             .nodes = reply.nodes,
@@ -44,8 +46,8 @@ namespace {
 
 [[nodiscard]] net::task<write_result> submit_write(detail::space_machine& space,
                                                    detail::request_client& client,
-                                                   codec::placement_request& request, consistency_level wanted,
-                                                   net::nanoseconds timeout) {
+                                                   codec::placement_request& request,
+                                                   consistency_level wanted, net::nanoseconds timeout) {
     request.copies = copies_for(wanted, space.options());
     const codec::placement_reply reply = co_await client.call(space, request, timeout);
     write_result result;
@@ -66,8 +68,8 @@ namespace {
 
 } // namespace
 
-net::task<write_result> keyspace::operate(std::uint64_t id, std::string key, bytes argument, consistency_level wanted,
-                                           net::nanoseconds timeout) {
+net::task<write_result> keyspace::operate(std::uint64_t id, std::string key, bytes argument,
+                                          consistency_level wanted, net::nanoseconds timeout) {
     codec::placement_request request{.action = codec::placement_action::operate,
                                      .target = id,
                                      .key = std::move(key),
@@ -75,8 +77,8 @@ net::task<write_result> keyspace::operate(std::uint64_t id, std::string key, byt
     co_return co_await submit_write(space_, client_, request, wanted, timeout);
 }
 
-net::task<write_result> keyspace::remove_object(const object_type& type, std::string key, consistency_level wanted,
-                                                 net::nanoseconds timeout) {
+net::task<write_result> keyspace::remove_object(const object_type& type, std::string key,
+                                                consistency_level wanted, net::nanoseconds timeout) {
     codec::placement_request request{.action = codec::placement_action::remove,
                                      .target = space_.shared().common_version(type),
                                      .key = std::move(key)};
@@ -84,7 +86,8 @@ net::task<write_result> keyspace::remove_object(const object_type& type, std::st
 }
 
 net::task<read_result<keyspace::bytes>> keyspace::read_object(const object_type& type, std::string key,
-                                                                consistency_level wanted, net::nanoseconds timeout) {
+                                                              consistency_level wanted,
+                                                              net::nanoseconds timeout) {
     codec::placement_request request{.action = codec::placement_action::read,
                                      .target = space_.shared().common_version(type),
                                      .key = std::move(key)};

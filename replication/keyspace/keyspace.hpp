@@ -59,15 +59,16 @@ public:
     /// errc::invalid_options if the level is durable, or needs more nodes than space_options::factor.
     template <class T, class Argument>
     [[nodiscard]] net::task<write_result> write(operation<T, Argument> what, std::string key,
-                                                const std::type_identity_t<Argument>& argument, consistency_level wanted,
-                                                net::nanoseconds timeout) {
+                                                const std::type_identity_t<Argument>& argument,
+                                                consistency_level wanted, net::nanoseconds timeout) {
         return operate(what.id_, std::move(key), crdt::encode(argument), wanted, timeout);
     }
 
     /// Like write(), but removes the content of the object, as far as the holder that carries it out has received it.
     /// Throws errc::unknown_type if T is not registered.
     template <crdt::removable T>
-    [[nodiscard]] net::task<write_result> remove(std::string key, consistency_level wanted, net::nanoseconds timeout) {
+    [[nodiscard]] net::task<write_result> remove(std::string key, consistency_level wanted,
+                                                 net::nanoseconds timeout) {
         return remove_object(types().at<T>(), std::move(key), wanted, timeout);
     }
 
@@ -76,7 +77,8 @@ public:
     /// into a frame. The task throws the same errors as that of write(), and also errc::unknown_type if T is not
     /// registered.
     template <crdt::delta_crdt T>
-    [[nodiscard]] net::task<read_result<T>> read(std::string key, consistency_level wanted, net::nanoseconds timeout) {
+    [[nodiscard]] net::task<read_result<T>> read(std::string key, consistency_level wanted,
+                                                 net::nanoseconds timeout) {
         auto found = co_await read_object(types().at<T>(), std::move(key), wanted, timeout);
         read_result<T> result{{}, std::move(found.acknowledged), std::move(found.reason)};
         if (found.value) {
@@ -112,8 +114,8 @@ private:
     [[nodiscard]] net::task<write_result> remove_object(const object_type& type, std::string key,
                                                         consistency_level wanted, net::nanoseconds timeout);
     /// The value is the encoded state in the latest version of the type, and has no bytes if there is no such object.
-    [[nodiscard]] net::task<read_result<bytes>> read_object(const object_type& type, std::string key,
-                                                            consistency_level wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<read_result<bytes>>
+    read_object(const object_type& type, std::string key, consistency_level wanted, net::nanoseconds timeout);
 
     detail::space_machine& space_;
     detail::request_client& client_;

@@ -1,11 +1,13 @@
 #include <phoenix/replication/keyspace/placement_service.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/shard/progress/progress_queries.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -13,7 +15,6 @@
 #include <map>
 #include <optional>
 #include <tuple>
-#include <fmt/format.h>
 
 namespace phoenix::replication::placement {
 
@@ -60,7 +61,8 @@ keyspace& placement_service::add_space(const space_options& options) {
     }
     const auto [added, is_new] = parts_->spaces.try_emplace(space_id(options.name), *parts_, options);
     if (!is_new) {
-        throw_error(errc::invalid_options, "adding key space '" + options.name + "': expected an unused name");
+        throw_error(errc::invalid_options,
+                    "adding key space '" + options.name + "': expected an unused name");
     }
     return added->second.handle;
 }
@@ -107,7 +109,7 @@ void placement_service::observe_node(net::monotonic_time now) {
     if (parts_->observed == condition) {
         return;
     }
-    std::vector<std::uint64_t> members = other_members(others_->peers(), list);
+    std::vector<node_id> members = other_members(others_->peers(), list);
     if (list.is_listed(node_self_->node)) {
         members.insert(std::ranges::lower_bound(members, node_self_->node), node_self_->node);
     }

@@ -12,8 +12,8 @@
 // moves, levels and the features that placed objects lack. Use the service only on the loop's thread.
 #pragma once
 
-#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/cluster/membership_client.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/keyspace/domain_settings.hpp>
 #include <phoenix/replication/keyspace/keyspace.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>

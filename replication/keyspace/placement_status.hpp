@@ -4,6 +4,8 @@
 //   if (now.is_settled()) { ... }                   // the next node may be restarted
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -27,7 +29,7 @@ enum class group_role : std::uint8_t {
 struct group_status {
     group_role role = group_role::none;
     /// The ids of the holders according to this node's member list, ascending.
-    std::vector<std::uint64_t> holders;
+    std::vector<node_id> holders;
     /// The number of objects in this node's copy, including removed ones.
     std::size_t objects = 0;
 };
@@ -60,7 +62,7 @@ struct space_status {
     /// The number of objects in all copies of this node.
     std::size_t objects = 0;
     /// Ids of the members that are not linked, lack this key space, or have a different member list; ascending.
-    std::vector<std::uint64_t> awaited;
+    std::vector<node_id> awaited;
     space_counters counters;
 
     /// True if this node has exactly the groups that it should have, and all members agree on the member list.

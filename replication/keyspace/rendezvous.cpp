@@ -18,20 +18,20 @@ std::uint32_t group_of(std::string_view key, std::uint32_t groups) noexcept {
     return static_cast<std::uint32_t>(crdt::hash_bytes(key_bytes_of(key)) % groups);
 }
 
-std::uint64_t score_of(std::uint64_t space, std::uint32_t group, std::uint64_t node) noexcept {
+std::uint64_t score_of(std::uint64_t space, std::uint32_t group, node_id node) noexcept {
     const std::array<std::uint64_t, 3> words{space, group, node};
     return crdt::hash_bytes(std::as_bytes(std::span(words)));
 }
 
-std::vector<std::uint64_t> holders_of(std::uint64_t space, std::uint32_t group,
-                                      std::span<const std::uint64_t> members, std::size_t factor) {
+std::vector<node_id> holders_of(std::uint64_t space, std::uint32_t group, std::span<const node_id> members,
+                                std::size_t factor) {
     std::vector<std::pair<std::uint64_t, std::uint64_t>> scored;
     scored.reserve(members.size());
-    for (const std::uint64_t node : members) {
+    for (const node_id node : members) {
         scored.emplace_back(score_of(space, group, node), node);
     }
     std::ranges::sort(scored, std::greater<>());
-    std::vector<std::uint64_t> holders;
+    std::vector<node_id> holders;
     for (const auto& [score, node] : std::span(scored).first(std::min(factor, scored.size()))) {
         holders.push_back(node);
     }

@@ -3,9 +3,10 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <limits>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -77,7 +78,9 @@ void entry_table::apply(codec::presence_page page, const observer& changed) {
     if (page.latest < next_fetch().target || page.last <= start ||
         (!page.changes.empty() && page.changes.front().version <= start)) {
         throw_error(errc::protocol_violation,
-                    fmt::format("presence_page: expected changes after version {} from a copy of at least version {}, found changes up to {} from version {}", start, next_fetch().target, page.last, page.latest));
+                    fmt::format("presence_page: expected changes after version {} from a copy of at least "
+                                "version {}, found changes up to {} from version {}",
+                                start, next_fetch().target, page.last, page.latest));
     }
     target_ = page.latest;
     if (page.is_reset) {

@@ -2,21 +2,22 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/replication/cluster/failure_detector.hpp>
+#include <phoenix/replication/cluster/member_list.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/options_check.hpp>
-#include <phoenix/replication/cluster/membership.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <new>
 #include <string>
-#include <utility>
-#include <phoenix/replication/cluster/failure_detector.hpp>
-#include <phoenix/replication/cluster/member_list.hpp>
-#include <array>
 #include <tuple>
-#include <fmt/format.h>
+#include <utility>
 
 namespace phoenix::replication {
 
@@ -94,14 +95,22 @@ void presence_service::expect_room_for(std::size_t room, std::size_t value, std:
         throw_error(errc::fenced, fmt::format("presence: a later process runs as node {}", self_.node));
     }
     if (frames_.frame_bytes_max < codec::presence_frame_bytes_min) {
-        throw_error(errc::invalid_options, fmt::format("presence: expected limits::frame_bytes_max to be at least {}, found {}", codec::presence_frame_bytes_min, frames_.frame_bytes_max));
+        throw_error(errc::invalid_options,
+                    fmt::format("presence: expected limits::frame_bytes_max to be at least {}, found {}",
+                                codec::presence_frame_bytes_min, frames_.frame_bytes_max));
     }
     if (room + value > codec::presence_entry_bytes_max) {
-        throw_error(errc::limit_exceeded, fmt::format("presence: expected a room and a value of at most {} bytes together, found {}", codec::presence_entry_bytes_max, room + value));
+        throw_error(
+            errc::limit_exceeded,
+            fmt::format("presence: expected a room and a value of at most {} bytes together, found {}",
+                        codec::presence_entry_bytes_max, room + value));
     }
     const std::size_t needed = own().entries.bytes() - replaced_bytes + entry_table::bytes_of(room, value);
     if (needed > options_.own_bytes_max) {
-        throw_error(errc::limit_exceeded, fmt::format("presence: expected this node's entries to take at most {} bytes, found {} (presence_options::own_bytes_max)", options_.own_bytes_max, needed));
+        throw_error(errc::limit_exceeded,
+                    fmt::format("presence: expected this node's entries to take at most {} bytes, found {} "
+                                "(presence_options::own_bytes_max)",
+                                options_.own_bytes_max, needed));
     }
 }
 
@@ -335,7 +344,6 @@ void presence_service::write_metrics(telemetry::metric_writer& out) const {
         .add(resets_);
 }
 
-
 namespace {
 
 /// Applying a page of this size takes less than a millisecond.
@@ -406,7 +414,9 @@ void presence_service::receive(net::monotonic_time now, link_id link, const code
     } else if (from.requests.size() < presence_requests_max) {
         from.requests.push_back(codec::decode<codec::presence_fetch>(frame.payload(), frames_));
     } else {
-        throw_error(errc::limit_exceeded, fmt::format("expected at most {} unanswered presence_fetch messages, found more", presence_requests_max));
+        throw_error(errc::limit_exceeded,
+                    fmt::format("expected at most {} unanswered presence_fetch messages, found more",
+                                presence_requests_max));
     }
 }
 
@@ -529,7 +539,9 @@ void presence_service::fetch(net::monotonic_time now, const crdt::replica_id& id
             // The present copy would never learn of removals.
             drop_entries(id, owner);
             out.log(net::log_level::warning, "presence_refused",
-                    fmt::format("the presence entries of node {} are not shown: their {} bytes do not fit into presence_options::others_bytes_max", to_string(id), bytes),
+                    fmt::format("the presence entries of node {} are not shown: their {} bytes do not fit "
+                                "into presence_options::others_bytes_max",
+                                to_string(id), bytes),
                     {{"peer", id.node}, {"bytes", bytes}});
         }
         return;

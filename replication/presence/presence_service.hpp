@@ -10,8 +10,8 @@
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/presence_messages.hpp>
-#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/cluster/membership_client.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/presence/entry_table.hpp>
 #include <phoenix/replication/presence/presence_feed.hpp>
 #include <phoenix/replication/presence/presence_options.hpp>

@@ -13,9 +13,9 @@
 #include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/cluster/peer_feed.hpp>
 #include <phoenix/replication/shard/store/change_feed.hpp>
 #include <phoenix/replication/transport/protocol_host.hpp>
-#include <phoenix/replication/cluster/peer_feed.hpp>
 
 namespace phoenix::replication::detail {
 

@@ -7,11 +7,12 @@
 #include <phoenix/replication/storage/read_with_retry.hpp>
 #include <phoenix/replication/storage/record.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 

@@ -7,11 +7,12 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -33,8 +34,8 @@ constexpr std::uint32_t lost_generations_max = 64;
 
 } // namespace
 
-journal::journal(net::loop& owner, std::string folder, const journal_options& options, const journal_owner& who,
-                 journal_content before, std::function<void()> progressed)
+journal::journal(net::loop& owner, std::string folder, const journal_options& options,
+                 const journal_owner& who, journal_content before, std::function<void()> progressed)
     : loop_(owner), folder_(std::move(folder)), options_(options), owner_(who),
       progressed_(std::move(progressed)),
       next_(before.next - (before.is_tail_contiguous ? before.tail.size() : 0)),
@@ -152,7 +153,9 @@ net::task<> journal::until_durable(std::uint64_t number) {
     while (durable_ < number) {
         co_await has_progressed_.wait();
         if (interruptions_ != interruptions) {
-            throw_error(errc::not_durable, fmt::format("waiting for record {} of the journal in {}, which was interrupted", number, folder_));
+            throw_error(errc::not_durable,
+                        fmt::format("waiting for record {} of the journal in {}, which was interrupted",
+                                    number, folder_));
         }
     }
 }
@@ -294,7 +297,7 @@ net::task<> journal::write_large(chunk& next) {
 }
 
 net::task<> journal::synchronize() {
-        co_await file_->synchronize();
+    co_await file_->synchronize();
     note_durable();
 }
 
@@ -308,7 +311,8 @@ void journal::note_durable() {
 
 void journal::interrupt(const std::string& why) {
     loop_.log(net::log_level::error, journal_component, "journal_interrupted",
-              fmt::format("the journal in {} was interrupted, and continues after the next snapshot: {}", folder_, why),
+              fmt::format("the journal in {} was interrupted, and continues after the next snapshot: {}",
+                          folder_, why),
               {{"directory", folder_}, {"reason", why}});
     queue_.clear();
     queued_bytes_ = 0;

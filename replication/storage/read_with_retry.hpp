@@ -13,6 +13,6 @@ namespace phoenix::replication {
 /// Reads like net::file::read_at(), but retries after an I/O error. If the disk still cannot read some blocks, returns
 /// zeros in their place. The caller needs checksums to detect this. `from` and `to` must exist until the task ends.
 [[nodiscard]] net::task<std::size_t> read_with_retry(const net::file& from, std::uint64_t at,
-                                                    std::span<std::byte> to);
+                                                     std::span<std::byte> to);
 
 } // namespace phoenix::replication

@@ -2,10 +2,11 @@
 
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <cstring>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -22,7 +23,7 @@ struct begin_payload {
     std::uint32_t format;
     std::uint32_t follows_gap;
     std::uint64_t reserved;
-    std::uint64_t node;
+    node_id node;
     std::uint64_t incarnation;
     std::uint64_t replaces_from;
     std::uint64_t durable;
@@ -71,7 +72,9 @@ std::optional<segment_begin> read_segment_begin(std::span<const std::byte> segme
     std::memcpy(&payload, found->payload.data(), sizeof(payload));
     if (payload.format != format) {
         throw_error(errc::unsupported_format,
-                    fmt::format("reading a journal: expected format {}, found {}. Use the release of Phoenix that wrote this directory, or start with an empty one", format, payload.format));
+                    fmt::format("reading a journal: expected format {}, found {}. Use the release of Phoenix "
+                                "that wrote this directory, or start with an empty one",
+                                format, payload.format));
     }
     segment_begin begin;
     begin.first = found->number;

@@ -9,6 +9,7 @@
 // reused, so stale records can follow the latest one. Stale records are recognized by their generation.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/storage/record.hpp>
 
 #include <cstddef>
@@ -27,7 +28,7 @@ namespace phoenix::replication {
 struct journal_owner {
     /// A hash of the cluster's name.
     std::uint64_t cluster = 0;
-    std::uint64_t node = 0;
+    node_id node = 0;
     std::uint64_t incarnation = 0;
 
     friend bool operator==(const journal_owner&, const journal_owner&) = default;

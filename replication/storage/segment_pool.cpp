@@ -4,6 +4,8 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <exception>
@@ -11,7 +13,6 @@
 #include <span>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -248,7 +249,7 @@ net::task<journal_file> segment_pool::allocate(std::uint64_t bytes) {
     std::exception_ptr failure;
     try {
         co_await allocate_segment(opened, bytes);
-            co_await net::sync_directory(folder_);
+        co_await net::sync_directory(folder_);
     } catch (...) {
         failure = std::current_exception();
     }

@@ -25,7 +25,7 @@ constexpr net::nanoseconds recording_retry_pause = std::chrono::milliseconds(100
 constexpr std::size_t gap_notes_bytes = 256;
 
 /// Returns 0 for a malformed hello.
-[[nodiscard]] std::uint64_t node_claimed_in(const codec::received_frame& hello) {
+[[nodiscard]] node_id node_claimed_in(const codec::received_frame& hello) {
     try {
         return codec::decode<codec::hello>(hello, {}).self.node;
     } catch (const std::system_error&) {

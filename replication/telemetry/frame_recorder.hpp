@@ -9,6 +9,7 @@
 #pragma once
 
 #include <phoenix/codec/recording.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
@@ -53,7 +54,7 @@ private:
     [[nodiscard]] net::task<> write_buffer();
 
     net::loop& loop_;
-    const std::uint64_t node_;
+    const node_id node_;
     const bool includes_hashes_;
     recording_file file_;
     /// The limit of each of the two buffers, in bytes.

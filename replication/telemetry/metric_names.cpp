@@ -3,9 +3,10 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/telemetry/utf8.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
-#include <fmt/format.h>
 
 namespace phoenix::replication::telemetry {
 

@@ -3,12 +3,13 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/telemetry/metric_names.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cmath>
 #include <cstddef>
 #include <limits>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::telemetry {
 
@@ -58,7 +59,9 @@ metric_family& metric_writer::family(metric_type type, std::string_view name, st
         // finish() moves the key into the family.
         index = families_.emplace_hint(index, name, metric_family{{}, std::string(help), type, {}});
     } else if (index->second.type != type) {
-        throw_error(errc::invalid_options, fmt::format("a metric: expected {} to be a {}, found a {}", index->first, to_string(index->second.type), to_string(type)));
+        throw_error(errc::invalid_options,
+                    fmt::format("a metric: expected {} to be a {}, found a {}", index->first,
+                                to_string(index->second.type), to_string(type)));
     }
     return index->second;
 }

@@ -23,7 +23,7 @@ namespace phoenix::replication::telemetry {
 /// A number, a bool (0 or 1), or a duration (in seconds).
 struct metric_value {
     template <class Number>
-        requires std::is_arithmetic_v<Number>
+        requires std::is_convertible_v<Number, double>
     metric_value(Number value) noexcept : number(static_cast<double>(value)) {}
 
     template <class Rep, class Period>

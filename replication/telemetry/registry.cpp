@@ -4,8 +4,9 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/telemetry/metric_names.hpp>
 
-#include <exception>
 #include <fmt/format.h>
+
+#include <exception>
 
 namespace phoenix::replication::telemetry {
 
@@ -16,7 +17,8 @@ Instrument& registry::add(std::string name, owned_family&& described, label_set 
     normalize(labels);
     auto& [known_name, family] = *owned_.try_emplace(std::move(name), std::move(described)).first;
     if (family.type != type) {
-        throw_error(errc::invalid_options, fmt::format("a metric: expected {} to be a {}, found a {}", known_name, to_string(family.type), to_string(type)));
+        throw_error(errc::invalid_options, fmt::format("a metric: expected {} to be a {}, found a {}",
+                                                       known_name, to_string(family.type), to_string(type)));
     }
     return std::get<Instrument>(
         family.series.try_emplace(std::move(labels), std::in_place_type<Instrument>).first->second);

@@ -3,10 +3,11 @@
 #include <phoenix/codec/trace_messages.hpp>
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <span>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -127,7 +128,8 @@ trace_context::trace_context(const trace_id_bytes& trace_id, const parent_id_byt
     : trace_id_(trace_id), parent_id_(parent_id), flags_(flags & (sampled | random)),
       state_(normalized_state(tracestate)) {
     if (is_zero_id(trace_id) || is_zero_id(parent_id)) {
-        throw_error(errc::invalid_options, fmt::format("trace_context: expected a {} id other than zero", is_zero_id(trace_id) ? "trace" : "parent"));
+        throw_error(errc::invalid_options, fmt::format("trace_context: expected a {} id other than zero",
+                                                       is_zero_id(trace_id) ? "trace" : "parent"));
     }
 }
 

@@ -55,7 +55,7 @@ struct trace_event {
     crdt::replica_id origin{};
     std::uint64_t batch = 0;
     /// The id of the other node for `joined`, `sent`, `acknowledged` and `abandoned`; otherwise 0.
-    std::uint64_t peer = 0;
+    node_id peer = 0;
     /// Set for `abandoned` and `ended`. A span that has abandoned several peers ends with the first reason.
     trace_outcome outcome = trace_outcome::ok;
 };

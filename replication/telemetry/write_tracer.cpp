@@ -4,13 +4,14 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <iterator>
 #include <limits>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -29,7 +30,8 @@ void erase_first_writes(Map& writes, Predicate is_done) {
 
 } // namespace
 
-write_tracer::write_tracer(batch_progress& progress, const trace_options& options, const codec::limits& frames)
+write_tracer::write_tracer(batch_progress& progress, const trace_options& options,
+                           const codec::limits& frames)
     : progress_(progress), options_(options), frames_(frames) {
     options_.validate();
 }
@@ -144,7 +146,9 @@ void write_tracer::advance(net::monotonic_time now, protocol_output& out) {
     expire(now);
     if (const std::uint64_t refused = std::exchange(refused_, 0)) {
         out.log(net::log_level::warning, "trace_limit",
-                fmt::format("{} writes of other nodes are not traced here: raise trace_options::writes_max, or sample fewer writes", refused),
+                fmt::format("{} writes of other nodes are not traced here: raise trace_options::writes_max, "
+                            "or sample fewer writes",
+                            refused),
                 {{"writes", refused}});
     }
     set_active(held() > 0);
@@ -208,7 +212,7 @@ void write_tracer::settle_awaited(net::monotonic_time now, link_id id, link_stat
     });
 }
 
-void write_tracer::stop_awaiting(const write_key& key, std::uint64_t peer, trace_outcome outcome) {
+void write_tracer::stop_awaiting(const write_key& key, node_id peer, trace_outcome outcome) {
     traced_write& write = open_.at(key);
     const trace_outcome overall = write.outcome == trace_outcome::ok ? outcome : write.outcome;
     report(key, write, outcome == trace_outcome::ok ? trace_step::acknowledged : trace_step::abandoned, peer,
@@ -272,8 +276,8 @@ net::monotonic_time write_tracer::deadline_of(const traced_write& write) const n
     return net::later(write.began, options_.timeout);
 }
 
-void write_tracer::report(const write_key& key, const traced_write& write, trace_step step,
-                          std::uint64_t peer, trace_outcome outcome) {
+void write_tracer::report(const write_key& key, const traced_write& write, trace_step step, node_id peer,
+                          trace_outcome outcome) {
     const net::wall_time time = write.wall_began + (progress_.now() - write.began);
     events_.push_back(
         {write.context, {*write.context, key.span, step, time, key.origin, key.batch, peer, outcome}});

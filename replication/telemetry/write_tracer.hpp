@@ -14,6 +14,7 @@
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/telemetry/batch_progress.hpp>
 #include <phoenix/replication/telemetry/trace_context.hpp>
@@ -125,14 +126,14 @@ private:
                      trace_outcome without_peers);
     void settle_awaited(net::monotonic_time now, link_id id, link_state& link);
     /// Reports that a span no longer waits for a peer, and ends the span if that peer was the last one.
-    void stop_awaiting(const write_key& key, std::uint64_t peer, trace_outcome outcome);
+    void stop_awaiting(const write_key& key, node_id peer, trace_outcome outcome);
     /// Drops the ended writes that no member needs any more, and sets the time of the next tick.
     void expire(net::monotonic_time now);
     /// Returns true if another write can be held. Drops an ended write if that is necessary.
     [[nodiscard]] bool make_room() noexcept;
     [[nodiscard]] std::size_t held() const noexcept;
     [[nodiscard]] net::monotonic_time deadline_of(const traced_write& write) const noexcept;
-    void report(const write_key& key, const traced_write& write, trace_step step, std::uint64_t peer = 0,
+    void report(const write_key& key, const traced_write& write, trace_step step, node_id peer = 0,
                 trace_outcome outcome = trace_outcome::ok);
     void set_active(bool is_active) noexcept;
     void check() const noexcept;

@@ -2,10 +2,11 @@
 
 #include <phoenix/replication/core/type_id.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string_view>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -79,7 +80,7 @@ using codec::admission_terms;
     }
     // As in the member list, a node that announces no types restricts none.
     codec::capabilities offered{types.empty() ? terms.written_types : types, applicant.object_bytes_max,
-                             applicant.frame_bytes_max, applicant.entries_max, applicant.key_bytes_max};
+                                applicant.frame_bytes_max, applicant.entries_max, applicant.key_bytes_max};
     std::string own = find_shortfall(judge.welcome, offered);
     // The member list of a former member may be out of date, so it is not judged.
     if (!own.empty() || terms.has(admission_terms::knows_receiver) ||

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <phoenix/codec/session_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 
 #include <cstdint>
 #include <string>
@@ -16,7 +17,7 @@ namespace phoenix::replication {
 
 /// One side of a handshake.
 struct admission_party {
-    std::uint64_t node;
+    node_id node;
     bool is_dialer;
     const codec::welcome& welcome;
 };

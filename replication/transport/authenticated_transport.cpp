@@ -4,11 +4,12 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/transport/close_reason.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <bit>
 #include <cstring>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -88,7 +89,10 @@ std::size_t authenticated_transport::checked_size(std::span<const std::byte> rec
     std::uint64_t length = 0;
     std::memcpy(&length, record.data(), header_bytes);
     if (length == 0 || length > data_bytes_max) {
-        throw session_closed(close_reason::altered, fmt::format("expected 1 to {} bytes in record {}, found {}: check the network and any proxy", data_bytes_max, next_received_, length));
+        throw session_closed(
+            close_reason::altered,
+            fmt::format("expected 1 to {} bytes in record {}, found {}: check the network and any proxy",
+                        data_bytes_max, next_received_, length));
     }
     return length + overhead_bytes;
 }
@@ -96,7 +100,9 @@ std::size_t authenticated_transport::checked_size(std::span<const std::byte> rec
 std::span<const std::byte> authenticated_transport::verified(std::span<const std::byte> record) {
     const std::span<const std::byte> covered = record.first(record.size() - sizeof(gmac::tag));
     if (!receiving_.verify(next_received_, covered, record.last<sizeof(gmac::tag)>())) {
-        throw session_closed(close_reason::altered, fmt::format("record {} has a wrong MAC: check the network and any proxy", next_received_));
+        throw session_closed(
+            close_reason::altered,
+            fmt::format("record {} has a wrong MAC: check the network and any proxy", next_received_));
     }
     ++next_received_;
     received_bytes_ += record.size();

@@ -8,10 +8,11 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/transport/tls_transport.hpp>
 
+#include <fmt/format.h>
+
 #include <chrono>
 #include <system_error>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -143,7 +144,9 @@ void certificate_watch::check_own_certificate() {
     const net::nanoseconds ahead = state_.who.security.expiry_warning;
     if (const std::string later = state_.credentials->defect_at(here.wall_now() + ahead); !later.empty()) {
         here.log(net::log_level::warning, session_component, "certificate_expiring",
-                 fmt::format("unless the credentials are renewed, peers will refuse this node within {} h. The error will then be: {}", ahead / 1h, later),
+                 fmt::format("unless the credentials are renewed, peers will refuse this node within {} h. "
+                             "The error will then be: {}",
+                             ahead / 1h, later),
                  {{"node", state_.who.self.node}, {"reason", later}});
     }
 }

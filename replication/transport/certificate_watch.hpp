@@ -9,6 +9,7 @@
 // Use only on the loop's thread.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
@@ -41,7 +42,7 @@ private:
     mesh_state& state_;
     session_host& host_;
     /// The peer whose link was last closed for the present certificate, until it is linked again; otherwise 0.
-    std::uint64_t renewed_peer_ = 0;
+    node_id renewed_peer_ = 0;
     bool is_own_certificate_valid_ = false;
     net::monotonic_time next_own_check_ = net::monotonic_time::min();
 };

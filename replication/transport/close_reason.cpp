@@ -1,6 +1,7 @@
 #include <phoenix/replication/transport/close_reason.hpp>
 
 #include <phoenix/codec/limits.hpp>
+
 #include <fmt/format.h>
 
 namespace phoenix::replication {
@@ -47,7 +48,8 @@ std::string to_string(close_reason reason) {
 
 session_closed::session_closed(errc code, close_reason reason, const std::string& text,
                                std::uint64_t highest_incarnation, bool is_by_peer)
-    : std::system_error(code, fmt::format("{}{}: {}", is_by_peer ? "the peer reports: " : "", to_string(reason), text)),
+    : std::system_error(
+          code, fmt::format("{}{}: {}", is_by_peer ? "the peer reports: " : "", to_string(reason), text)),
       reason_(reason), text_(text), highest_incarnation_(highest_incarnation), is_by_peer_(is_by_peer) {}
 
 codec::frame session_closed::bye() const {

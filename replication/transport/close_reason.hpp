@@ -27,17 +27,17 @@ enum class close_reason : std::uint16_t {
     other_cluster,      ///< the clusters have different names
     wrong_proof,        ///< the secrets differ, or a proof was replayed
     own_node,           ///< both sides have the same node id
-    fenced = 7,      ///< the peer has just started, but a later process with its node id is known
+    fenced = 7,         ///< the peer has just started, but a later process with its node id is known
     replaced = 9,       ///< another connection to the same peer is used instead
     too_slow,           ///< the peer missed a deadline, or left too many frames unread
     cut,                ///< an operator has cut the link to this peer
     not_member,         ///< an agreed member list does not contain one of the two nodes
     unprotected, ///< one side requires TLS, a secret or authenticated frames, and the other side does not use that
-    tls_failed,        ///< the TLS handshake has failed, or a certificate is no longer accepted
-    wrong_certificate, ///< a certificate is not for the cluster and the node id that its holder claims
-    altered,           ///< bytes were changed, dropped, repeated or reordered on their way
+    tls_failed,             ///< the TLS handshake has failed, or a certificate is no longer accepted
+    wrong_certificate,      ///< a certificate is not for the cluster and the node id that its holder claims
+    altered,                ///< bytes were changed, dropped, repeated or reordered on their way
     too_many_admin_clients, ///< the node has reached its limit on sessions with visitors
-    restrictive,       ///< one side lacks a type of the other's cluster, or would lower one of its limits
+    restrictive, ///< one side lacks a type of the other's cluster, or would lower one of its limits
 };
 
 /// Returns a short text; "unknown reason" for values that later releases have added.

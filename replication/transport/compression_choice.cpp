@@ -43,7 +43,8 @@ constexpr net::nanoseconds longest_rest = std::chrono::seconds(30);
 
 } // namespace
 
-compression_choice::compression_choice(link_compression chosen_method, std::uint32_t methods, std::uint32_t window_bytes)
+compression_choice::compression_choice(link_compression chosen_method, std::uint32_t methods,
+                                       std::uint32_t window_bytes)
     : window_bytes_(window_bytes) {
     const auto is_common = [methods](codec::compression method) {
         return (methods >> static_cast<unsigned>(method) & 1) != 0;
@@ -56,14 +57,14 @@ compression_choice::compression_choice(link_compression chosen_method, std::uint
             }
         }
     } else if (chosen_method != link_compression::none) {
-        const auto forced =
-            static_cast<codec::compression>(static_cast<int>(chosen_method) - static_cast<int>(link_compression::none));
+        const auto forced = static_cast<codec::compression>(static_cast<int>(chosen_method) -
+                                                            static_cast<int>(link_compression::none));
         method_ = is_common(forced) ? forced : codec::compression::none;
     }
 }
 
 void compression_choice::observe(net::monotonic_time now, std::uint64_t raw_bytes,
-                             const transport_progress& progress) {
+                                 const transport_progress& progress) {
     const mark before = begun_;
     const net::nanoseconds passed = now - before.at;
     if ((stage_ == stage::trial && passed < trial_time) ||
@@ -141,7 +142,7 @@ void compression_choice::judge_method(double raw_speed) {
 }
 
 void compression_choice::try_methods(std::span<const std::byte> sample,
-                                 const std::function<net::monotonic_time()>& read_time) {
+                                     const std::function<net::monotonic_time()>& read_time) {
     PHOENIX_ASSERT(stage_ == stage::plain, "methods are compared while none is in use", stage_);
     wants_sample_ = false;
     // Only the second half is measured. The first half warms up the compressor, which starts out slower and weaker.

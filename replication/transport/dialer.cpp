@@ -5,11 +5,12 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/transport/backoff.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 

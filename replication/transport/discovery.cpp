@@ -8,13 +8,14 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/transport/backoff.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <exception>
 #include <map>
 #include <set>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -206,9 +207,10 @@ void discovery::set_failure(entry& which, std::string why) {
 }
 
 void discovery::warn_of_too_many(const entry& which) {
-    loop_.log(net::log_level::warning, session_component, "too_many_addresses",
-              fmt::format("{} has too many addresses: only {} of them are dialled", which.name, addresses_max),
-              {{"address", which.name}});
+    loop_.log(
+        net::log_level::warning, session_component, "too_many_addresses",
+        fmt::format("{} has too many addresses: only {} of them are dialled", which.name, addresses_max),
+        {{"address", which.name}});
 }
 
 void discovery::update(net::scope& dialers, entry& which, const std::vector<net::endpoint>& found) {

@@ -10,11 +10,11 @@
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
-#include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/frame_compression.hpp>
+#include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/transport/transport.hpp>
 #include <phoenix/replication/telemetry/frame_recorder.hpp>
+#include <phoenix/replication/transport/transport.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -5,12 +5,13 @@
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/transport/admission.hpp>
+#include <phoenix/replication/transport/link_credentials.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <string_view>
 #include <utility>
-#include <phoenix/replication/transport/link_credentials.hpp>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -72,8 +73,8 @@ std::vector<codec::frame> handshake::receive(const codec::frame& frame) {
 }
 
 void handshake::check_invariants() const {
-    PHOENIX_ASSERT(secret_ <= options_.secret_fallbacks.size(), "a handshake uses a secret that this node has",
-                   secret_, options_.secret_fallbacks.size());
+    PHOENIX_ASSERT(secret_ <= options_.secret_fallbacks.size(),
+                   "a handshake uses a secret that this node has", secret_, options_.secret_fallbacks.size());
     PHOENIX_ASSERT(expected_ == expected::hello || peer_.replica.node != options_.self.node,
                    "a handshake continues only with another node", peer_.replica.node, options_.self.node);
     PHOENIX_ASSERT(!has_proved_ || side_ == side::dialer || is_authenticated(),
@@ -100,7 +101,8 @@ std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
     }
     static constexpr std::string_view names[] = {"hello", "proof", "welcome", "nothing"};
     throw handshake_refused(close_reason::protocol_violation,
-                            fmt::format("expected {}, found {}", names[static_cast<std::size_t>(expected_)], codec::to_string(frame.kind())));
+                            fmt::format("expected {}, found {}", names[static_cast<std::size_t>(expected_)],
+                                        codec::to_string(frame.kind())));
 }
 
 std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
@@ -109,24 +111,34 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     check_certificate(theirs);
     if (theirs.wire_min > codec::wire_version_max || theirs.wire_max < codec::wire_version_min) {
         const bool is_older = theirs.wire_max < codec::wire_version_min;
-        throw handshake_refused(close_reason::wire_version,
-                                fmt::format("expected version {}, found {}: upgrade {}", describe_versions(codec::wire_version_min, codec::wire_version_max), describe_versions(theirs.wire_min, theirs.wire_max), describe(is_older ? theirs.self.node : options_.self.node)));
+        throw handshake_refused(
+            close_reason::wire_version,
+            fmt::format("expected version {}, found {}: upgrade {}",
+                        describe_versions(codec::wire_version_min, codec::wire_version_max),
+                        describe_versions(theirs.wire_min, theirs.wire_max),
+                        describe(is_older ? node_id(theirs.self.node) : options_.self.node)));
     }
     if (theirs.cluster != options_.cluster) {
-        throw handshake_refused(close_reason::other_cluster, fmt::format("expected the cluster \"{}\", found \"{}\"", options_.cluster, theirs.cluster));
+        throw handshake_refused(
+            close_reason::other_cluster,
+            fmt::format("expected the cluster \"{}\", found \"{}\"", options_.cluster, theirs.cluster));
     }
     if (theirs.self.node == 0 || theirs.self.incarnation == 0) {
-        throw handshake_refused(close_reason::protocol_violation,
-                                fmt::format("expected a node id and an incarnation of at least 1, found {} and {}", theirs.self.node, theirs.self.incarnation));
+        throw handshake_refused(
+            close_reason::protocol_violation,
+            fmt::format("expected a node id and an incarnation of at least 1, found {} and {}",
+                        theirs.self.node, theirs.self.incarnation));
     }
     // Refuses reflection attacks, in which a peer sends this side's own messages back.
     if (theirs.nonce == at_.nonce) {
         throw handshake_refused(close_reason::wrong_proof, "both sides sent the same nonce");
     }
     if (theirs.self.node == options_.self.node) {
-        throw handshake_refused(close_reason::own_node,
-                                fmt::format("node {} found a peer with its own id: give each node an id of its own", options_.self.node),
-                                theirs.self.incarnation);
+        throw handshake_refused(
+            close_reason::own_node,
+            fmt::format("node {} found a peer with its own id: give each node an id of its own",
+                        options_.self.node),
+            theirs.self.incarnation);
     }
     if (side_ == side::dialer && peer_.is_admin_client()) {
         throw handshake_refused(close_reason::protocol_violation,
@@ -143,7 +155,7 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     return {proof_of(side::dialer)};
 }
 
-std::string handshake::describe(std::uint64_t node) {
+std::string handshake::describe(node_id node) {
     if (node == codec::client_node) {
         return "the client";
     }
@@ -153,8 +165,10 @@ std::string handshake::describe(std::uint64_t node) {
 std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     const auto theirs = codec::decode<codec::proof>(frame.payload(), options_.frames);
     if (!accept_mac(theirs.mac)) {
-        throw handshake_refused(close_reason::wrong_proof,
-                                fmt::format("{} does not accept the secret that {} used: give all nodes the same secret", describe(options_.self.node), describe(peer_.replica.node)));
+        throw handshake_refused(
+            close_reason::wrong_proof,
+            fmt::format("{} does not accept the secret that {} used: give all nodes the same secret",
+                        describe(options_.self.node), describe(peer_.replica.node)));
     }
     expected_ = expected::welcome;
     const std::uint64_t highest = peer_.is_admin_client() ? 0 : highest_incarnation_of_(peer_.replica.node);
@@ -162,7 +176,8 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     // Once it has loaded, it is accepted, because it may have batches that the other nodes lack.
     if (peer_.replica.incarnation < highest && their_time_us_ == 0) {
         throw handshake_refused(close_reason::fenced,
-                                fmt::format("expected an incarnation of node {} of at least {}, found {}", peer_.replica.node, highest, peer_.replica.incarnation),
+                                fmt::format("expected an incarnation of node {} of at least {}, found {}",
+                                            peer_.replica.node, highest, peer_.replica.incarnation),
                                 highest);
     }
     if (admit_) {
@@ -196,12 +211,12 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
     peer_.compressions = theirs.compressions;
     peer_.compression_window_bytes = theirs.compression_window_bytes;
     peer_.capabilities = {.node = peer_.replica.node,
-                       .incarnation = peer_.replica.incarnation,
-                       .object_bytes_max = theirs.object_bytes_max,
-                       .frame_bytes_max = theirs.frame_bytes_max,
-                       .entries_max = theirs.entries_max,
-                       .key_bytes_max = theirs.key_bytes_max,
-                       .types = std::move(theirs.type_ids)};
+                          .incarnation = peer_.replica.incarnation,
+                          .object_bytes_max = theirs.object_bytes_max,
+                          .frame_bytes_max = theirs.frame_bytes_max,
+                          .entries_max = theirs.entries_max,
+                          .key_bytes_max = theirs.key_bytes_max,
+                          .types = std::move(theirs.type_ids)};
     expected_ = expected::nothing;
     return {};
 }
@@ -248,12 +263,12 @@ codec::welcome handshake::welcome() const {
     return mine;
 }
 
-
 std::uint64_t handshake::hello_features() const noexcept {
     if (at_.channel != nullptr) {
         return options_.secret.empty() ? codec::hello_feature::no_secret : 0;
     }
-    return options_.security.frames != frame_authentication::off ? codec::hello_feature::frame_authentication : 0;
+    return options_.security.frames != frame_authentication::off ? codec::hello_feature::frame_authentication
+                                                                 : 0;
 }
 
 void handshake::check_certificate(const codec::hello& theirs) const {
@@ -269,8 +284,10 @@ void handshake::check_certificate(const codec::hello& theirs) const {
     const std::string claimed = certified_name(theirs.cluster, theirs.self.node);
     const std::vector<std::string>& found = at_.channel->peer_names;
     if (std::ranges::find(found, claimed) == found.end()) {
-        throw handshake_refused(close_reason::wrong_certificate,
-                                fmt::format("expected the URI {} among the certificate's alternative names, found {}", claimed, describe_uris(found)));
+        throw handshake_refused(
+            close_reason::wrong_certificate,
+            fmt::format("expected the URI {} among the certificate's alternative names, found {}", claimed,
+                        describe_uris(found)));
     }
 }
 
@@ -281,14 +298,19 @@ void handshake::agree_on_protection(const codec::hello& theirs) {
         uses_secret_ = !options_.secret.empty() && (theirs.features & codec::hello_feature::no_secret) == 0;
         if (!uses_secret_ && !options_.secret.empty() && !options_.security.is_secret_optional) {
             throw handshake_refused(close_reason::unprotected,
-                                    fmt::format("{} requires the secret in addition to a certificate, and {} has none: give it the secret, or make the secret optional", self, peer));
+                                    fmt::format("{} requires the secret in addition to a certificate, and {} "
+                                                "has none: give it the secret, or make the secret optional",
+                                                self, peer));
         }
         return;
     }
     authenticates_frames_ =
         (hello_features() & theirs.features & codec::hello_feature::frame_authentication) != 0;
     if (!authenticates_frames_ && options_.security.frames == frame_authentication::required) {
-        throw handshake_refused(close_reason::unprotected, fmt::format("{} requires authenticated frames, and {} does not offer them: turn them on there", self, peer));
+        throw handshake_refused(
+            close_reason::unprotected,
+            fmt::format("{} requires authenticated frames, and {} does not offer them: turn them on there",
+                        self, peer));
     }
 }
 

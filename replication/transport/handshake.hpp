@@ -109,7 +109,7 @@ public:
         /// Null without TLS. Must outlive the handshake.
         const certified_channel* channel = nullptr;
         /// Returns the conditions for a link with an authenticated node (admission.hpp). If empty, there are none.
-        std::function<codec::admission_terms(std::uint64_t node)> terms_for = {};
+        std::function<codec::admission_terms(node_id node)> terms_for = {};
     };
 
     /// `highest_incarnation_of(node)` returns the latest known incarnation of a node, or 0. `admit(peer)` may
@@ -159,7 +159,7 @@ private:
     enum class expected : std::uint8_t { hello, proof, welcome, nothing };
 
     /// Returns "node 7" or "the visitor", for messages.
-    [[nodiscard]] static std::string describe(std::uint64_t node);
+    [[nodiscard]] static std::string describe(node_id node);
 
     void check_invariants() const;
     [[nodiscard]] std::vector<codec::frame> answer(const codec::frame& frame);

@@ -7,12 +7,13 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/transport/tls_transport.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <system_error>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -91,7 +92,7 @@ struct handshaker::attempt {
 };
 
 net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side, std::size_t secret,
-                                   admission admit) {
+                                      admission admit) {
     attempt with(frames, side, secret, std::move(admit));
     greeting met;
     try {
@@ -105,8 +106,9 @@ net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side
         // wait forever for a report from the old incarnation, and send no changes. A refusal by the peer is ignored,
         // since it may apply only to the old incarnation.
         met.welcomed.reset();
-        met.failure = std::make_exception_ptr(
-            handshake_refused(close_reason::replaced, fmt::format("node {} began another incarnation during the handshake", who_.self.node)));
+        met.failure = std::make_exception_ptr(handshake_refused(
+            close_reason::replaced,
+            fmt::format("node {} began another incarnation during the handshake", who_.self.node)));
     }
     if (met.failure && with.state) {
         for (const codec::frame& each : parting_after(*with.state, met.failure)) {
@@ -131,16 +133,16 @@ net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side
 
 net::task<> handshaker::shake_hands(attempt& with) {
     with.frames.set_limits(unauthenticated_limits(who_.frames));
-    std::optional<stranger> index;
+    std::optional<stranger> seat;
     if (with.side == handshake::side::acceptor) {
         // Peers that this node dials do not count towards the limit for strangers.
-        index.emplace(*this, with.frames);
+        seat.emplace(*this, with.frames);
     }
     net::nanoseconds time_left = options_.handshake_deadline;
     if (credentials_ != nullptr) {
         const net::monotonic_time began = loop_.now();
         net::event never;
-        net::event& evicted = index ? index->evicted : never;
+        net::event& evicted = seat ? seat->evicted : never;
         co_await net::with_deadline(net::when_any(secure(with), evicted.wait()), time_left);
         if (evicted.is_set()) {
             with.frames.connection().reset();
@@ -174,7 +176,7 @@ net::task<> handshaker::exchange_frames(attempt& with) {
     at.time_us = view_.kept_time();
     at.secret = with.secret;
     at.channel = frames.connection().channel();
-    at.terms_for = [this, side = with.side](std::uint64_t node) {
+    at.terms_for = [this, side = with.side](node_id node) {
         codec::admission_terms terms = view_.terms_for(node, side);
         terms.flags |= was_refused_ ? codec::admission_terms::was_refused : 0;
         return terms;
@@ -182,7 +184,7 @@ net::task<> handshaker::exchange_frames(attempt& with) {
     loop_.random_bytes(at.nonce);
     with.incarnation = who_.self.incarnation;
     handshake& state = with.state.emplace(
-        with.side, who_, at, [this](std::uint64_t node) { return view_.highest_incarnation(node); },
+        with.side, who_, at, [this](node_id node) { return view_.highest_incarnation(node); },
         std::move(with.admit));
     if (!state.lacks_tls()) {
         with.prepare(state.hello());
@@ -231,7 +233,9 @@ void handshaker::stranger::evict() noexcept {
 void handshaker::evict_oldest_unauthenticated() {
     ++counters_.evicted;
     loop_.log(net::log_level::warning, session_component, "handshake_evicted",
-              fmt::format("more than {} accepted connections have not finished their handshake: the oldest is closed", options_.unauthenticated_max));
+              fmt::format(
+                  "more than {} accepted connections have not finished their handshake: the oldest is closed",
+                  options_.unauthenticated_max));
     stranger& oldest = *unauthenticated_.front();
     unauthenticated_.pop_front();
     oldest.evict();

@@ -38,14 +38,13 @@ public:
     virtual ~cluster_view() = default;
 
     /// Returns the latest known incarnation of a node, or 0.
-    [[nodiscard]] virtual std::uint64_t highest_incarnation(std::uint64_t node) const = 0;
+    [[nodiscard]] virtual std::uint64_t highest_incarnation(node_id node) const = 0;
 
     /// Returns the cluster time in microseconds since 1970; 0 until the node has caught up with its peers.
     [[nodiscard]] virtual std::uint64_t kept_time() const = 0;
 
     /// Returns the conditions for a link with a node (admission.hpp). `side` is the local node's side.
-    [[nodiscard]] virtual codec::admission_terms terms_for(std::uint64_t /*node*/,
-                                                           handshake::side /*side*/) const {
+    [[nodiscard]] virtual codec::admission_terms terms_for(node_id /*node*/, handshake::side /*side*/) const {
         return {};
     }
 };
@@ -80,8 +79,8 @@ public:
     /// All arguments must outlive the handshaker. If `who.self` changes, handshakes in progress fail. `credentials`
     /// is null if TLS is off, and must also outlive the connections.
     handshaker(net::loop& owner, const handshake_options& who, const session_options& options,
-            const cluster_view& view, mesh_counters& counters,
-            const link_credentials* credentials = nullptr) noexcept
+               const cluster_view& view, mesh_counters& counters,
+               const link_credentials* credentials = nullptr) noexcept
         : loop_(owner), who_(who), options_(options), view_(view), counters_(counters),
           credentials_(credentials) {}
 

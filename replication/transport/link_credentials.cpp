@@ -4,11 +4,12 @@
 #include <phoenix/net/tls/error.hpp>
 #include <phoenix/replication/transport/handshake.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -70,7 +71,8 @@ std::unique_ptr<net::tls_context> link_credentials::make_context(const net::tls_
     const net::tls_certificate own = made->certificate();
     if (std::ranges::find(own.uris, own_name_) == own.uris.end()) {
         net::throw_error(net::tls_errc::invalid_credentials,
-                         fmt::format("expected the URI {} among the alternative names of \"{}\", found {}", own_name_, own.subject, describe_uris(own.uris)));
+                         fmt::format("expected the URI {} among the alternative names of \"{}\", found {}",
+                                     own_name_, own.subject, describe_uris(own.uris)));
     }
     return made;
 }

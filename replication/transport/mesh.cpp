@@ -3,8 +3,9 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/with_scope.hpp>
 
-#include <utility>
 #include <fmt/format.h>
+
+#include <utility>
 
 namespace phoenix::replication {
 
@@ -32,8 +33,7 @@ void mesh::set_self(const crdt::replica_id& self) {
     PHOENIX_ASSERT(self.node == state_.who.self.node, "a node keeps its id in all its incarnations",
                    self.node, state_.who.self.node);
     state_.who.self = self;
-    host_.close_all(close_reason::replaced,
-                    fmt::format("node {} began another incarnation", self.node));
+    host_.close_all(close_reason::replaced, fmt::format("node {} began another incarnation", self.node));
 }
 
 } // namespace phoenix::replication

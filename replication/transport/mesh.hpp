@@ -17,6 +17,7 @@
 // session_table.hpp describes which of several connections to a node is kept. Use only on the loop's thread.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
@@ -66,15 +67,13 @@ public:
     [[nodiscard]] std::vector<refusal_status> refusals() const { return state_.refusals.all(); }
 
     /// True if refusals() lists the node.
-    [[nodiscard]] bool is_refused(std::uint64_t node) const noexcept {
-        return state_.refusals.contains(node);
-    }
+    [[nodiscard]] bool is_refused(node_id node) const noexcept { return state_.refusals.contains(node); }
 
-    [[nodiscard]] session_table::history history_of(std::uint64_t node) const noexcept {
+    [[nodiscard]] session_table::history history_of(node_id node) const noexcept {
         return state_.sessions.history_of(node);
     }
 
-    [[nodiscard]] link_totals totals_of(std::uint64_t node) const noexcept {
+    [[nodiscard]] link_totals totals_of(node_id node) const noexcept {
         return state_.sessions.totals_of(node);
     }
 
@@ -83,18 +82,18 @@ public:
 
     /// Returns the session with a node; null if there is none. If several processes with the id `node` have
     /// sessions, returns the session with the latest process.
-    [[nodiscard]] session* find(std::uint64_t node) const noexcept { return state_.sessions.find(node); }
+    [[nodiscard]] session* find(node_id node) const noexcept { return state_.sessions.find(node); }
 
     void close(session& which, close_reason reason, const std::string& text) {
         host_.close(which, reason, text);
     }
 
     /// Ends the sessions with a node and refuses new ones until heal().
-    void cut(std::uint64_t node) { host_.cut(node); }
+    void cut(node_id node) { host_.cut(node); }
 
-    void heal(std::uint64_t node) { state_.sessions.set_cut(node, false); }
+    void heal(node_id node) { state_.sessions.set_cut(node, false); }
 
-    [[nodiscard]] bool is_cut(std::uint64_t node) const { return state_.sessions.is_cut(node); }
+    [[nodiscard]] bool is_cut(node_id node) const { return state_.sessions.is_cut(node); }
 
     /// Announces a bit of codec::feature in all later handshakes.
     void announce_feature(std::uint64_t bit) noexcept { state_.who.added_features |= bit; }

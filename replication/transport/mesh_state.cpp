@@ -7,7 +7,8 @@
 
 namespace phoenix::replication {
 
-mesh_state::mesh_state(net::loop& owner, handshake_options identity, session_options settings, mesh_handler& user)
+mesh_state::mesh_state(net::loop& owner, handshake_options identity, session_options settings,
+                       mesh_handler& user)
     : loop(owner), who(std::move(identity)), options(std::move(settings)), handler(user),
       sessions(who.self.node, options.clients_max) {
     who.validate();

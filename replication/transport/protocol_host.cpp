@@ -3,19 +3,20 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <exception>
 #include <utility>
 #include <variant>
-#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
 namespace {
 
 /// Frame kinds below this value are handled by the session, not by protocols.
-constexpr auto first_kind = static_cast<std::uint8_t>(codec::frame_kind::report);
+constexpr auto first_kind = static_cast<std::uint8_t>(codec::frame_kind::ack);
 
 /// Kinds at or above this value are for protocols that are not part of Phoenix.
 constexpr std::uint8_t first_own_kind = 192;
@@ -24,7 +25,7 @@ constexpr net::nanoseconds retry_pause = std::chrono::seconds(1);
 
 [[nodiscard]] bool is_acknowledgement(codec::frame_kind kind) noexcept {
     using enum codec::frame_kind;
-    return kind == report || kind == batch_ack || kind == transfer_ack;
+    return kind == ack || kind == batch_ack || kind == transfer_ack;
 }
 
 [[nodiscard]] link_peer describe_peer(session& with) {
@@ -47,8 +48,10 @@ void protocol_host::add(protocol& added) {
         const auto number = static_cast<std::uint8_t>(kind);
         const bool is_known = number >= first_own_kind || !codec::to_string(kind).empty();
         if (number < first_kind || !is_known || by_kind_[number] != nullptr) {
-            throw_error(errc::invalid_options,
-                        fmt::format("adding a protocol: expected unused frame kinds of 192 or above, found {}", number));
+            throw_error(
+                errc::invalid_options,
+                fmt::format("adding a protocol: expected unused frame kinds of 192 or above, found {}",
+                            number));
         }
     }
     protocols_.push_back({&added});
@@ -68,7 +71,7 @@ void protocol_host::link_up(net::monotonic_time now, session& added, bool is_hel
     try {
         for (const hosted& each : protocols_) {
             if (peer.is_admin_client() ? each.self->serves_admin_clients()
-                                  : !is_held_back || each.self->serves_non_members()) {
+                                       : !is_held_back || each.self->serves_non_members()) {
                 each.self->link_up(now, link, peer);
             }
         }
@@ -113,11 +116,15 @@ void protocol_host::receive(net::monotonic_time now, const session& from, const 
     protocol* const owner = by_kind_[static_cast<std::uint8_t>(frame.kind())];
     if (owner != nullptr && from.peer().is_admin_client() && !owner->serves_admin_clients()) {
         throw_error(errc::protocol_violation,
-                    fmt::format("expected only questions from a visitor, found a frame of kind {}", static_cast<int>(frame.kind())));
+                    fmt::format("expected only questions from a visitor, found a frame of kind {}",
+                                static_cast<int>(frame.kind())));
     }
     if (is_held_back && owner != nullptr && !owner->serves_non_members()) {
-        throw_error(errc::protocol_violation,
-                    fmt::format("expected no data before both nodes have admitted each other, found a frame of kind {}", static_cast<int>(frame.kind())));
+        throw_error(
+            errc::protocol_violation,
+            fmt::format(
+                "expected no data before both nodes have admitted each other, found a frame of kind {}",
+                static_cast<int>(frame.kind())));
     }
     if (owner != nullptr) {
         received_by_kind_[static_cast<std::uint8_t>(frame.kind())].add(
@@ -125,7 +132,8 @@ void protocol_host::receive(net::monotonic_time now, const session& from, const 
         owner->receive(now, link_of(from), frame);
     } else if (!codec::is_optional(frame.kind())) {
         throw_error(errc::protocol_violation,
-                    fmt::format("expected a frame of a protocol that this node has, found kind {}", static_cast<int>(frame.kind())));
+                    fmt::format("expected a frame of a protocol that this node has, found kind {}",
+                                static_cast<int>(frame.kind())));
     }
 }
 
@@ -164,9 +172,11 @@ void protocol_host::flush(const closer& close, traffic& sent) {
         const std::uint32_t bytes_max = to->peer().capabilities.frame_bytes_max;
         if (bytes_max != 0 && bytes > bytes_max) {
             // The peer would close the session on receiving this frame, and that would affect all protocols.
-            loop_.log(net::log_level::error, node_component, "frame_too_large",
-                      fmt::format("a frame of kind {} is not sent: node {} accepts at most {} bytes, found {}", static_cast<int>(each.frame.kind()), to->peer().replica.node, bytes_max, bytes),
-                      {{"node", node_}, {"peer", to->peer().replica.node}, {"bytes", std::uint64_t{bytes}}});
+            loop_.log(
+                net::log_level::error, node_component, "frame_too_large",
+                fmt::format("a frame of kind {} is not sent: node {} accepts at most {} bytes, found {}",
+                            static_cast<int>(each.frame.kind()), to->peer().replica.node, bytes_max, bytes),
+                {{"node", node_}, {"peer", to->peer().replica.node}, {"bytes", std::uint64_t{bytes}}});
             continue;
         }
         sent.add({1, each.frame.bytes().size()});

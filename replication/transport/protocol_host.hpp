@@ -10,11 +10,12 @@
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/transport/session.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
+#include <phoenix/replication/transport/session.hpp>
 
 #include <array>
 #include <cstdint>
@@ -35,7 +36,7 @@ public:
     using closer = std::function<void(session& which, const protocol_output::failed_link& why)>;
 
     /// `node` is the id of this node, for the log.
-    explicit protocol_host(net::loop& owner, std::uint64_t node = 0) noexcept : loop_(owner), node_(node) {}
+    explicit protocol_host(net::loop& owner, node_id node = 0) noexcept : loop_(owner), node_(node) {}
 
     protocol_host(const protocol_host&) = delete;
     protocol_host& operator=(const protocol_host&) = delete;
@@ -113,7 +114,7 @@ private:
     void log(const protocol_output::log_record& record);
 
     net::loop& loop_;
-    const std::uint64_t node_;
+    const node_id node_;
     std::vector<hosted> protocols_;
     std::array<protocol*, 256> by_kind_{};
     std::array<traffic, 256> received_by_kind_{};

@@ -9,7 +9,7 @@
 namespace phoenix::replication {
 
 bool refusal_list::add(refusal_status refused, close_reason reason, bool is_proven) {
-    const std::uint64_t node = refused.node;
+    const node_id node = refused.node;
     const auto found = rows_.find(node);
     const bool is_new = found == rows_.end() || found->second.reason != reason;
     if (found == rows_.end() && rows_.size() >= size_max) {

@@ -3,6 +3,7 @@
 // A node can be refused before it proves that it belongs to the cluster, so a listed id may be false. Not thread-safe.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/transport/handshake.hpp>
 #include <phoenix/replication/transport/refusal_status.hpp>
 
@@ -22,9 +23,9 @@ public:
     /// Returns false if the node was already listed with the same reason.
     bool add(refusal_status refused, close_reason reason, bool is_proven);
 
-    void erase(std::uint64_t node) noexcept { rows_.erase(node); }
+    void erase(node_id node) noexcept { rows_.erase(node); }
 
-    [[nodiscard]] bool contains(std::uint64_t node) const noexcept { return rows_.contains(node); }
+    [[nodiscard]] bool contains(node_id node) const noexcept { return rows_.contains(node); }
 
     [[nodiscard]] std::vector<refusal_status> all() const;
 

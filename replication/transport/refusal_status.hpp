@@ -1,6 +1,7 @@
 // A connection from another node that did not become a session, because one side refused the other.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 
 #include <cstdint>
@@ -10,7 +11,7 @@ namespace phoenix::replication {
 
 struct refusal_status {
     /// The id that the node claimed; 0 if TLS failed before that.
-    std::uint64_t node = 0;
+    node_id node = 0;
     std::string address;
     std::string reason;
     net::wall_time at{};

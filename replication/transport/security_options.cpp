@@ -2,6 +2,7 @@
 
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/replication/core/options_check.hpp>
+
 #include <fmt/format.h>
 
 namespace phoenix::replication {
@@ -36,7 +37,7 @@ void security_options::validate() const {
     expect(expiry_warning >= 0h && expiry_warning <= 366 * 24h, "expiry_warning", "zero to a year");
 }
 
-std::string certified_name(std::string_view cluster, std::uint64_t node) {
+std::string certified_name(std::string_view cluster, node_id node) {
     constexpr std::string_view unreserved =
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
     constexpr std::string_view digits = "0123456789ABCDEF";

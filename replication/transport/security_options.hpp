@@ -8,6 +8,7 @@
 // The certificate of node 1 in the cluster "tea" needs the URI phoenix://tea/node/1 among its alternative names.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/net/tls/credentials.hpp>
 
@@ -63,6 +64,6 @@ struct security_options {
 /// Returns the URI that the certificate of a node needs: "phoenix://CLUSTER/node/ID", or "phoenix://CLUSTER/visitor" for
 /// codec::admin_node, or "phoenix://CLUSTER/client" for codec::client_node.
 /// All bytes of the cluster's name but letters, digits and "-._~" are percent-encoded.
-[[nodiscard]] std::string certified_name(std::string_view cluster, std::uint64_t node);
+[[nodiscard]] std::string certified_name(std::string_view cluster, node_id node);
 
 } // namespace phoenix::replication

@@ -9,12 +9,13 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <exception>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -36,7 +37,7 @@ constexpr std::size_t sample_bytes_min = 16 * 1024;
 
 /// True for the session's own frames, such as pings. They are sent at once, so they never wait for compression.
 [[nodiscard]] bool is_urgent(const codec::frame& which) noexcept {
-    return which.kind() < codec::frame_kind::report;
+    return which.kind() < codec::frame_kind::ack;
 }
 
 [[nodiscard]] std::uint32_t payload_limit_of(const session_peer& peer) noexcept {
@@ -81,11 +82,14 @@ void session::send(codec::frame frame) {
     (frame.on() == codec::lane::control ? control_ : bulk_).push(std::move(frame));
     has_output_.set();
     if (control_.bytes > options_.control_bytes_max) {
-        end(session_closed(close_reason::too_slow, fmt::format("more than {} bytes of control frames were left unread", options_.control_bytes_max)));
+        end(session_closed(close_reason::too_slow,
+                           fmt::format("more than {} bytes of control frames were left unread",
+                                       options_.control_bytes_max)));
     }
     if (bulk_.bytes > bulk_window_ && bulk_.bytes - bulk_window_ > options_.bulk_bytes_max) {
         end(session_closed(close_reason::too_slow,
-                           fmt::format("more than {} bytes of bulk frames were left unread", bulk_window_ + options_.bulk_bytes_max)));
+                           fmt::format("more than {} bytes of bulk frames were left unread",
+                                       bulk_window_ + options_.bulk_bytes_max)));
     }
     PHOENIX_ASSERT(ending_ || control_.bytes <= options_.control_bytes_max,
                    "the backlog of control frames stays within its limit", control_.bytes,
@@ -340,7 +344,8 @@ net::task<> session::watch(session_receiver& receiver) {
         if (now - heard_ >= options_.silence_max || (is_hurried && now - heard_ >= recovery * 2 / 5)) {
             // end() is not used, since a silent peer would not read the reason.
             throw session_closed(close_reason::too_slow,
-                                 fmt::format("nothing came from the peer for {} ms", (now - heard_) / std::chrono::milliseconds(1)));
+                                 fmt::format("nothing came from the peer for {} ms",
+                                             (now - heard_) / std::chrono::milliseconds(1)));
         }
         // An idle link gets further pings, so that a healthy peer is never silent for long.
         if (!is_hurried || now - pinged_ >= options_.ping_interval ||

@@ -20,11 +20,11 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/transport/compression_choice.hpp>
 #include <phoenix/replication/transport/frame_compressor.hpp>
 #include <phoenix/replication/transport/frame_stream.hpp>
 #include <phoenix/replication/transport/handshake.hpp>
 #include <phoenix/replication/transport/link_compression.hpp>
-#include <phoenix/replication/transport/compression_choice.hpp>
 #include <phoenix/replication/transport/session_options.hpp>
 
 #include <cstddef>

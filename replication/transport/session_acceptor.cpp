@@ -3,11 +3,12 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <optional>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 

@@ -6,10 +6,11 @@
 #include <phoenix/net/tls/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <exception>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -92,7 +93,8 @@ std::optional<handshake_refused> session_host::admit(session& added) {
     ++state_.counters.sessions;
     state_.loop.log(added.peer().is_admin_client() ? net::log_level::debug : net::log_level::info,
                     session_component, "link_up",
-                    fmt::format("session with node {} at {}{}", to_string(peer), added.address(), added.side() == handshake::side::dialer ? ", dialled" : ", accepted"),
+                    fmt::format("session with node {} at {}{}", to_string(peer), added.address(),
+                                added.side() == handshake::side::dialer ? ", dialled" : ", accepted"),
                     {{"node", state_.who.self.node},
                      {"peer", peer.node},
                      {"incarnation", peer.incarnation},
@@ -130,16 +132,19 @@ net::task<> session_host::run(owned_session talk, bool is_admitted) {
 }
 
 void session_host::log_end(const session& gone, const std::exception_ptr& end, bool was_admitted) const {
-    const std::string who = fmt::format("session with node {} at {}", to_string(gone.peer().replica), gone.address());
+    const std::string who =
+        fmt::format("session with node {} at {}", to_string(gone.peer().replica), gone.address());
     const std::string why = net::message_of(end);
     if (!was_admitted) {
-        state_.loop.log(net::log_level::debug, session_component, "link_duplicate", fmt::format("no {}: {}", who, why),
+        state_.loop.log(net::log_level::debug, session_component, "link_duplicate",
+                        fmt::format("no {}: {}", who, why),
                         {{"node", state_.who.self.node}, {"address", gone.address()}, {"reason", why}});
         return;
     }
     // A replacement is normal if two nodes dial each other.
     const auto closed = failure_as<session_closed>(end);
-    const bool is_usual = gone.peer().is_admin_client() || (closed && closed->reason() == close_reason::replaced);
+    const bool is_usual =
+        gone.peer().is_admin_client() || (closed && closed->reason() == close_reason::replaced);
     const net::log_level level = is_alarming(end) ? net::log_level::warning
                                  : is_usual       ? net::log_level::debug
                                                   : net::log_level::info;
@@ -171,7 +176,7 @@ void session_host::close_all(close_reason reason, const std::string& text) {
     }
 }
 
-void session_host::cut(std::uint64_t node) {
+void session_host::cut(node_id node) {
     while (session* const current = state_.sessions.find(node)) {
         close(*current, close_reason::cut,
               fmt::format("node {} was told to have no link to node {}", state_.who.self.node, node));

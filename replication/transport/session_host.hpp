@@ -7,6 +7,7 @@
 // Use only on the loop's thread.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/transport/close_reason.hpp>
@@ -42,7 +43,7 @@ public:
 
     void close_all(close_reason reason, const std::string& text);
 
-    void cut(std::uint64_t node);
+    void cut(node_id node);
 
 private:
     class owned_session;

@@ -7,6 +7,8 @@
 #include <phoenix/net/stream.hpp>
 #include <phoenix/replication/transport/socket_transport.hpp>
 
+#include <fmt/format.h>
+
 #include <chrono>
 #include <exception>
 #include <memory>
@@ -14,7 +16,6 @@
 #include <string>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -48,8 +49,10 @@ public:
     void take(const crdt::replica_id& process) {
         PHOENIX_ASSERT(!process_, "a connection claims one process", process.node, process.incarnation);
         if (!owner_.claimed_.insert(process).second) {
-            throw handshake_refused(close_reason::replaced,
-                                    fmt::format("node {} is opening a session with node {} on another connection", owner_.state_.who.self.node, process.node));
+            throw handshake_refused(
+                close_reason::replaced,
+                fmt::format("node {} is opening a session with node {} on another connection",
+                            owner_.state_.who.self.node, process.node));
         }
         process_ = process;
     }

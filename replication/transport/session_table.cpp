@@ -3,18 +3,18 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/transport/session.hpp>
 
+#include <fmt/format.h>
+
 #include <iterator>
 #include <limits>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
 namespace {
 
 /// Returns true if the node with the lower id dialled the connection. `side` is the side of `self`.
-[[nodiscard]] bool is_dialled_by_lower(handshake::side side, std::uint64_t self,
-                                       std::uint64_t peer) noexcept {
+[[nodiscard]] bool is_dialled_by_lower(handshake::side side, node_id self, node_id peer) noexcept {
     return (side == handshake::side::dialer) == (self < peer);
 }
 
@@ -30,7 +30,7 @@ void add_session(link_totals& totals, const session& added) noexcept {
 
 } // namespace
 
-session* session_table::find(std::uint64_t node) const noexcept {
+session* session_table::find(node_id node) const noexcept {
     const auto after = sessions_.upper_bound({node, std::numeric_limits<std::uint64_t>::max()});
     if (after == sessions_.begin()) {
         return nullptr;
@@ -54,23 +54,28 @@ std::vector<session*> session_table::all() const {
 
 void session_table::check(const crdt::replica_id& peer, handshake::side side) const {
     if (is_cut(peer.node)) {
-        throw handshake_refused(close_reason::cut, fmt::format("node {} was told to have no link to node {}", self_, peer.node));
+        throw handshake_refused(close_reason::cut,
+                                fmt::format("node {} was told to have no link to node {}", self_, peer.node));
     }
     const session* const present = find(peer);
     if (present == nullptr && peer.node == codec::admin_node &&
         count(codec::admin_node) >= admin_clients_max) {
-        throw handshake_refused(close_reason::too_many_admin_clients,
-                                fmt::format("node {} already serves {} visitors: try again later", self_, admin_clients_max));
+        throw handshake_refused(
+            close_reason::too_many_admin_clients,
+            fmt::format("node {} already serves {} visitors: try again later", self_, admin_clients_max));
     }
     if (present == nullptr && peer.node == codec::client_node && count(peer.node) >= clients_max_) {
         throw handshake_refused(close_reason::too_many_admin_clients,
-                                fmt::format("node {} already serves {} clients: use another member, or raise session_options::clients_max", self_, clients_max_));
+                                fmt::format("node {} already serves {} clients: use another member, or raise "
+                                            "session_options::clients_max",
+                                            self_, clients_max_));
     }
     if (present == nullptr) {
         return;
     }
     if (side == handshake::side::dialer && present->side() == handshake::side::dialer) {
-        throw handshake_refused(close_reason::replaced, fmt::format("node {} already has a session with node {}", self_, peer.node));
+        throw handshake_refused(close_reason::replaced,
+                                fmt::format("node {} already has a session with node {}", self_, peer.node));
     }
     if (is_dialled_by_lower(present->side(), self_, peer.node) &&
         !is_dialled_by_lower(side, self_, peer.node)) {
@@ -86,7 +91,7 @@ void session_table::insert(session& added) {
     check_invariants();
 }
 
-std::size_t session_table::count(std::uint64_t node) const noexcept {
+std::size_t session_table::count(node_id node) const noexcept {
     const auto end = sessions_.upper_bound({node, std::numeric_limits<std::uint64_t>::max()});
     return static_cast<std::size_t>(std::distance(sessions_.lower_bound({node, 0}), end));
 }
@@ -118,12 +123,12 @@ bool session_table::erase(const session& gone, std::string why, std::optional<cl
     return true;
 }
 
-session_table::history session_table::history_of(std::uint64_t node) const noexcept {
+session_table::history session_table::history_of(node_id node) const noexcept {
     const auto found = nodes_.find(node);
     return found != nodes_.end() ? found->second.past : history();
 }
 
-link_totals session_table::totals_of(std::uint64_t node) const noexcept {
+link_totals session_table::totals_of(node_id node) const noexcept {
     link_totals totals = history_of(node).ended;
     for (auto each = sessions_.lower_bound({node, 0}); each != sessions_.end() && each->first.node == node;
          ++each) {
@@ -132,12 +137,12 @@ link_totals session_table::totals_of(std::uint64_t node) const noexcept {
     return totals;
 }
 
-std::string session_table::last_end(std::uint64_t node) const {
+std::string session_table::last_end(node_id node) const {
     const auto found = nodes_.find(node);
     return found != nodes_.end() ? found->second.last_end : std::string();
 }
 
-void session_table::set_cut(std::uint64_t node, bool is_cut) {
+void session_table::set_cut(node_id node, bool is_cut) {
     known_node& known = nodes_[node];
     known.heals += known.is_cut && !is_cut ? 1 : 0;
     if (known.is_cut && !is_cut && known.past.last_reason == close_reason::cut) {
@@ -148,12 +153,12 @@ void session_table::set_cut(std::uint64_t node, bool is_cut) {
     check_invariants();
 }
 
-bool session_table::is_cut(std::uint64_t node) const noexcept {
+bool session_table::is_cut(node_id node) const noexcept {
     const auto found = nodes_.find(node);
     return found != nodes_.end() && found->second.is_cut;
 }
 
-std::uint64_t session_table::heals(std::uint64_t node) const noexcept {
+std::uint64_t session_table::heals(node_id node) const noexcept {
     const auto found = nodes_.find(node);
     return found != nodes_.end() ? found->second.heals : 0;
 }

@@ -43,18 +43,17 @@ public:
         std::uint64_t last_rank = 0;
     };
 
-    session_table(std::uint64_t self, std::size_t clients_max) noexcept
-        : self_(self), clients_max_(clients_max) {}
+    session_table(node_id self, std::size_t clients_max) noexcept : self_(self), clients_max_(clients_max) {}
 
     /// The id of this node.
-    [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
+    [[nodiscard]] node_id self() const noexcept { return self_; }
 
     session_table(const session_table&) = delete;
     session_table& operator=(const session_table&) = delete;
 
     /// Returns a session with the node; null if there is none. If several processes with this node id have sessions,
     /// returns the session of the latest process.
-    [[nodiscard]] session* find(std::uint64_t node) const noexcept;
+    [[nodiscard]] session* find(node_id node) const noexcept;
 
     /// Returns null if there is no session with the process.
     [[nodiscard]] session* find(const crdt::replica_id& process) const noexcept;
@@ -70,21 +69,21 @@ public:
     /// Removes a session, and keeps `why` for last_end(). Returns false if the session was not in the table.
     bool erase(const session& gone, std::string why, std::optional<close_reason> reason = std::nullopt);
 
-    [[nodiscard]] history history_of(std::uint64_t node) const noexcept;
+    [[nodiscard]] history history_of(node_id node) const noexcept;
 
     /// Returns the totals of all sessions with a node, both ended and current.
-    [[nodiscard]] link_totals totals_of(std::uint64_t node) const noexcept;
+    [[nodiscard]] link_totals totals_of(node_id node) const noexcept;
 
     /// Returns the reason why the last session with a node ended; empty if no session has ended.
-    [[nodiscard]] std::string last_end(std::uint64_t node) const;
+    [[nodiscard]] std::string last_end(node_id node) const;
 
     /// Cuts or restores the link to a node. While the link is cut, check() refuses connections and until_missing()
     /// waits. Precondition for cutting: there is no session with the node.
-    void set_cut(std::uint64_t node, bool is_cut);
-    [[nodiscard]] bool is_cut(std::uint64_t node) const noexcept;
+    void set_cut(node_id node, bool is_cut);
+    [[nodiscard]] bool is_cut(node_id node) const noexcept;
 
     /// Returns how often set_cut() has restored the link to `node`.
-    [[nodiscard]] std::uint64_t heals(std::uint64_t node) const noexcept;
+    [[nodiscard]] std::uint64_t heals(node_id node) const noexcept;
 
     /// Waits until there is no session with the process and the link to its node is not cut.
     [[nodiscard]] net::task<> until_missing(crdt::replica_id peer);
@@ -110,14 +109,14 @@ private:
         }
     };
 
-    [[nodiscard]] std::size_t count(std::uint64_t node) const noexcept;
+    [[nodiscard]] std::size_t count(node_id node) const noexcept;
     void check_invariants() const;
 
-    const std::uint64_t self_;
+    const node_id self_;
     const std::size_t clients_max_;
     /// Contains no session with a node whose link is cut.
     std::map<crdt::replica_id, session*> sessions_;
-    std::map<std::uint64_t, known_node> nodes_;
+    std::map<node_id, known_node> nodes_;
     std::uint64_t ended_sessions_ = 0;
 };
 

@@ -1,6 +1,8 @@
 // The state of an address that a node dials.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
+
 #include <cstdint>
 #include <string>
 
@@ -13,7 +15,7 @@ struct target_status {
     /// Empty if no address of the name is known.
     std::string address;
     /// The node that last answered at this address; 0 if none has answered, or if the dialling node itself did.
-    std::uint64_t node = 0;
+    node_id node = 0;
     /// True if the address leads to the dialling node itself.
     bool is_self = false;
     /// True if the process that answered the last attempt has a session with this node, whichever side dialled.

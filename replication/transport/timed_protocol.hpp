@@ -44,7 +44,9 @@ public:
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override { return inner_.next_tick(); }
 
-    [[nodiscard]] bool serves_admin_clients() const noexcept override { return inner_.serves_admin_clients(); }
+    [[nodiscard]] bool serves_admin_clients() const noexcept override {
+        return inner_.serves_admin_clients();
+    }
 
     [[nodiscard]] bool delays_stop() const noexcept override { return inner_.delays_stop(); }
 

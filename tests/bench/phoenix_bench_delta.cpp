@@ -106,8 +106,8 @@ struct scene {
     settings.cluster = "bench";
     settings.secret = "the secret of a benchmark on loopback";
     settings.security.frames = given.protection == replication::link_protection::none
-                              ? replication::frame_authentication::off
-                              : replication::frame_authentication::required;
+                                   ? replication::frame_authentication::off
+                                   : replication::frame_authentication::required;
     if (given.protection == replication::link_protection::tls) {
         settings.security.tls = replication::tls_mode::required;
         settings.security.credentials = given.credentials.at(id - 1);
@@ -159,8 +159,8 @@ public:
 class far_side {
 public:
     far_side(blackboard& board, const scene& what, const options& settings)
-        : board_(board), what_(what), loop_(quiet(settings.driver)), node_(loop_, types(), dialling(board, settings)),
-          begun_ns_(clock_ns()), visible_(what.keys, 1) {
+        : board_(board), what_(what), loop_(quiet(settings.driver)),
+          node_(loop_, types(), dialling(board, settings)), begun_ns_(clock_ns()), visible_(what.keys, 1) {
         waits_us_.reserve(what.writes);
     }
 
@@ -240,7 +240,8 @@ void run_far_side(blackboard& board, const scene& what, const options& settings)
 class near_side {
 public:
     near_side(const scene& what, const options& settings)
-        : what_(what), options_(settings), far_([&](blackboard& board) { run_far_side(board, what, settings); }),
+        : what_(what), options_(settings),
+          far_([&](blackboard& board) { run_far_side(board, what, settings); }),
           loop_(quiet(settings.driver)), node_(loop_, types(), listening(settings)) {
         for (std::size_t number = 0; number < what.keys; ++number) {
             objects_.push_back(node_.open<counter>(key_name(number)));
@@ -297,7 +298,8 @@ private:
     net::task<> until_held() { co_await until_held(node_.mark()); }
 
     net::task<> until_held(replication::write_mark mark) {
-        const auto sent = co_await node_.until_acknowledged(mark, replication::consistency_level::others(1), patience);
+        const auto sent =
+            co_await node_.until_acknowledged(mark, replication::consistency_level::others(1), patience);
         if (!sent) {
             throw std::runtime_error("the far side did not acknowledge all changes in time");
         }

@@ -143,7 +143,8 @@ void write(replication::node& node, std::string_view key) {
 }
 
 net::task<> until_held(replication::node* node) {
-    const auto sent = co_await node->until_acknowledged(node->mark(), replication::consistency_level::others(1), 20s);
+    const auto sent =
+        co_await node->until_acknowledged(node->mark(), replication::consistency_level::others(1), 20s);
     if (!sent) {
         throw std::runtime_error("the far side did not acknowledge all changes in time");
     }

@@ -201,8 +201,8 @@ public:
 class near_side {
 public:
     near_side(const options& settings, bool is_join)
-        : options_(settings), is_join_(is_join), far_(settings), loop_(quiet()), node_(loop_, types(), listening(settings)),
-          values_(json_values(20'000)) {
+        : options_(settings), is_join_(is_join), far_(settings), loop_(quiet()),
+          node_(loop_, types(), listening(settings)), values_(json_values(20'000)) {
         for (std::size_t number = 0; number < entries; ++number) {
             objects_.push_back(node_.open<text>(key_name(number)));
             if (is_join) {
@@ -255,7 +255,8 @@ private:
     }
 
     net::task<> until_held(replication::write_mark mark) {
-        const auto sent = co_await node_.until_acknowledged(mark, replication::consistency_level::others(1), patience);
+        const auto sent =
+            co_await node_.until_acknowledged(mark, replication::consistency_level::others(1), patience);
         if (!sent) {
             throw std::runtime_error("the far side did not acknowledge all changes in time");
         }
@@ -300,7 +301,8 @@ void measure(const std::string& scene, const options& settings) {
     const bool is_join = scene == "join";
     near_side near(settings, is_join);
     const double result = near.run();
-    const crdt::bench::report out(scene + ", " + std::to_string(settings.mbit) + " Mbit/s, " + settings.compression);
+    const crdt::bench::report out(scene + ", " + std::to_string(settings.mbit) + " Mbit/s, " +
+                                  settings.compression);
     out.line(is_join ? "fed" : "values applied", is_join ? "s" : "/s", result);
     out.line("sent", "MB", static_cast<double>(near.link().sent_bytes) / 1e6);
     if (const replication::compression_figures& packing = near.link().packing; packing.raw_bytes > 0) {

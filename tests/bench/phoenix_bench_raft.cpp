@@ -349,13 +349,13 @@ void measure_group(const options& settings, bool has_disk, std::size_t clients) 
         });
     }
     results seen;
-    run_node(
-        {.id = 1,
-         .first_port = first_port,
-         .directory = folder.of(1),
-         .clients = clients,
-         .length = std::chrono::duration_cast<net::nanoseconds>(std::chrono::duration<double>(settings.seconds)),
-         .seen = &seen});
+    run_node({.id = 1,
+              .first_port = first_port,
+              .directory = folder.of(1),
+              .clients = clients,
+              .length = std::chrono::duration_cast<net::nanoseconds>(
+                  std::chrono::duration<double>(settings.seconds)),
+              .seen = &seen});
     std::ranges::sort(seen.times);
     const auto percentile = [&](double share) {
         const auto index = static_cast<std::size_t>(static_cast<double>(seen.times.size()) * share);
@@ -410,7 +410,8 @@ int main(int count, char** words) try {
     }
     for (const std::string_view kind : {"memory", "disk"}) {
         for (const std::size_t clients : {1, 16, 64, 256, 1024}) {
-            if ((settings->only.empty() || settings->only == kind) && (settings->clients == 0 || settings->clients == clients)) {
+            if ((settings->only.empty() || settings->only == kind) &&
+                (settings->clients == 0 || settings->clients == clients)) {
                 measure_group(*settings, kind == "disk", clients);
             }
         }

@@ -10,8 +10,8 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/agents/cache/cache_service.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/state_node.hpp>
 
 #include "crdt/measure.hpp"
@@ -37,8 +37,8 @@ using namespace phoenix;
 using namespace std::chrono_literals;
 namespace raft = replication::raft;
 namespace agents = replication::agents;
-using replication::consistency_level;
 using agents::policy;
+using replication::consistency_level;
 
 const std::string key = "bench.value/7";
 const std::string text = "twelve bytes";

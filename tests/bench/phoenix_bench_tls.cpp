@@ -443,8 +443,8 @@ void measure(const std::string& name, const trial& options) {
         pin_thread(options.server_cpu);
         threads.emplace_back(each.serve, side{options.what, options.credentials, ends[1], nullptr});
         pin_thread(options.client_cpu);
-        threads.emplace_back(
-            each.send, side{options.what, options.credentials, ends[0], &times.emplace_back(options.what, options.time)});
+        threads.emplace_back(each.send, side{options.what, options.credentials, ends[0],
+                                             &times.emplace_back(options.what, options.time)});
     }
     for (std::size_t at = 0; at < times.size(); ++at) {
         times[at].precede(times[(at + 1) % times.size()]);

@@ -166,7 +166,8 @@ range_reconciliation::message range_reconciliation::answer(const message& receiv
     while (!in.is_at_end()) {
         const auto [end, options] = in.range();
         const std::size_t to = position(end);
-        if (options == mode::fingerprint && in.take<std::array<std::uint64_t, 2>>() != fingerprint(from, to)) {
+        if (options == mode::fingerprint &&
+            in.take<std::array<std::uint64_t, 2>>() != fingerprint(from, to)) {
             describe_skipped();
             describe(from, to, end, out);
         } else if (options == mode::list) {

@@ -1,4 +1,4 @@
-// A `compact_ack` restores every report exactly, and refuses everything that a `report` refuses.
+// A `compact_ack` restores every report exactly, and refuses everything that a `ack` refuses.
 #include <phoenix/codec/compact_ack.hpp>
 #include <phoenix/codec/error.hpp>
 
@@ -33,7 +33,7 @@ BOOST_AUTO_TEST_CASE(random_reports_are_restored_even_after_all_slots_are_taken)
     ack_compactor compactor;
     ack_expander expander;
     for (std::uint64_t round = 0; round < 100; ++round) {
-        report sent = testing::some<report>(from);
+        ack sent = testing::some<ack>(from);
         if (round == 50) {
             sent.peers = {{.about = {1, 1}}};
             for (std::uint64_t node = 1; node <= ack_slots_max; ++node) {
@@ -50,7 +50,7 @@ BOOST_AUTO_TEST_CASE(random_reports_are_restored_even_after_all_slots_are_taken)
 
 BOOST_AUTO_TEST_CASE(a_relayed_row_with_known_identities_and_times_takes_four_bytes) {
     constexpr std::uint64_t now_us = 1'700'000'000'000'000;
-    report sent{.peers = {{.about = {1, now_us}, .has = {{{2, now_us}, 5}}, .joined_us = now_us}}};
+    ack sent{.peers = {{.about = {1, now_us}, .has = {{{2, now_us}, 5}}, .joined_us = now_us}}};
     ack_compactor compactor;
     const frame first = compactor.compact(sent, {});
     sent.peers[0].has[0].number = 6;

@@ -131,7 +131,7 @@ BOOST_AUTO_TEST_CASE(small_blocks_compress_better_if_they_share_a_window) {
             shared += compressed(*stream, value).size();
         }
         BOOST_TEST_MESSAGE(to_string(method) << ": " << raw << " bytes, compressed one by one " << alone
-                                           << ", as a stream " << shared);
+                                             << ", as a stream " << shared);
         if (method != compression::snappy) {
             BOOST_TEST(2 * shared < raw);
             BOOST_TEST(3 * shared < 2 * alone);

@@ -50,7 +50,7 @@ struct connection {
 }
 
 [[nodiscard]] frame acknowledgement(const identity& origin) {
-    return encode(report{.peers = {{.about = sender, .has = {{origin, 100}}}}});
+    return encode(ack{.peers = {{.about = sender, .has = {{origin, 100}}}}});
 }
 
 } // namespace
@@ -70,17 +70,17 @@ BOOST_AUTO_TEST_CASE(only_consecutive_batches_of_the_sender_are_shortened) {
 
 BOOST_AUTO_TEST_CASE(a_report_gets_the_shortest_form_that_can_express_it) {
     connection link;
-    BOOST_TEST(link.kind_of(acknowledgement(receiver)) == "short_report");
+    BOOST_TEST(link.kind_of(acknowledgement(receiver)) == "short_ack");
     BOOST_TEST(link.kind_of(acknowledgement({9, 9})) == "compact_ack");
 }
 
 BOOST_AUTO_TEST_CASE(a_report_whose_compact_form_could_exceed_the_limit_keeps_its_form) {
-    report message{.peers = {{.about = sender}}};
+    ack message{.peers = {{.about = sender}}};
     for (std::uint64_t left = 36; left > 0; --left) {
         message.peers[0].has.push_back({{~left, ~left}, std::uint64_t{1} << 62});
     }
     connection link{.out = {sender, receiver, 1024}};
-    BOOST_TEST(link.kind_of(encode(message, {.frame_bytes_max = 1024})) == "report");
+    BOOST_TEST(link.kind_of(encode(message, {.frame_bytes_max = 1024})) == "ack");
 }
 
 BOOST_AUTO_TEST_CASE(connections_share_a_short_batch_only_if_it_follows_the_same_batch) {
@@ -139,7 +139,7 @@ BOOST_AUTO_TEST_CASE(random_frames_are_restored_although_one_lane_overtakes_the_
         // Channel 0 stands for the connection itself. Channels 1 and 3 share a slot.
         const std::size_t channel = from.below(numbers.size());
         const std::array choices{batch(numbers[channel] + 1, sender, std::string(from.below(2200), 'x')),
-                                 encode(testing::some<report>(from)), testing::some_frame(from)};
+                                 encode(testing::some<ack>(from)), testing::some_frame(from)};
         frame original = choices[from.below(choices.size())];
         numbers[channel] += original.kind() == frame_kind::batch ? 1 : 0;
         if (channel != 0) {

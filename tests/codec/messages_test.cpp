@@ -50,7 +50,7 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<bye>(from);
     expect_same_after_decoding<ping>(from);
     expect_same_after_decoding<pong>(from);
-    expect_same_after_decoding<report>(from);
+    expect_same_after_decoding<ack>(from);
     expect_same_after_decoding<behind>(from);
     expect_same_after_decoding<durable_batches>(from);
     expect_same_after_decoding<sync_request>(from);
@@ -110,7 +110,7 @@ BOOST_AUTO_TEST_CASE(default_messages_survive_encoding_and_decoding) {
     BOOST_TEST((decode<hello>(encode(hello{}).payload(), {}) == hello{}));
     BOOST_TEST((decode<welcome>(encode(welcome{}).payload(), {}) == welcome{}));
     BOOST_TEST((decode<bye>(encode(bye{}).payload(), {}) == bye{}));
-    BOOST_TEST((decode<report>(encode(report{}).payload(), {}) == report{}));
+    BOOST_TEST((decode<ack>(encode(ack{}).payload(), {}) == ack{}));
     BOOST_TEST((decode<transfer_begin>(encode(transfer_begin{}).payload(), {}) == transfer_begin{}));
 }
 
@@ -189,8 +189,8 @@ BOOST_AUTO_TEST_CASE(version_vectors_must_be_sorted_without_duplicates_or_zeros)
         BOOST_TEST(says(encoding_refusal(errc::malformed_message, behind{.has = wrong}), "behind.has["));
         BOOST_TEST(says(encoding_refusal(errc::malformed_message, transfer_begin{.has = wrong}),
                         "transfer_begin.has["));
-        BOOST_TEST(says(encoding_refusal(errc::malformed_message, report{{{.about = ann, .has = wrong}}}),
-                        "report.has["));
+        BOOST_TEST(
+            says(encoding_refusal(errc::malformed_message, ack{{{.about = ann, .has = wrong}}}), "ack.has["));
     }
     BOOST_TEST(says(encoding_refusal(errc::malformed_message, behind{.has = {{bob, 1}, {ann, 1}}}),
                     "behind.has[1]: expected more than the previous value 2/5, found 1/5"));
@@ -200,28 +200,27 @@ BOOST_AUTO_TEST_CASE(version_vectors_must_be_sorted_without_duplicates_or_zeros)
 }
 
 BOOST_AUTO_TEST_CASE(rows_of_a_report_must_be_sorted_and_unique) {
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, report{{{.about = bob}, {.about = ann}}}),
-                    "report.about[1]: expected more than the previous value 2/5, found 1/5"));
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, report{{{.about = ann}, {.about = ann}}}),
-                    "report.about[1]"));
-    BOOST_TEST(says(
-        encoding_refusal(errc::limit_exceeded, report{{{.about = ann}, {.about = bob}}}, {.peers_max = 1}),
-        "report.about"));
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, ack{{{.about = bob}, {.about = ann}}}),
+                    "ack.about[1]: expected more than the previous value 2/5, found 1/5"));
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, ack{{{.about = ann}, {.about = ann}}}),
+                    "ack.about[1]"));
+    BOOST_TEST(
+        says(encoding_refusal(errc::limit_exceeded, ack{{{.about = ann}, {.about = bob}}}, {.peers_max = 1}),
+             "ack.about"));
 }
 
 BOOST_AUTO_TEST_CASE(neighbours_must_be_sorted_and_announced_by_a_flag) {
-    BOOST_TEST(
-        says(encoding_refusal(errc::malformed_message,
-                              report{{{.about = ann, .tells_neighbours = true, .neighbours = {2, 2}}}}),
-             "report.neighbours[1]"));
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, report{{{.about = ann, .neighbours = {2}}}}),
-                    "report.neighbours: expected none in a row without flag 2, found 1"));
-    const report none{{{.about = ann, .tells_neighbours = true}}};
-    BOOST_TEST(decode<report>(encode(none).payload(), {}).peers[0].tells_neighbours);
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message,
+                                     ack{{{.about = ann, .tells_neighbours = true, .neighbours = {2, 2}}}}),
+                    "ack.neighbours[1]"));
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, ack{{{.about = ann, .neighbours = {2}}}}),
+                    "ack.neighbours: expected none in a row without flag 2, found 1"));
+    const ack none{{{.about = ann, .tells_neighbours = true}}};
+    BOOST_TEST(decode<ack>(encode(none).payload(), {}).peers[0].tells_neighbours);
     BOOST_TEST(says(encoding_refusal(errc::limit_exceeded,
-                                     report{{{.about = ann, .tells_neighbours = true, .neighbours = {1, 2}}}},
+                                     ack{{{.about = ann, .tells_neighbours = true, .neighbours = {1, 2}}}},
                                      {.neighbours_max = 1}),
-                    "report.neighbours"));
+                    "ack.neighbours"));
 }
 
 BOOST_AUTO_TEST_CASE(fields_that_a_later_version_has_appended_are_ignored) {
@@ -231,9 +230,9 @@ BOOST_AUTO_TEST_CASE(fields_that_a_later_version_has_appended_are_ignored) {
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_decompresses_frames_must_accept_a_window) {
-    BOOST_TEST(says(
-        encoding_refusal(errc::malformed_message, welcome{.compressions = 2, .compression_window_bytes = 4095}),
-        "welcome.compression_window_bytes: expected 4096 or more, found 4095"));
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message,
+                                     welcome{.compressions = 2, .compression_window_bytes = 4095}),
+                    "welcome.compression_window_bytes: expected 4096 or more, found 4095"));
 }
 
 BOOST_AUTO_TEST_CASE(uncovered_batches_belong_to_their_row_and_are_sorted_and_few) {
@@ -264,7 +263,7 @@ BOOST_AUTO_TEST_CASE(a_message_larger_than_the_frame_limit_is_refused) {
 BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::hello) == 1);
     BOOST_TEST(static_cast<int>(frame_kind::pong) == 6);
-    BOOST_TEST(static_cast<int>(frame_kind::report) == 16);
+    BOOST_TEST(static_cast<int>(frame_kind::ack) == 16);
     BOOST_TEST(static_cast<int>(frame_kind::transfer_cancel) == 26);
     BOOST_TEST(static_cast<int>(frame_kind::batch_ack) == 27);
     BOOST_TEST(static_cast<int>(frame_kind::members) == 128);

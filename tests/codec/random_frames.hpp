@@ -181,13 +181,13 @@ inline pong some(random_frames& from) {
 }
 
 template <>
-inline report some(random_frames& from) {
+inline ack some(random_frames& from) {
     std::map<identity, peer_ack> peers;
     for (std::size_t left = from.below(5); left > 0; --left) {
         peer_ack each{.about = from.some_identity(),
-                         .has = from.some_vector(),
-                         .tells_neighbours = from.coin(),
-                         .neighbours = {}};
+                      .has = from.some_vector(),
+                      .tells_neighbours = from.coin(),
+                      .neighbours = {}};
         if (each.tells_neighbours) {
             for (std::size_t count = from.below(5); count > 0; --count) {
                 each.neighbours.push_back(from.number());
@@ -198,7 +198,7 @@ inline report some(random_frames& from) {
         }
         peers[each.about] = each;
     }
-    report made;
+    ack made;
     for (const auto& [about, each] : peers) {
         made.peers.push_back(each);
     }
@@ -718,7 +718,7 @@ inline raft_snapshot_ack some(random_frames& from) {
     case 5:
         return encode(some<pong>(from));
     case 6:
-        return encode(some<report>(from));
+        return encode(some<ack>(from));
     case 7:
         return encode(some<behind>(from));
     case 8:

@@ -31,8 +31,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<ping>(payload, reading), writing);
     case frame_kind::pong:
         return encode(decode<pong>(payload, reading), writing);
-    case frame_kind::report:
-        return encode(decode<report>(payload, reading), writing);
+    case frame_kind::ack:
+        return encode(decode<ack>(payload, reading), writing);
     case frame_kind::batch: {
         const batch_view batch = batch_view::read(payload, reading);
         entries_writer writer(writing);
@@ -167,7 +167,7 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
     case frame_kind::packed_batch:
     case frame_kind::packed_objects:
     case frame_kind::short_batch:
-    case frame_kind::short_report:
+    case frame_kind::short_ack:
     case frame_kind::compact_ack:
         break;
     }

@@ -96,7 +96,7 @@ struct connection {
     return model;
 }
 
-[[nodiscard]] report acknowledgement() {
+[[nodiscard]] ack acknowledgement() {
     return {.peers = {{.about = sender, .has = {{receiver, 100'000}, {sender, 5}}}},
             .latest = {1'800'000'000'123'456, 2}};
 }
@@ -210,39 +210,39 @@ BOOST_AUTO_TEST_CASE(repeated_keys_in_a_short_batch_fail_the_verification_of_the
 }
 
 BOOST_AUTO_TEST_CASE(an_acknowledgement_takes_40_bytes_and_is_restored) {
-    report message = acknowledgement();
+    ack message = acknowledgement();
     for (int entries = 2; entries >= 0; --entries) {
         message.peers[0].has.resize(static_cast<std::size_t>(entries));
         const frame sent = shorten(message, sender, receiver);
         BOOST_TEST_REQUIRE(!sent.empty());
         BOOST_TEST(sent.bytes().size() <= 40U);
-        BOOST_TEST((expand_report(sent.payload(), sender, receiver) == message));
+        BOOST_TEST((expand_ack(sent.payload(), sender, receiver) == message));
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_report_is_shortened_only_if_it_is_a_plain_acknowledgement) {
     const auto is_shortened = [](auto change) {
-        report message = acknowledgement();
+        ack message = acknowledgement();
         change(message);
         return !shorten(message, sender, receiver).empty();
     };
-    BOOST_TEST(!is_shortened([](report& each) { each.phase = node_phase::stopping; }));
-    BOOST_TEST(!is_shortened([](report& each) { each.asks = 1; }));
-    BOOST_TEST(!is_shortened([](report& each) { each.answers = 1; }));
-    BOOST_TEST(!is_shortened([](report& each) { each.tells_more = true; }));
-    BOOST_TEST(!is_shortened([](report& each) { each.peers.clear(); }));
-    BOOST_TEST(!is_shortened([](report& each) { each.peers.push_back({.about = {9, 9}}); }));
-    BOOST_TEST(!is_shortened([](report& each) { each.peers[0].about = {9, 9}; }));
-    BOOST_TEST(!is_shortened([](report& each) { each.peers[0].tells_neighbours = true; }));
-    BOOST_TEST(!is_shortened([](report& each) { each.peers[0].joined_us = 1; }));
-    BOOST_TEST(!is_shortened([](report& each) { each.peers[0].stable_us = 1; }));
-    BOOST_TEST(!is_shortened([](report& each) { ++each.peers[0].has[0].origin.incarnation; }));
+    BOOST_TEST(!is_shortened([](ack& each) { each.phase = node_phase::stopping; }));
+    BOOST_TEST(!is_shortened([](ack& each) { each.asks = 1; }));
+    BOOST_TEST(!is_shortened([](ack& each) { each.answers = 1; }));
+    BOOST_TEST(!is_shortened([](ack& each) { each.tells_more = true; }));
+    BOOST_TEST(!is_shortened([](ack& each) { each.peers.clear(); }));
+    BOOST_TEST(!is_shortened([](ack& each) { each.peers.push_back({.about = {9, 9}}); }));
+    BOOST_TEST(!is_shortened([](ack& each) { each.peers[0].about = {9, 9}; }));
+    BOOST_TEST(!is_shortened([](ack& each) { each.peers[0].tells_neighbours = true; }));
+    BOOST_TEST(!is_shortened([](ack& each) { each.peers[0].joined_us = 1; }));
+    BOOST_TEST(!is_shortened([](ack& each) { each.peers[0].stable_us = 1; }));
+    BOOST_TEST(!is_shortened([](ack& each) { ++each.peers[0].has[0].origin.incarnation; }));
 }
 
 BOOST_AUTO_TEST_CASE(an_invalid_short_report_is_refused) {
     const auto refused = [](const std::vector<std::byte>& payload) {
         return refusal(errc::malformed_message,
-                       [&] { static_cast<void>(expand_report(payload, sender, receiver)); });
+                       [&] { static_cast<void>(expand_ack(payload, sender, receiver)); });
     };
     BOOST_TEST(says(refused(payload_of({0, 0, 0})), "found the end of the payload"));
     BOOST_TEST(says(refused(payload_of({0, 0, 0, 0, 0})), "found 1 more bytes"));

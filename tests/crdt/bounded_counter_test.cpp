@@ -463,8 +463,9 @@ BOOST_AUTO_TEST_CASE(explains_who_holds_the_rights) {
     (void)mine.increment(alice, 9);
     (void)mine.transfer(alice, bob, 3);
     (void)mine.decrement(bob, 1);
-    BOOST_TEST(to_string(explain(mine)) == "stands 1.10 = 6 (rights: minted 9, received 0, gave 3, spent 0)\n"
-                                         "stands 2.10 = 2 (rights: minted 0, received 3, gave 0, spent 1)\n");
+    BOOST_TEST(to_string(explain(mine)) ==
+               "stands 1.10 = 6 (rights: minted 9, received 0, gave 3, spent 0)\n"
+               "stands 2.10 = 2 (rights: minted 0, received 3, gave 0, spent 1)\n");
 }
 
 BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {

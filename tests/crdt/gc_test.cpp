@@ -36,7 +36,7 @@ template <class T>
 /// Forgets all of `state`, as if every replica had seen it. Returns the empty object that takes its place.
 template <class T>
 [[nodiscard]] T forgotten(T state, const replica_id& here) {
-    state.forget(state, here);
+    state.collect(state, here);
     BOOST_TEST(is_bottom(state));
     T again;
     again.start_above(state.start());
@@ -125,7 +125,7 @@ BOOST_AUTO_TEST_CASE(only_the_writer_of_a_huge_total_remembers_it) {
     counter.increment(first, std::int64_t{1} << 62);
     counter.remove_all(first);
     BOOST_TEST(forgotten(counter, other).start().totals == 0U);
-    counter.forget(counter, first);
+    counter.collect(counter, first);
     BOOST_TEST(!counter.is_bottom());
 }
 
@@ -138,7 +138,7 @@ BOOST_AUTO_TEST_CASE(a_set_forgets_only_the_replicas_whose_removals_are_stable) 
     set.remove(third, "a");
     const names stable = set;
     set.remove(third, "b");
-    set.forget(stable, third);
+    set.collect(stable, third);
     BOOST_TEST(set.context().max(first) == 0U);
     BOOST_TEST(set.context().max(second) == 1U);
     BOOST_TEST(set.contains("c"));
@@ -162,7 +162,7 @@ BOOST_AUTO_TEST_CASE(a_fold_keeps_the_value_and_leaves_one_share) {
     BOOST_TEST(theirs.value() == 11);
     theirs.join(sent(mine.complete_fold(third)));
     BOOST_TEST((theirs == mine));
-    theirs.forget(theirs, other);
+    theirs.collect(theirs, other);
     BOOST_TEST(theirs.value() == 11);
     BOOST_TEST((encode(theirs).front() == std::byte{1}));
     BOOST_TEST(theirs.prepare_fold({1, 40}).is_bottom());
@@ -211,7 +211,7 @@ BOOST_AUTO_TEST_CASE(a_late_increment_of_a_folded_share_counts_once) {
     folding_counter cluster = away;
     cluster.prepare_fold(third);
     cluster.complete_fold(third);
-    cluster.forget(cluster, third);
+    cluster.collect(cluster, third);
     cluster.join(sent(away.increment(second, 100)));
     BOOST_TEST(cluster.value() == 111);
 }
@@ -246,7 +246,7 @@ BOOST_AUTO_TEST_CASE(a_state_names_the_writers_of_removed_data_until_it_forgets_
         state.remove_all(other);
         BOOST_TEST(state.has_writes_of(first));
         BOOST_TEST(!state.has_writes_of(second));
-        state.forget(decltype(state)(state), other);
+        state.collect(decltype(state)(state), other);
         BOOST_TEST(!state.has_writes_of(first));
     };
     check(set);
@@ -280,7 +280,7 @@ BOOST_AUTO_TEST_CASE(retiring_a_removed_object_drops_its_deadline_at_all_replica
     };
     mine.change(first, 0, add);
     mine.remove_all(first);
-    mine.forget(mine, first);
+    mine.collect(mine, first);
     BOOST_TEST(!mine.is_bottom());
     expiring<names> theirs = mine;
     theirs.join(mine.retire(first, mine));

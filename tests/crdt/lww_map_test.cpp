@@ -404,7 +404,7 @@ BOOST_AUTO_TEST_CASE(explains_when_and_by_whom_each_key_was_changed) {
     (void)map.put(alice, "tea", 3, at(0));
     (void)map.remove(bob, "milk", at(1));
     BOOST_TEST(to_string(explain(map)) == "gone \"milk\" (removed at 1700000000.000001+0 by 2.10)\n"
-                                        "stands \"tea\" = 3 (last put at 1700000000.000000+0 by 1.10)\n");
+                                          "stands \"tea\" = 3 (last put at 1700000000.000000+0 by 1.10)\n");
 }
 
 BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {

@@ -357,8 +357,8 @@ BOOST_AUTO_TEST_CASE(a_counter_folds_only_the_operations_before_the_first_gap) {
     BOOST_TEST((theirs == mine));
     BOOST_TEST(mine.folded_prefixes().at(alice).value == 6);
     BOOST_TEST(to_string(explain(mine)) == "stands 6 by 1.10:1 1.10:3 (folded)\n"
-                                         "stands +4 by 1.10:4 (operations seen before it: 3)\n"
-                                         "stands -10 by 1.10:5 (operations seen before it: 4)\n");
+                                           "stands +4 by 1.10:4 (operations seen before it: 3)\n"
+                                           "stands -10 by 1.10:5 (operations seen before it: 4)\n");
 }
 
 BOOST_AUTO_TEST_CASE(the_counter_refuses_negative_amounts_and_overflow) {
@@ -438,9 +438,9 @@ BOOST_AUTO_TEST_CASE(explains_live_and_removed_entries) {
     (void)mine.apply(bob, word::add{"rum"});
     (void)testing::compact(mine, first_of({{alice, 2}}));
     BOOST_TEST(to_string(explain(mine)) == "stands \"milk\" by 1.10:2 (stable)\n"
-                                         "stands \"rum\" by 2.10:2 (operations seen before it: 3)\n"
-                                         "gone: 1.10:1 (writes removed or superseded: 1)\n"
-                                         "gone: 2.10:1 (writes removed or superseded: 1)\n");
+                                           "stands \"rum\" by 2.10:2 (operations seen before it: 3)\n"
+                                           "gone: 1.10:1 (writes removed or superseded: 1)\n"
+                                           "gone: 2.10:1 (writes removed or superseded: 1)\n");
 }
 
 BOOST_AUTO_TEST_CASE(operations_survive_a_round_trip) {

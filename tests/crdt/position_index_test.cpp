@@ -61,7 +61,8 @@ BOOST_AUTO_TEST_CASE(distinguishes_places_with_equal_hashes) {
 
 BOOST_AUTO_TEST_CASE(probing_wraps_around_at_the_end) {
     // Every hash maps to the last group.
-    finds_exactly_the_inserted_places([](std::uint64_t position) { return ~std::uint64_t(0) - (position << 32); });
+    finds_exactly_the_inserted_places(
+        [](std::uint64_t position) { return ~std::uint64_t(0) - (position << 32); });
 }
 
 BOOST_AUTO_TEST_CASE(a_search_ends_although_every_group_has_overflow) {

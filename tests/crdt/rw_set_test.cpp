@@ -562,10 +562,10 @@ BOOST_AUTO_TEST_CASE(explains_present_hidden_and_removed_elements) {
     set.join(other);
     (void)set.add(alice, "milk");
     BOOST_TEST(to_string(explain(set)) == "gone \"ale\" by 2.10:2 (a removal stands)\n"
-                                        "stands \"milk\" by 1.10:3\n"
-                                        "loses \"tea\" by 1.10:1 (a concurrent removal wins)\n"
-                                        "gone \"tea\" by 2.10:1 (a removal stands)\n"
-                                        "gone: 1.10:2 (writes removed or superseded: 1)\n");
+                                          "stands \"milk\" by 1.10:3\n"
+                                          "loses \"tea\" by 1.10:1 (a concurrent removal wins)\n"
+                                          "gone \"tea\" by 2.10:1 (a removal stands)\n"
+                                          "gone: 1.10:2 (writes removed or superseded: 1)\n");
 }
 
 BOOST_AUTO_TEST_CASE(works_as_a_value_in_a_map) {

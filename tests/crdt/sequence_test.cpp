@@ -439,8 +439,8 @@ BOOST_AUTO_TEST_CASE(explains_live_and_removed_entries) {
     (void)text.insert(bob, 3, U'!');
     (void)text.erase(bob, 0);
     BOOST_TEST(to_string(explain(text)) == "stands \"\u00e9a\" by 1.10:2 1.10:3\n"
-                                         "stands \"!\" by 2.10:1\n"
-                                         "gone: 1.10:1 (writes removed or superseded: 1)\n");
+                                           "stands \"!\" by 2.10:1\n"
+                                           "gone: 1.10:1 (writes removed or superseded: 1)\n");
     sequence<int> numbers;
     (void)numbers.insert(alice, 0, {7, 8});
     BOOST_TEST(to_string(explain(numbers)) == "stands 7, 8 by 1.10:1 1.10:2\n");

@@ -71,7 +71,7 @@ reading expected_reading(const shape& root, const placed_calls& history, const p
 /// Returns the leaves (innermost stores) cleared by `call`, which is a reset or a removal. `seen` marks the calls that
 /// the calling replica knows. The call affects only keys that are present. The fields of a record are always present.
 std::set<position> leaves_taken(const placed_call& call, const shape& root, const placed_calls& history,
-                             const placed_calls::seen_set& seen) {
+                                const placed_calls::seen_set& seen) {
     const reading there = expected_reading(root, history, seen);
     std::set<position> taken;
     for (const auto& [leaf, said] : words_by_leaf(history, seen)) {

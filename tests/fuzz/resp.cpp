@@ -6,15 +6,15 @@
 // trip, and the key count must be right. At exit, the target prints how often each command succeeded and failed.
 #include <phoenix/crdt/laws/history.hpp>
 
+#include <peer/commands/command.hpp>
+#include <peer/commands/executor.hpp>
+
 #include <cstdint>
 #include <cstdio>
 #include <map>
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include <peer/commands/command.hpp>
-#include <peer/commands/executor.hpp>
 
 namespace {
 
@@ -61,7 +61,7 @@ struct no_cluster final : cluster {
 
     void heal(std::uint64_t /*node*/) override {}
 
-    bool forget(std::uint64_t /*node*/, replication::departure /*how*/) override { return false; }
+    bool remove_member(std::uint64_t /*node*/, replication::departure /*how*/) override { return false; }
 
     [[nodiscard]] bool is_loading() const noexcept override { return false; }
 

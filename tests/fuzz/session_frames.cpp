@@ -283,8 +283,8 @@ bool speaks_for_others(const codec::frame& frame) {
             const auto message = codec::decode<codec::transfer_part>(frame.payload(), bounds);
             return writes_for_honest(message.part.type, message.part.bytes);
         }
-        case frame_kind::report: {
-            const auto message = codec::decode<codec::report>(frame.payload(), bounds);
+        case frame_kind::ack: {
+            const auto message = codec::decode<codec::ack>(frame.payload(), bounds);
             return std::ranges::any_of(message.peers, [&](const codec::peer_ack& each) {
                 return is_honest(each.about.node) || names_honest(each.has);
             });
@@ -534,12 +534,12 @@ codec::frame likely_frame(std::minstd_rand& random) {
     const codec::object_part part{type, key_bytes, 0, bytes.size(), bytes};
     switch (below(12)) {
     case 0:
-        return codec::encode(codec::report{{{.about = self,
-                                             .has = {{self, number}},
-                                             .tells_neighbours = true,
-                                             .neighbours = {victim_id.node, 4}}}});
+        return codec::encode(codec::ack{{{.about = self,
+                                          .has = {{self, number}},
+                                          .tells_neighbours = true,
+                                          .neighbours = {victim_id.node, 4}}}});
     case 1:
-        return codec::encode(codec::report{{{.about = {5, wall_us}, .has = {{{5, wall_us}, number}}}}});
+        return codec::encode(codec::ack{{{.about = {5, wall_us}, .has = {{{5, wall_us}, number}}}}});
     case 2:
         return codec::encode(codec::behind{{{self, 1 + below(5)}}});
     case 3:
@@ -557,7 +557,7 @@ codec::frame likely_frame(std::minstd_rand& random) {
     case 9:
         return codec::encode(codec::batch_part{head, part});
     case 10:
-        return codec::encode(codec::report{{{.about = self}}});
+        return codec::encode(codec::ack{{{.about = self}}});
     default:
         return writer.finish(head);
     }

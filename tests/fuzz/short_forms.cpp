@@ -32,7 +32,7 @@ bool verify(const received_frame& restored) {
     bool is_canonical = true;
     if (restored.kind() == frame_kind::batch) {
         static_cast<void>(batch_view::read(restored.payload(), bounds));
-    } else if (restored.kind() == frame_kind::report) {
+    } else if (restored.kind() == frame_kind::ack) {
         const frame again = encode(decode<report>(restored.payload(), bounds));
         is_canonical = std::ranges::equal(again.bytes(), restored.bytes());
     } else if (restored.kind() == frame_kind::placement_frames) {
@@ -51,8 +51,8 @@ public:
     }
 
     void receive(unsigned choice, std::span<const std::byte> rest) {
-        constexpr std::array kinds{frame_kind::short_batch, frame_kind::short_report,
-                                   frame_kind::compact_ack, frame_kind::short_envelope};
+        constexpr std::array kinds{frame_kind::short_batch, frame_kind::short_ack, frame_kind::compact_ack,
+                                   frame_kind::short_envelope};
         const frame_kind kind = kinds[choice / 2 % kinds.size()];
         std::vector<std::byte> payload;
         if (kind == frame_kind::short_batch) {

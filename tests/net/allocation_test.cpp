@@ -208,7 +208,7 @@ task<> own_posts(stream_pair&, int count) {
     }
 }
 
-task<> count_allocations(work steady, std::size_t& count, std::string& index) {
+task<> count_allocations(work steady, std::size_t& count, std::string& where) {
     loop& here = co_await this_loop();
     stream_pair ends(here);
     co_await steady(ends, steady_count / 10);
@@ -216,7 +216,7 @@ task<> count_allocations(work steady, std::size_t& count, std::string& index) {
     allocation_count taken;
     co_await steady(ends, steady_count);
     count = taken.stop();
-    index = taken.first_index();
+    where = taken.first_index();
 }
 
 task<> use_file(file& kept, int count) {
@@ -230,7 +230,7 @@ task<> use_file(file& kept, int count) {
     co_await kept.sync_data();
 }
 
-task<> count_file_allocations(std::size_t& count, std::string& index) {
+task<> count_file_allocations(std::size_t& count, std::string& where) {
     const temporary_folder directory;
     file_options options;
     options.access = file_access::read_write;
@@ -240,15 +240,15 @@ task<> count_file_allocations(std::size_t& count, std::string& index) {
     allocation_count taken;
     co_await use_file(kept, steady_count / 20);
     count = taken.stop();
-    index = taken.first_index();
+    where = taken.first_index();
 }
 
 void check(driver_kind driver, work steady, std::size_t most = 0) {
     loop l(options_on(driver));
     std::size_t count = 0;
-    std::string index;
-    l.run(count_allocations(steady, count, index));
-    BOOST_TEST(count <= most, index);
+    std::string where;
+    l.run(count_allocations(steady, count, where));
+    BOOST_TEST(count <= most, where);
 }
 
 /// Like check(), but on a loop that is driven by an asio::io_context.
@@ -256,10 +256,10 @@ void check_hosted(work steady) {
     asio::io_context context;
     loop l(make_asio_driver(context));
     std::size_t count = 1;
-    std::string index;
-    l.spawn(count_allocations(steady, count, index));
+    std::string where;
+    l.spawn(count_allocations(steady, count, where));
     context.run();
-    BOOST_TEST(count == 0u, index);
+    BOOST_TEST(count == 0u, where);
 }
 
 task<> wait_for(event& gate) {
@@ -303,9 +303,9 @@ ON_EACH_DRIVER(round_trips_allocate_nothing) {
 ON_EACH_DRIVER(files_allocate_nothing) {
     loop l(options_on(driver));
     std::size_t count = 1;
-    std::string index;
-    l.run(count_file_allocations(count, index));
-    BOOST_TEST(count == 0U, index);
+    std::string where;
+    l.run(count_file_allocations(count, where));
+    BOOST_TEST(count == 0U, where);
 }
 
 ON_EACH_DRIVER(a_hundred_thousand_timers_allocate_nothing) {
@@ -350,7 +350,7 @@ BOOST_AUTO_TEST_CASE(a_loop_in_an_asio_context_allocates_nothing) {
 ON_EACH_DRIVER(posts_from_another_thread_allocate_nothing) {
     loop l(options_on(driver));
     std::size_t count = 0;
-    std::string index;
+    std::string where;
     event done;
     std::thread other([&] {
         int calls = 0;
@@ -364,7 +364,7 @@ ON_EACH_DRIVER(posts_from_another_thread_allocate_nothing) {
             allocation_count taken;
             post_many(steady_count);
             count = taken.stop();
-            index = taken.first_index();
+            where = taken.first_index();
         }
         std::atomic<bool> is_done = false;
         l.post([&] {
@@ -378,7 +378,7 @@ ON_EACH_DRIVER(posts_from_another_thread_allocate_nothing) {
     });
     l.run(wait_for(done));
     other.join();
-    BOOST_TEST(count == 0u, index);
+    BOOST_TEST(count == 0u, where);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

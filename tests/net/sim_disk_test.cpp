@@ -266,12 +266,14 @@ BOOST_AUTO_TEST_CASE(invalid_disk_plans_are_refused) {
         return "";
     };
     BOOST_TEST(words([](disk_plan&) {}).empty());
-    BOOST_TEST(words([](disk_plan& options) { options.sync = nanoseconds(-1); }).find("sim::disk_plan.sync") !=
-               std::string::npos);
+    BOOST_TEST(words([](disk_plan& options) {
+                   options.sync = nanoseconds(-1);
+               }).find("sim::disk_plan.sync") != std::string::npos);
     BOOST_TEST(words([](disk_plan& options) { options.stall_rate = 1'000'001; }).find("stall_rate") !=
                std::string::npos);
-    BOOST_TEST(words([](disk_plan& options) { options.capacity_bytes = ~std::uint64_t(0); }).find("capacity_bytes") !=
-               std::string::npos);
+    BOOST_TEST(words([](disk_plan& options) {
+                   options.capacity_bytes = ~std::uint64_t(0);
+               }).find("capacity_bytes") != std::string::npos);
 }
 
 BOOST_AUTO_TEST_CASE(paths_are_resolved_as_on_linux) {

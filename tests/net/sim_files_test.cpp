@@ -95,7 +95,8 @@ sim::plan with(const std::function<void(sim::disk_plan&)>& change) {
 
 /// A world with one node. Its disk takes a constant time for each kind of operation.
 struct alone {
-    explicit alone(const sim::plan& options = with([](sim::disk_plan&) {})) : all(1, options), node(all.add_node()) {}
+    explicit alone(const sim::plan& options = with([](sim::disk_plan&) {}))
+        : all(1, options), node(all.add_node()) {}
 
     std::string run(task<> work) {
         std::optional<std::string> ended;

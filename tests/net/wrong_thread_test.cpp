@@ -41,7 +41,7 @@ struct belongings {
     event flag;
     event_timer alarm;
     channel<int> values{2};
-    semaphore indices{1};
+    semaphore slots{1};
     stream_pair ends;
     listener door;
     std::optional<file> opened;
@@ -81,11 +81,11 @@ task<> use_elsewhere(use what) {
     belongings all(here);
     file opened = co_await file::open("/dev/null");
     all.opened.emplace(std::move(opened));
-    auto taken = co_await all.indices.acquire();
+    auto taken = co_await all.slots.acquire();
     std::optional<semaphore::permit> permit(std::move(taken));
     all.children.spawn(receive_all(all.values));
     all.children.spawn(wait(all.flag));
-    all.children.spawn(take(all.indices));
+    all.children.spawn(take(all.slots));
     co_await yield();
     permit.reset();
     // An event or a semaphore belongs to the loop of its last waiter, even after that waiter has finished.
@@ -131,7 +131,7 @@ ON_EACH_DRIVER(using_objects_of_a_running_loop_on_another_thread_aborts) {
          }},
         {"try_acquire",
          [](belongings& all) {
-             static_cast<void>(all.indices.try_acquire());
+             static_cast<void>(all.slots.try_acquire());
          }},
         {"stream reset",
          [](belongings& all) {

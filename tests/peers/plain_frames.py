@@ -100,12 +100,12 @@ def judge_frames(given, _random):
                     for kind in kinds}
     writers = [each["node"] for each in messages["batch"] if bytes(each["keys"]) == b"hits"]
     expect(writers == [1] * given.rounds + [2] * given.rounds, f"expected a batch for each INCR, found those of {writers}")
-    acknowledged = {entry["number"] for each in messages["report"] for entry in each.get("has", [])}
+    acknowledged = {entry["number"] for each in messages["ack"] for entry in each.get("has", [])}
     expect(acknowledged >= {each["last"] for each in messages["batch"]}, f"expected a report for each batch, found {acknowledged}")
     say(f"flatc has printed {len(frames)} frames: {', '.join(sorted(kinds))}")
     with Cluster(given.program) as cluster:
         kinds = {kind for kind, _ in record(cluster, "auto", given.rounds)}
-    expect(kinds >= {"short_batch", "short_report", "compact_report"}, f"expected short forms by default, found {kinds}")
+    expect(kinds >= {"short_batch", "short_ack", "compact_ack"}, f"expected short forms by default, found {kinds}")
 
 
 if __name__ == "__main__":

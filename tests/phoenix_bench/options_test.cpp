@@ -1,10 +1,10 @@
+#include <tools/bench/options.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <exception>
 #include <string>
 #include <vector>
-
-#include <tools/bench/options.hpp>
 
 using namespace bench;
 

@@ -1,12 +1,12 @@
+#include <tools/bench/plan.hpp>
+#include <tools/bench/schedule.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
 #include <exception>
 #include <functional>
 #include <string>
-
-#include <tools/bench/plan.hpp>
-#include <tools/bench/schedule.hpp>
 
 using namespace std::chrono_literals;
 using namespace bench;

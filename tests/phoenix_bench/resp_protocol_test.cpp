@@ -1,4 +1,7 @@
 // Tests of the code that encodes requests for Redis-compatible servers and parses the servers' replies.
+#include <tools/bench/resp_protocol.hpp>
+#include <tools/bench/resp_server.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <cstddef>
@@ -9,9 +12,6 @@
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include <tools/bench/resp_protocol.hpp>
-#include <tools/bench/resp_server.hpp>
 
 namespace bench {
 

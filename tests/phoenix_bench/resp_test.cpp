@@ -5,6 +5,9 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 
+#include <peer/protocol/protocol.hpp>
+#include <tools/bench/client.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
@@ -17,9 +20,6 @@
 #include <string>
 #include <string_view>
 #include <utility>
-
-#include <tools/bench/client.hpp>
-#include <peer/protocol/protocol.hpp>
 
 namespace bench {
 

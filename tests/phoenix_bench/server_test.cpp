@@ -6,6 +6,9 @@
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/when_any.hpp>
 
+#include <tools/bench/control.hpp>
+#include <tools/bench/server.hpp>
+
 #include <boost/json/serialize.hpp>
 #include <boost/test/unit_test.hpp>
 
@@ -19,9 +22,6 @@
 #include <utility>
 #include <variant>
 #include <vector>
-
-#include <tools/bench/control.hpp>
-#include <tools/bench/server.hpp>
 
 using namespace bench;
 namespace json = boost::json;

@@ -4,6 +4,11 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 
+#include <tools/bench/client.hpp>
+#include <tools/bench/control.hpp>
+#include <tools/bench/server.hpp>
+#include <tools/bench/workload.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
@@ -14,11 +19,6 @@
 #include <sstream>
 #include <string>
 #include <utility>
-
-#include <tools/bench/client.hpp>
-#include <tools/bench/control.hpp>
-#include <tools/bench/server.hpp>
-#include <tools/bench/workload.hpp>
 
 using namespace std::chrono_literals;
 using namespace bench;

@@ -1,11 +1,11 @@
+#include <tools/bench/terminal.hpp>
+#include <tools/bench/workload.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <sstream>
 #include <string>
 #include <string_view>
-
-#include <tools/bench/terminal.hpp>
-#include <tools/bench/workload.hpp>
 
 using namespace bench;
 

@@ -1,6 +1,6 @@
-#include <boost/test/unit_test.hpp>
-
 #include <tools/bench/text.hpp>
+
+#include <boost/test/unit_test.hpp>
 
 using namespace bench;
 

@@ -6,6 +6,10 @@
 
 #include "../net/test_authority.hpp"
 #include "command_bench.hpp"
+#include <peer/acl/client_source.hpp>
+#include <peer/acl/login_throttle.hpp>
+#include <peer/protocol/client_stream.hpp>
+#include <peer/server/client_ports.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -15,11 +19,6 @@
 #include <string>
 #include <system_error>
 #include <vector>
-
-#include <peer/server/client_ports.hpp>
-#include <peer/acl/client_source.hpp>
-#include <peer/protocol/client_stream.hpp>
-#include <peer/acl/login_throttle.hpp>
 
 namespace resp {
 

@@ -1,5 +1,7 @@
 // Tests users, their rules and their enforcement, without sockets. tests/peers/access.py compares the replies with Redis's.
 #include "command_bench.hpp"
+#include <peer/acl/acl_file.hpp>
+#include <peer/commands/command.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -8,9 +10,6 @@
 #include <stdexcept>
 #include <string>
 #include <vector>
-
-#include <peer/acl/acl_file.hpp>
-#include <peer/commands/command.hpp>
 
 namespace resp {
 

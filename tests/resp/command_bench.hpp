@@ -5,6 +5,8 @@
 #pragma once
 
 #include "stopped_clock.hpp"
+#include <peer/commands/command.hpp>
+#include <peer/commands/executor.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -15,9 +17,6 @@
 #include <string_view>
 #include <utility>
 #include <vector>
-
-#include <peer/commands/command.hpp>
-#include <peer/commands/executor.hpp>
 
 namespace resp {
 
@@ -53,18 +52,18 @@ struct fake_cluster final : cluster {
 
     [[nodiscard]] replication::update_log& updates() noexcept override { return no_updates; }
 
-    void cut(std::uint64_t node) override { cut_nodes.insert(node); }
+    void cut(node_id node) override { cut_nodes.insert(node); }
 
-    void heal(std::uint64_t node) override { cut_nodes.erase(node); }
+    void heal(node_id node) override { cut_nodes.erase(node); }
 
-    bool forget(std::uint64_t node, replication::departure kind) override {
+    bool remove_member(node_id node, replication::departure kind) override {
         last_departure = kind;
         return node != 2 && forgotten.insert(node).second;
     }
 
     void repair_now() override { ++repairs; }
 
-    bool repair_now(std::uint64_t peer) override { return peer == 2; }
+    bool repair_now(node_id peer) override { return peer == 2; }
 
     bool dial(const std::string& address) override { return dialled.insert(address).second; }
 

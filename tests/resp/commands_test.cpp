@@ -1,4 +1,6 @@
 #include "command_bench.hpp"
+#include <peer/commands/command.hpp>
+#include <peer/protocol/glob.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -10,9 +12,6 @@
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include <peer/commands/command.hpp>
-#include <peer/protocol/glob.hpp>
 
 namespace resp {
 

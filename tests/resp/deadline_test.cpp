@@ -2,6 +2,8 @@
 // such steps, and compare the peers' states with a model that records every write.
 #include <phoenix/crdt/laws/history.hpp>
 
+#include <peer/keyspace/redis_value.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
@@ -11,8 +13,6 @@
 #include <random>
 #include <string>
 #include <vector>
-
-#include <peer/keyspace/redis_value.hpp>
 
 namespace resp {
 

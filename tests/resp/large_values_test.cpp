@@ -2,6 +2,8 @@
 #include <phoenix/crdt/buffer_builder.hpp>
 
 #include "command_bench.hpp"
+#include <peer/protocol/protocol.hpp>
+#include <peer/server/reply_backlog.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -10,9 +12,6 @@
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include <peer/protocol/protocol.hpp>
-#include <peer/server/reply_backlog.hpp>
 
 namespace resp {
 

@@ -1,12 +1,11 @@
 // The writes of replication clients follow the rules of the commands.
 #include "command_bench.hpp"
+#include <peer/commands/operation_commands.hpp>
 
 #include <boost/test/unit_test.hpp>
 
 #include <string>
 #include <system_error>
-
-#include <peer/commands/operation_commands.hpp>
 
 namespace resp {
 

@@ -1,11 +1,11 @@
+#include <peer/protocol/protocol.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include <peer/protocol/protocol.hpp>
 
 namespace resp {
 

@@ -1,12 +1,12 @@
 // Tests `raft_keys`, the Raft state machine that stores the keys beginning with "raft:".
+#include <peer/consensus/raft_keys.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include <peer/consensus/raft_keys.hpp>
 
 namespace resp {
 

@@ -1,11 +1,11 @@
 // Tests the parser of secret files, which must tolerate different line endings, extra spaces and empty lines.
+#include <peer/config/secret_file.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <stdexcept>
 #include <string>
 #include <vector>
-
-#include <peer/config/secret_file.hpp>
 
 namespace resp {
 

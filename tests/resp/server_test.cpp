@@ -6,6 +6,7 @@
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>
 
 #include "stopped_clock.hpp"
+#include <peer/server/server.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -16,8 +17,6 @@
 #include <string_view>
 #include <system_error>
 #include <vector>
-
-#include <peer/server/server.hpp>
 
 namespace resp {
 
@@ -41,15 +40,17 @@ public:
 
     [[nodiscard]] replication::update_log& updates() noexcept override { return self_.updates(); }
 
-    void cut(std::uint64_t node) override { self_.cut(node); }
+    void cut(node_id node) override { self_.cut(node); }
 
-    void heal(std::uint64_t node) override { self_.heal(node); }
+    void heal(node_id node) override { self_.heal(node); }
 
-    bool forget(std::uint64_t node, replication::departure kind) override { return self_.forget(node, kind); }
+    bool remove_member(node_id node, replication::departure kind) override {
+        return self_.remove_member(node, kind);
+    }
 
     void repair_now() override { self_.repair_now(); }
 
-    bool repair_now(std::uint64_t peer) override { return self_.repair_now(peer); }
+    bool repair_now(node_id peer) override { return self_.repair_now(peer); }
 
     bool dial(const std::string& address) override { return self_.dial(address); }
 

@@ -1,5 +1,6 @@
 // A long-running command pauses between its steps, so that other clients can be served.
 #include "command_bench.hpp"
+#include <peer/commands/command.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -9,8 +10,6 @@
 #include <string_view>
 #include <utility>
 #include <vector>
-
-#include <peer/commands/command.hpp>
 
 namespace resp {
 

@@ -4,6 +4,7 @@
 #include <phoenix/replication/shard/store/object_store.hpp>
 
 #include "../net/random_seed.hpp"
+#include <peer/keyspace/redis_value.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -11,8 +12,6 @@
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include <peer/keyspace/redis_value.hpp>
 
 namespace resp {
 

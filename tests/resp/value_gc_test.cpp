@@ -1,10 +1,10 @@
 // A `redis_value` must eventually drop all data about deleted keys and about earlier runs (incarnations) of a node.
+#include <peer/keyspace/redis_value.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <cstdint>
 #include <string>
-
-#include <peer/keyspace/redis_value.hpp>
 
 namespace resp {
 
@@ -32,12 +32,12 @@ BOOST_AUTO_TEST_CASE(a_recreated_key_gets_the_same_deadline_whether_or_not_a_pee
     redis_value mine;
     change(mine, creator, start_counting);
     mine.remove_all(here);
-    mine.forget(mine, here);
-    // forget() keeps the deadline "never". If only `mine` dropped it, peers' copies would override new deadlines.
+    mine.collect(mine, here);
+    // collect() keeps the deadline "never". If only `mine` dropped it, peers' copies would override new deadlines.
     BOOST_TEST(!mine.is_bottom());
     redis_value theirs = mine;
     theirs.join(mine.retire(here, mine));
-    mine.forget(mine, here);
+    mine.collect(mine, here);
     BOOST_TEST(mine.is_bottom());
     theirs.join(change(mine, here, start_counting));
     theirs.join(change(mine, here, [](auto& value) { value.set_deadline(500); }));
@@ -64,7 +64,7 @@ BOOST_AUTO_TEST_CASE(a_hash_and_a_counter_keep_their_size_over_many_incarnations
             value.remove_field(std::to_string(life));
         });
         for (redis_value* const each : {&hash, &counter}) {
-            each->forget(redis_value(*each), here);
+            each->collect(redis_value(*each), here);
             BOOST_TEST(!each->has_garbage());
         }
         early = life == 4 ? crdt::encode(hash).size() + crdt::encode(counter).size() : early;

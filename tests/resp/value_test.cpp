@@ -1,14 +1,13 @@
 #include <phoenix/crdt/laws.hpp>
 
 #include "../net/random_seed.hpp"
+#include <peer/keyspace/redis_value.hpp>
 
 #include <boost/test/unit_test.hpp>
 
 #include <cstdint>
 #include <string>
 #include <vector>
-
-#include <peer/keyspace/redis_value.hpp>
 
 namespace resp {
 
@@ -516,7 +515,7 @@ BOOST_AUTO_TEST_CASE(a_deleted_value_knows_who_wrote_it_until_it_is_forgotten) {
     for (redis_value& each : all) {
         del(each, bob);
         BOOST_TEST((each.has_writes_of(alice) && !each.has_writes_of(carol)));
-        each.forget(redis_value(each), bob);
+        each.collect(redis_value(each), bob);
         BOOST_TEST(!each.has_writes_of(alice));
     }
 }

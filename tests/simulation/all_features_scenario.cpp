@@ -43,13 +43,13 @@ constexpr net::nanoseconds tolerance = 3s;
 
 struct session {
     struct renewal {
-        std::uint64_t node;
+        node_id node;
         net::nanoseconds deadline;
     };
 
     struct removal {
         net::nanoseconds time;
-        std::vector<std::uint64_t> excluded;
+        std::vector<node_id> excluded;
     };
 
     /// The latest deadline that was written, whether acknowledged or not.

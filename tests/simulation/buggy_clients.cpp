@@ -155,7 +155,8 @@ net::task<std::string> buggy_process::use_cache() {
 net::task<std::string> buggy_process::use_placement() {
     const std::string key = key_of(id_, loop_.random() % 4);
     const std::string element = std::to_string(++ledger_.last_value);
-    const auto done = co_await space_.write(add_, key, element, replication::consistency_level::majority, client_timeout);
+    const auto done =
+        co_await space_.write(add_, key, element, replication::consistency_level::majority, client_timeout);
     // The reply of another holder may be a false acknowledgement.
     if (const auto* const here = space_.find_here<text_set>(key);
         done && here != nullptr && here->contains(element)) {

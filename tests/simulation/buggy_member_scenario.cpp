@@ -8,11 +8,11 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/agents/conflict_client.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/client_writes.hpp>
-#include <phoenix/replication/agents/conflict_client.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 
 #include "buggy_clients.hpp"
@@ -174,7 +174,7 @@ private:
         } else if (!node.base().is_loading()) {
             if (id == 1 && is_agreed_ && node.members()->status().number == 0) {
                 const auto outcome = co_await node.members()->found();
-                world_.note("founding the list: " + outcome.reason);
+                world_.note("cluster_id the list: " + outcome.reason);
             }
             if (id == first_leader_) {
                 co_await node.found();
@@ -193,7 +193,7 @@ private:
                     co_await node->members()->remove(id, replication::departure::for_good, 1s);
                 world_.note("removing node " + std::to_string(id) + ": " + outcome.reason);
             } else if (!ledger_.sound.contains(id)) {
-                node->base().forget(id, replication::departure::for_good);
+                node->base().remove_member(id, replication::departure::for_good);
             }
         }
     }

@@ -1,8 +1,8 @@
 #include "buggy_proxy.hpp"
 
+#include <phoenix/codec/frame_compression.hpp>
 #include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/frame_shortener.hpp>
-#include <phoenix/codec/frame_compression.hpp>
 #include <phoenix/codec/placement_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/net/connect.hpp>
@@ -173,7 +173,7 @@ private:
     codec::frame true_hello_;
     codec::frame sent_hello_;
     codec::frame peer_hello_;
-    /// Needs no identities, since it gets no `short_report`.
+    /// Needs no identities, since it gets no `short_ack`.
     codec::frame_expander expander_{{}, {}, {}};
     codec::frame_decompressor decompressor_{{}, replication::session_options().compression_window_bytes};
     std::unique_ptr<codec::compressor> compressor_;

@@ -23,7 +23,7 @@ constexpr std::size_t request_index_bytes = 8;
 
 } // namespace
 
-void causal_history::blame(std::uint64_t node, const std::string& what) {
+void causal_history::blame(node_id node, const std::string& what) {
     if (violation.empty()) {
         violation = "node " + std::to_string(node) + " " + what;
     }

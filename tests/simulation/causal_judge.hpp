@@ -34,7 +34,7 @@ struct causal_history {
     };
 
     /// Keeps only the first violation.
-    void blame(std::uint64_t node, const std::string& what);
+    void blame(node_id node, const std::string& what);
 
     /// False if nodes can start without their peers, in which case stability may be announced too early.
     bool is_stability_exact = false;
@@ -46,7 +46,7 @@ struct causal_history {
 /// The handler of one process: checks each call against the history, and passes it on to a set and a counter.
 class causal_witness final : public replication::causal::handler {
 public:
-    causal_witness(causal_history& history, std::uint64_t node) noexcept : history_(history), node_(node) {}
+    causal_witness(causal_history& history, node_id node) noexcept : history_(history), node_(node) {}
 
     /// Adds a request to the history, and returns its payload.
     [[nodiscard]] std::vector<std::byte> record(const causal_request& request);
@@ -76,7 +76,7 @@ private:
     void settle(std::size_t request);
 
     causal_history& history_;
-    const std::uint64_t node_;
+    const node_id node_;
     objects objects_;
     crdt::version_vector seen_;
     crdt::version_vector stable_;

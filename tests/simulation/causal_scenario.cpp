@@ -49,8 +49,8 @@ struct causal_machine {
     options.queue_timeout = std::chrono::milliseconds(random.between(100, 5'000));
     options.fetch_delay = std::chrono::milliseconds(random.between(1, 200));
     // Each buffer is tiny in a third of the runs.
-    for (std::size_t* const bytes :
-         {&options.queue_bytes_max, &options.pending_bytes_max, &options.log_bytes_max, &options.window_bytes}) {
+    for (std::size_t* const bytes : {&options.queue_bytes_max, &options.pending_bytes_max,
+                                     &options.log_bytes_max, &options.window_bytes}) {
         *bytes = random.below(3) == 0 ? random.between(100, 10'000) : *bytes;
     }
     return options;
@@ -68,7 +68,8 @@ public:
         : random_(options.seed, "causal scenario"), size_(random_.between(3, 9)),
           is_configured_(random_.below(2) == 0), is_full_mesh_(random_.below(3) == 0),
           frame_bytes_(random_.below(2) == 0 ? 8192 : codec::limits{}.frame_bytes_max),
-          delivery_(draw_delivery(random_)), world_(options.make_world(draw_causal_plan(options.seed, size_))) {
+          delivery_(draw_delivery(random_)),
+          world_(options.make_world(draw_causal_plan(options.seed, size_))) {
         if (is_configured_) {
             delivery_.load_timeout = 1h;
             history_.is_stability_exact = true;
@@ -178,14 +179,15 @@ private:
         std::string wrong = converge();
         for (const causal_machine& each : machines_) {
             if (wrong.empty() && &each != leaver_ && !publish(each) && delivery_.queue_bytes_max > 10'000) {
-                wrong =
-                    "node " + std::to_string(each.options.id) + " refuses operations after all faults have ended";
+                wrong = "node " + std::to_string(each.options.id) +
+                        " refuses operations after all faults have ended";
             }
         }
         wrong = wrong.empty() ? converge() : wrong;
         for (const causal_machine& each : machines_) {
             if (wrong.empty() && each.running != nullptr && !each.running->witness.judge_values().empty()) {
-                wrong = "node " + std::to_string(each.options.id) + " " + each.running->witness.judge_values();
+                wrong =
+                    "node " + std::to_string(each.options.id) + " " + each.running->witness.judge_values();
             }
         }
         return wrong;
@@ -212,7 +214,7 @@ private:
         if (each.running != nullptr && each.running->peer.is_fenced()) {
             world_.kill(*each.node); // it started with a clock that was behind
         } else if (each.running != nullptr && leaver_ != nullptr) {
-            each.running->peer.forget(leaver_->options.id);
+            each.running->peer.remove_member(leaver_->options.id);
         }
         world_.start(*each.node);
     }

@@ -16,6 +16,8 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 
+#include <peer/keyspace/redis_value.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -26,8 +28,6 @@
 #include <string_view>
 #include <utility>
 #include <vector>
-
-#include <peer/keyspace/redis_value.hpp>
 
 namespace phoenix::simulation {
 

@@ -1,7 +1,7 @@
 // The numbers in a frame, found by means of the schemas in codec/schema. New kinds and fields need no change here.
 //
 //   frame_fields fields(frame);
-//   const frame_fields::number& chosen = fields.all().at("report.has.number").front();
+//   const frame_fields::number& chosen = fields.all().at("ack.has.number").front();
 //   fields.set(chosen, fields.get(chosen) + 1);
 //   send(fields.encode());
 #pragma once

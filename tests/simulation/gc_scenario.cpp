@@ -82,7 +82,7 @@ public:
         while (!wrong.empty() && world_.elapsed() < late) {
             for (machine& each : machines_) {
                 if (each.has_left) {
-                    forget(each, departure::for_good);
+                    remove_member(each, departure::for_good);
                 } else if (!each.runs_on->is_up()) {
                     world_.start(*each.runs_on);
                 }
@@ -256,7 +256,7 @@ private:
         world_.isolate(*own.runs_on);
         if (is_for_good || random_.below(5) > 0) {
             world_.after(1700ms, [this, &own] {
-                forget(own, own.has_left ? departure::for_good : departure::for_now);
+                remove_member(own, own.has_left ? departure::for_good : departure::for_now);
             });
         }
         if (!is_for_good) {
@@ -267,7 +267,7 @@ private:
         }
     }
 
-    void forget(machine& gone, departure kind) {
+    void remove_member(machine& gone, departure kind) {
         if (gone.has_left && gone.runs_on->is_up()) {
             world_.kill(*gone.runs_on);
         }
@@ -275,7 +275,7 @@ private:
             std::ranges::find_if(machines_, [](const machine& each) { return !each.is_away && each.peer; });
         if (asked != machines_.end()) {
             run_inside(*asked, [&at = *asked, id = gone.index + 1, kind] {
-                if (at.peer->forget(id, kind)) {
+                if (at.peer->remove_member(id, kind)) {
                     at.runs_on->note("forgets node " + std::to_string(id));
                 }
             });
@@ -331,9 +331,9 @@ private:
                        (b == theirs.end() || (a != ours.end() && *a < *b) ? a : b)->first;
             }
             if (!wrong.empty() || status.gc.fold_blocked_by != 0) {
-                unforgotten =
-                    who + (wrong.empty() ? "has not folded its counters" : wrong) + ", and waits for node " +
-                    std::to_string(std::max(status.gc.blocked_by, status.gc.fold_blocked_by));
+                unforgotten = who + (wrong.empty() ? "has not folded its counters" : wrong) +
+                              ", and waits for node " +
+                              std::to_string(std::max(status.gc.blocked_by, status.gc.fold_blocked_by));
             }
         }
         return unforgotten;

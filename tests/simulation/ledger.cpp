@@ -5,13 +5,13 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/replication/core/error.hpp>
 
+#include <peer/keyspace/redis_value.hpp>
+
 #include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstdlib>
 #include <system_error>
-
-#include <peer/keyspace/redis_value.hpp>
 
 namespace phoenix::simulation {
 

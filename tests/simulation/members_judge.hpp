@@ -6,9 +6,9 @@
 #pragma once
 
 #include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/member_service.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <cstdint>
@@ -65,12 +65,12 @@ public:
     [[nodiscard]] std::uint64_t latest() const noexcept { return lists_.rbegin()->first; }
 
     /// The members of the latest list, with their addresses.
-    [[nodiscard]] const std::map<std::uint64_t, std::string>& members() const noexcept {
+    [[nodiscard]] const std::map<node_id, std::string>& members() const noexcept {
         return lists_.rbegin()->second;
     }
 
 private:
-    void record_list(std::uint64_t node, const replication::members_status& status);
+    void record_list(node_id node, const replication::members_status& status);
     /// Returns a member of a list that has not had a batch under this list; 0 if there is none.
     [[nodiscard]] std::uint64_t find_lacking(std::uint64_t list, const crdt::replica_id& origin,
                                              std::uint64_t number);

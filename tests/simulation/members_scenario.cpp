@@ -13,9 +13,9 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
@@ -229,7 +229,8 @@ private:
         options.listen = net::endpoint::any_v4(own.port);
         const member_machine& any = machines_[random_.below(machines_.size())];
         const bool has_moved = own.port != first_member_port;
-        options.peers = {(!has_moved && judge_.members().contains(any.id) ? any : machines_.front()).address()};
+        options.peers = {
+            (!has_moved && judge_.members().contains(any.id) ? any : machines_.front()).address()};
         options.session.ping_interval = 400ms;
         options.session.silence_max = 1200ms;
         options.session.longest_pause = 500ms;
@@ -537,7 +538,8 @@ private:
             return "has not forgotten all deleted keys, and waits for node " +
                    std::to_string(status.gc.blocked_by);
         }
-        const replication::acknowledgements all = process.peer.acknowledged({}, replication::consistency_level::all);
+        const replication::acknowledgements all =
+            process.peer.acknowledged({}, replication::consistency_level::all);
         if (all.nodes.size() + all.missing.size() != judge_.members().size()) {
             return "counts a node that is not a member";
         }

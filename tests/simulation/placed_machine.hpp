@@ -4,8 +4,8 @@
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/sim/world.hpp>
-#include <phoenix/replication/node.hpp>
 #include <phoenix/replication/keyspace/placement_service.hpp>
+#include <phoenix/replication/node.hpp>
 
 #include <cstdint>
 #include <functional>

@@ -150,7 +150,7 @@ private:
         }
         // This succeeds only for a node that is down or cut off. The member lists then differ.
         if (const placed_machine& by = any_machine(); by.running != nullptr && random_.below(4) == 0) {
-            by.running->forget(any_machine().options.id);
+            by.running->remove_member(any_machine().options.id);
         }
         if (placed_machine& chosen = any_machine(); has_orderly_stops && &chosen != leaver_) {
             random_.below(50) == 0 ? world_.stop(*chosen.node) : world_.start(*chosen.node);
@@ -192,8 +192,8 @@ private:
 
     [[nodiscard]] net::task<> read(placed_service* on, std::size_t key, net::nanoseconds timeout) {
         const std::vector<placed_write> before = writes_[key];
-        const auto result =
-            co_await on->space.read<crdt::pn_counter>(placed_key(key), replication::consistency_level::majority, timeout);
+        const auto result = co_await on->space.read<crdt::pn_counter>(
+            placed_key(key), replication::consistency_level::majority, timeout);
         for (std::size_t digit = 0; result && keeps_members_ && digit < before.size(); ++digit) {
             if (before[digit].is_acknowledged && digit_of(result.value->value(), digit) == 0) {
                 blame("a majority read misses the acknowledged " + describe_write(key, digit));
@@ -272,7 +272,7 @@ private:
         if (each.running != nullptr && each.running->is_fenced()) {
             world_.kill(*each.node); // it started with a clock that was behind
         } else if (each.running != nullptr && leaver_ != nullptr) {
-            each.running->forget(leaver_->options.id);
+            each.running->remove_member(leaver_->options.id);
         }
         world_.start(*each.node);
     }
@@ -290,7 +290,7 @@ private:
             members.push_back(&each);
         }
         for (std::size_t key = 0; key < placed_keys; ++key) {
-            const std::vector<std::uint64_t> holders = status_at(*members.front(), key).holders;
+            const std::vector<node_id> holders = status_at(*members.front(), key).holders;
             if (holders.size() != std::min<std::size_t>(layout_.factor, members.size())) {
                 return placed_key(key) + " has the wrong number of holders";
             }

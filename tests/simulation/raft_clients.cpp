@@ -23,7 +23,7 @@ void raft_clients::blame(const std::string& what) {
     }
 }
 
-void raft_clients::note_applied(std::uint64_t node, raft::log_index index, std::uint64_t hash) {
+void raft_clients::note_applied(node_id node, raft::log_index index, std::uint64_t hash) {
     if (executed_.emplace(index, hash).first->second != hash) {
         blame("node " + std::to_string(node) + " has another state after entry " +
               std::to_string(index.value));

@@ -31,7 +31,7 @@ public:
 
     [[nodiscard]] net::task<> watch(replication::raft::group group);
 
-    void note_applied(std::uint64_t node, replication::raft::log_index index, std::uint64_t hash);
+    void note_applied(node_id node, replication::raft::log_index index, std::uint64_t hash);
 
     /// Stops the clients from starting new operations.
     void stop() noexcept { is_running_ = false; }

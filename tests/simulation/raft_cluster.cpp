@@ -69,9 +69,9 @@ struct raft_cluster::machine {
 struct raft_cluster::process {
     process(raft_cluster& all, net::loop& here, const replication::node_options& options)
         : id(options.id), state(all.shape_.filler_bytes,
-                            [&all, node = options.id](raft::log_index index, std::uint64_t hash) {
-                                all.clients_.note_applied(node, index, hash);
-                            }),
+                                [&all, node = options.id](raft::log_index index, std::uint64_t hash) {
+                                    all.clients_.note_applied(node, index, hash);
+                                }),
           service(here, id, all.shape_.service), group(service.open("registers", state)),
           peer(here, {}, options) {
         peer.add(service);
@@ -171,7 +171,7 @@ net::task<> raft_cluster::administer(process* own) {
             const std::error_code failure = co_await attempt(own->group.found());
             is_bootstrapped_ = !failure || failure == replication::errc::invalid_request;
         }
-        for (std::uint64_t node = 1; node <= shape_.nodes && adds_members_; ++node) {
+        for (node_id node = 1; node <= shape_.nodes && adds_members_; ++node) {
             const raft::consensus* const core = own->group.core();
             if (core != nullptr && core->leading() != nullptr &&
                 find_node(core->log().members().voters, node) == nullptr) {
@@ -184,7 +184,7 @@ net::task<> raft_cluster::administer(process* own) {
 net::task<> raft_cluster::make_change(process* own) {
     for (;;) {
         co_await own->change_wanted.wait();
-        const std::uint64_t node = 1 + random_.below(shape_.nodes);
+        const node_id node = 1 + random_.below(shape_.nodes);
         const auto priority = static_cast<std::uint32_t>(random_.below(4) / 3);
         const bool may_shrink = own->group.status().members.voters.size() > (shape_.nodes + 1) / 2;
         const std::uint64_t luck = random_.below(may_shrink ? 6 : 4);

@@ -105,7 +105,8 @@ net::sim::outcome run_raft(const net::sim::run_options& options) {
     const bool has_disks = !shape.service.directory.empty();
     const auto chosen =
         random.below(3) == 0 ? theme::changing_members : static_cast<theme>(random.below(has_disks ? 5 : 3));
-    raft_cluster nodes(options.seed, options.adjusted(draw_plan(options.seed, shape)), shape, options.journal);
+    raft_cluster nodes(options.seed, options.adjusted(draw_plan(options.seed, shape)), shape,
+                       options.journal);
     nodes.run_until([&] { return nodes.is_complete(); }, 10s);
     disturb(nodes, chosen, random);
     std::string wrong = recover(nodes, shape);

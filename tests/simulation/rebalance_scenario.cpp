@@ -41,7 +41,8 @@ constexpr double traffic_ratio_max = 1.3;
 
 class rebalance_cluster {
 public:
-    explicit rebalance_cluster(const net::sim::run_options& options) : world_(options.make_world(rebalance_plan())) {
+    explicit rebalance_cluster(const net::sim::run_options& options)
+        : world_(options.make_world(rebalance_plan())) {
         while (machines_.size() < rebalance_founders) {
             add_machine();
         }

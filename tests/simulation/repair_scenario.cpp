@@ -165,8 +165,8 @@ net::sim::outcome run_repair_by(replication::repair_method method, const net::si
     shape.repair.method = method;
     shape.repair.interval = 2s;
     shape.repair.scrub_interval = 3s;
-    const net::sim::plan plan =
-        is_orderly ? draw_orderly_plan(options.seed) : net::sim::plan::drawn_from(options.seed, repair_faulty_time);
+    const net::sim::plan plan = is_orderly ? draw_orderly_plan(options.seed)
+                                           : net::sim::plan::drawn_from(options.seed, repair_faulty_time);
     return run_cluster(options, options.adjusted(plan), shape,
                        {.faulty = repair_faulty_time,
                         .disturb = saboteur(options.seed, kind),

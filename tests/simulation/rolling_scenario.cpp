@@ -54,8 +54,8 @@ net::sim::outcome run_rolling(const net::sim::run_options& options) {
     course.disturb = [&its](cluster& nodes) {
         its.restart_next(nodes);
     };
-    return run_cluster(options, options.adjusted(draw_orderly_plan(options.seed)), cluster_shape::orderly_from(random),
-                       course);
+    return run_cluster(options, options.adjusted(draw_orderly_plan(options.seed)),
+                       cluster_shape::orderly_from(random), course);
 }
 
 } // namespace phoenix::simulation

@@ -10,8 +10,8 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/causal_token.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 
 #include "../replication/node/session_history.hpp"
 #include "cluster.hpp"
@@ -43,7 +43,8 @@ public:
     static constexpr net::nanoseconds faulty = 10s;
 
     session_run(const net::sim::run_options& options, const net::sim::plan& plan, cluster_shape shape)
-        : shape_(std::move(shape)), nodes_(shape_.nodes), world_(options.seed, options.adjusted(plan), options.journal) {
+        : shape_(std::move(shape)), nodes_(shape_.nodes),
+          world_(options.seed, options.adjusted(plan), options.journal) {
         types_.add<write_log>("log");
         for (std::size_t index = 0; index < nodes_.size(); ++index) {
             world_.add_node([this, index](net::sim::node& machine) { return serve(machine, index); });
@@ -154,7 +155,8 @@ private:
             record(machine, observe(self, client, key));
             client.token = self.token().to_string();
         } else if (self.objects().can_change(types_.at<write_log>(), {})) {
-            const consistency_level wanted = choice == 4 ? consistency_level::majority : consistency_level::local;
+            const consistency_level wanted =
+                choice == 4 ? consistency_level::majority : consistency_level::local;
             co_await write(machine, self, client, key, wanted);
         }
     }

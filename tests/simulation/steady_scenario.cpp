@@ -13,8 +13,8 @@ net::sim::outcome run_steady(const net::sim::run_options& options) {
     shape.dials = {{}, {0}, {0, 1}};
     shape.write_every = std::chrono::milliseconds(10);
     shape.keys = 100;
-    return run_cluster(options, options.adjusted(net::sim::plan::drawn_from(options.seed, faulty)), std::move(shape),
-                       {.faulty = faulty});
+    return run_cluster(options, options.adjusted(net::sim::plan::drawn_from(options.seed, faulty)),
+                       std::move(shape), {.faulty = faulty});
 }
 
 } // namespace phoenix::simulation

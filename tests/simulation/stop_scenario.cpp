@@ -35,8 +35,8 @@ net::sim::outcome run_stop(const net::sim::run_options& options) {
         nodes.world().run_for(std::chrono::milliseconds(random.between(1, 1'000)));
     };
     course.finish = &cluster::start_all;
-    return run_cluster(options, options.adjusted(draw_orderly_plan(options.seed)), cluster_shape::orderly_from(random),
-                       course);
+    return run_cluster(options, options.adjusted(draw_orderly_plan(options.seed)),
+                       cluster_shape::orderly_from(random), course);
 }
 
 } // namespace phoenix::simulation

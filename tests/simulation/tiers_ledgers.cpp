@@ -33,12 +33,12 @@ std::size_t tiers_witness::start_process() {
     return is_running_.size() - 1;
 }
 
-void tiers_witness::lose_disk(std::uint64_t node) {
+void tiers_witness::lose_disk(node_id node) {
     world_.note("node " + std::to_string(node) + " loses its disk");
     lost_disks_.emplace_back(now(), node);
 }
 
-void tiers_witness::distrust_disk(std::uint64_t node) {
+void tiers_witness::distrust_disk(node_id node) {
     world_.note("the disk of node " + std::to_string(node) + " begins to corrupt data");
     lost_disks_.emplace_back(field_call::never, node);
 }
@@ -145,7 +145,7 @@ void unit_ledger::check_linearizable(const reading& found) {
 }
 
 std::string unit_ledger::divergence(std::size_t nodes, net::nanoseconds since) const {
-    for (std::uint64_t node = 1; node <= nodes; ++node) {
+    for (node_id node = 1; node <= nodes; ++node) {
         const std::string start = name_ + ": node " + std::to_string(node);
         const auto last = last_reads_.find(node);
         if (last == last_reads_.end() || last->second.call.begin < since) {
@@ -258,7 +258,7 @@ void value_ledger::check_read(const field_call& call, std::uint64_t value, net::
 }
 
 std::string value_ledger::divergence(std::size_t nodes, net::nanoseconds since) const {
-    for (std::uint64_t node = 1; node <= nodes; ++node) {
+    for (node_id node = 1; node <= nodes; ++node) {
         const std::string start = name_ + ": node " + std::to_string(node);
         const auto last = last_reads_.find(node);
         if (last == last_reads_.end() || last->second.first < since) {

@@ -20,7 +20,7 @@ namespace phoenix::simulation {
 struct field_call {
     static constexpr net::nanoseconds never = net::nanoseconds::max();
 
-    std::uint64_t node = 0;
+    node_id node = 0;
     std::size_t process = 0;
     net::nanoseconds begin{0};
     net::nanoseconds end = never;
@@ -38,10 +38,10 @@ public:
 
     void end_process(std::size_t process) noexcept { is_running_[process] = false; }
 
-    void lose_disk(std::uint64_t node);
+    void lose_disk(node_id node);
 
     /// Records a disk that may lose any update, including later ones.
-    void distrust_disk(std::uint64_t node);
+    void distrust_disk(node_id node);
 
     /// True if an update must still exist: its process runs, or one of the `disks` that acknowledged it is left.
     [[nodiscard]] bool survives(const field_call& update, std::size_t disks) const;

@@ -105,8 +105,8 @@ net::sim::outcome run_transfer(const net::sim::run_options& options) {
     }
     course.judge = [&](const cluster& nodes) {
         const bool was_any = its.fed() + nodes.transfers_joined() > 0;
-        return std::string(was_any || options.without_faults ? ""
-                                                         : "no transfer occurred, so the run proves nothing");
+        return std::string(
+            was_any || options.without_faults ? "" : "no transfer occurred, so the run proves nothing");
     };
     return run_cluster(options, options.adjusted(plan), std::move(shape), course);
 }

@@ -4,9 +4,10 @@
 
 #include <peer/commands/command.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -83,11 +84,11 @@ void access_control::replace_users(std::vector<acl_user> wanted) {
         }
     }
     for (acl_user& each : wanted) {
-        acl_user* const index = next.at(each.name()).get();
-        changes.emplace_back(index, std::move(each));
+        acl_user* const user = next.at(each.name()).get();
+        changes.emplace_back(user, std::move(each));
     }
-    for (auto& [index, value] : changes) {
-        *index = std::move(value);
+    for (auto& [user, value] : changes) {
+        *user = std::move(value);
     }
     users_ = std::move(next);
 }

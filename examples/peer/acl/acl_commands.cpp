@@ -1,12 +1,13 @@
 // The subcommands of ACL, with the replies of Redis 7.0.
 #include <peer/commands/command.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <chrono>
 #include <string>
 #include <vector>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -51,7 +52,8 @@ void write_texts(reply_writer& reply, const Texts& all) {
 
 void expect_one_argument_at_most(const call& c) {
     if (c.count() > 3) {
-        refuse(fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try ACL HELP.", c[1]));
+        refuse(
+            fmt::format("ERR unknown subcommand or wrong number of arguments for '{}'. Try ACL HELP.", c[1]));
     }
 }
 
@@ -69,7 +71,8 @@ void acl_setuser(call& c) {
     try {
         c.owner.access().set_user(c[2], rules);
     } catch (const acl_rule_error& e) {
-        refuse(fmt::format("ERR Error in ACL SETUSER modifier {}: {}", name_of_rule(rules[e.index], e.index), e.what()));
+        refuse(fmt::format("ERR Error in ACL SETUSER modifier {}: {}", name_of_rule(rules[e.index], e.index),
+                           e.what()));
     }
     c.reply.ok();
 }
@@ -170,7 +173,8 @@ void acl_dryrun(call& c) {
         return;
     }
     const std::string verb = denial->why == acl_denial::reason::command ? "run" : "access";
-    c.reply.bulk(fmt::format("This user has no permissions to {} the '{}' {}", verb, denial->object, acl_reason_names[static_cast<std::size_t>(denial->why)]));
+    c.reply.bulk(fmt::format("This user has no permissions to {} the '{}' {}", verb, denial->object,
+                             acl_reason_names[static_cast<std::size_t>(denial->why)]));
 }
 
 void acl_log(call& c) {

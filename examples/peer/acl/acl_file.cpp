@@ -8,6 +8,8 @@
 #include <peer/protocol/failure_reply.hpp>
 #include <peer/protocol/glob.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <exception>
 #include <filesystem>
@@ -16,7 +18,6 @@
 #include <string>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -74,7 +75,9 @@ void expect_acl_file_size(const std::string& path, std::uint64_t bytes) {
     // At the next start, such a file would give all permissions to everybody. It may also be only half written.
     if (std::ranges::find(users, default_user_name, &acl_user::name) == users.end() &&
         access->default_user().describe() != make_default_user().describe()) {
-        refuse(fmt::format("ERR {}: expected a line for the user 'default', which is restricted at present. The users have not changed", path));
+        refuse(fmt::format("ERR {}: expected a line for the user 'default', which is restricted at present. "
+                           "The users have not changed",
+                           path));
     }
     access->replace_users(std::move(users));
 }

@@ -2,8 +2,9 @@
 
 #include <peer/commands/command.hpp>
 
-#include <algorithm>
 #include <fmt/format.h>
+
+#include <algorithm>
 
 namespace resp {
 

@@ -2,6 +2,8 @@
 
 #include <peer/commands/command.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <new>
 #include <system_error>
@@ -10,7 +12,6 @@
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
 #include <openssl/sha.h>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -115,7 +116,8 @@ acl_user::acl_user(std::string_view name) {
         refuse("ERR Usernames can't contain spaces or null characters");
     }
     if (name.empty() || name.size() > name_bytes_max) {
-        refuse(fmt::format("ERR expected a username of 1 to {} bytes, found {}", name_bytes_max, name.size()));
+        refuse(
+            fmt::format("ERR expected a username of 1 to {} bytes, found {}", name_bytes_max, name.size()));
     }
     name_ = name;
 }
@@ -124,8 +126,7 @@ acl_user::acl_user(std::string_view name) {
 
 void acl_user::apply(std::span<const std::string_view> rules) {
     if (rules.size() > rules_max) {
-        throw acl_rule_error(rules_max,
-                             fmt::format("At most {} rules can be given at once", rules_max));
+        throw acl_rule_error(rules_max, fmt::format("At most {} rules can be given at once", rules_max));
     }
     acl_user changed = *this;
     for (std::size_t index = 0; index < rules.size(); ++index) {

@@ -3,6 +3,8 @@
 
 #include <peer/commands/command.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
@@ -10,7 +12,6 @@
 #include <optional>
 #include <string>
 #include <system_error>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -345,7 +346,11 @@ std::string describe_peers(const replication::node_status& status) {
     std::string text;
     std::size_t number = 0;
     for (const replication::peer_status& each : status.peers) {
-        text += fmt::format("phoenix_peer{}:peer={}{},reason={}{}{}{}", number++, each.replica.node, info_field("linked", each.is_linked ? 1 : 0), replication::to_string(each.lag.reason), info_field("backlog_batches", each.lag.batches), info_field("backlog_bytes", each.lag.bytes), info_field("backlog_age_us", microseconds_of(each.lag.age)));
+        text += fmt::format(
+            "phoenix_peer{}:peer={}{},reason={}{}{}{}", number++, each.replica.node,
+            info_field("linked", each.is_linked ? 1 : 0), replication::to_string(each.lag.reason),
+            info_field("backlog_batches", each.lag.batches), info_field("backlog_bytes", each.lag.bytes),
+            info_field("backlog_age_us", microseconds_of(each.lag.age)));
         const auto link = std::ranges::find(status.links, each.replica, &replication::link_status::peer);
         text += (link != status.links.end() ? describe_link(*link) : "") + "\r\n";
     }
@@ -357,12 +362,15 @@ std::string describe_targets(const replication::node_status& status) {
     std::size_t number = 0;
     for (const replication::target_status& each : status.targets) {
         if (each.is_missing()) {
-            text += fmt::format("phoenix_unlinked{}:name={},address={},peer={},reason={}\r\n", number++, field_value(each.name), field_value(each.address), each.node, field_value(each.failure));
+            text += fmt::format("phoenix_unlinked{}:name={},address={},peer={},reason={}\r\n", number++,
+                                field_value(each.name), field_value(each.address), each.node,
+                                field_value(each.failure));
         }
     }
     number = 0;
     for (const replication::refusal_status& each : status.refusals) {
-        text += fmt::format("phoenix_refused{}:peer={},address={},at={},reason={}\r\n", number++, each.node, field_value(each.address), seconds_since_1970(each.at), field_value(each.reason));
+        text += fmt::format("phoenix_refused{}:peer={},address={},at={},reason={}\r\n", number++, each.node,
+                            field_value(each.address), seconds_since_1970(each.at), field_value(each.reason));
     }
     return text;
 }
@@ -385,7 +393,7 @@ void run_phoenix_peer(call& c) {
     c.reply.integer(has_changed ? 1 : 0);
 }
 
-std::uint64_t peer_argument(std::string_view text) {
+node_id peer_argument(std::string_view text) {
     const std::int64_t id = integer_argument(text);
     if (id < 1) {
         refuse("ERR the id of a peer is at least 1");
@@ -394,13 +402,17 @@ std::uint64_t peer_argument(std::string_view text) {
 }
 
 void run_phoenix_forget(call& c) {
-    const std::uint64_t node = peer_argument(c[1]);
+    const node_id node = peer_argument(c[1]);
     if (c.count() > 3 || (c.count() == 3 && !c.is(2, "FOREVER"))) {
         refuse_syntax();
     }
     using enum replication::departure;
-    if (!c.owner.peers().forget(node, c.count() == 3 ? for_good : for_now)) {
-        refuse(fmt::format("ERR expected the id of a member that has left the cluster, found {}. It must be known, linked to no peer, and not forgotten yet. If the members are listed with --member, restart the peers without this id instead. With an agreed list, use PHOENIX.MEMBERS REMOVE", node));
+    if (!c.owner.peers().remove_member(node, c.count() == 3 ? for_good : for_now)) {
+        refuse(fmt::format(
+            "ERR expected the id of a member that has left the cluster, found {}. It must be known, linked "
+            "to no peer, and not forgotten yet. If the members are listed with --member, restart the peers "
+            "without this id instead. With an agreed list, use PHOENIX.MEMBERS REMOVE",
+            node));
     }
     c.reply.ok();
 }
@@ -425,7 +437,7 @@ void run_phoenix_repair(call& c) {
     }
     if (c.count() == 1) {
         c.owner.peers().repair_now();
-    } else if (const std::uint64_t node = peer_argument(c[1]); !c.owner.peers().repair_now(node)) {
+    } else if (const node_id node = peer_argument(c[1]); !c.owner.peers().repair_now(node)) {
         refuse(fmt::format("ERR expected the id of a linked peer that supports repairs, found {}", node));
     }
     c.reply.ok();
@@ -458,7 +470,7 @@ void run_phoenix_turns(call& c) {
 }
 
 void run_phoenix_link(call& c) {
-    const std::uint64_t node = peer_argument(c[2]);
+    const node_id node = peer_argument(c[2]);
     const replication::node_status status = c.owner.peers().status();
     if (node == status.self.node) {
         refuse("ERR expected the id of another peer, found the id of this peer");

@@ -1,10 +1,10 @@
 // The table of commands, and the request that is passed to their handlers.
 #pragma once
 
-#include <peer/protocol/command_error.hpp>
 #include <peer/commands/executor.hpp>
-#include <peer/protocol/glob.hpp>
 #include <peer/commands/steps.hpp>
+#include <peer/protocol/command_error.hpp>
+#include <peer/protocol/glob.hpp>
 
 #include <cstdint>
 #include <limits>

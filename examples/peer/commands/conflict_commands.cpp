@@ -8,10 +8,11 @@
 #include <peer/commands/command.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
+#include <fmt/format.h>
+
 #include <charconv>
 #include <cstdint>
 #include <system_error>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -22,7 +23,8 @@ template <class Number>
     Number number = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
     if (error != std::errc() || end != text.data() + text.size()) {
-        refuse(fmt::format("ERR expected {} from PHOENIX.CONFLICTS LIST, found '{}'", what, std::string(text.substr(0, 32))));
+        refuse(fmt::format("ERR expected {} from PHOENIX.CONFLICTS LIST, found '{}'", what,
+                           std::string(text.substr(0, 32))));
     }
     return number;
 }
@@ -43,7 +45,9 @@ template <class Number>
             co_return client;
         } catch (const replication::session_closed& e) {
             if (e.reason() == replication::close_reason::other_cluster) {
-                refuse(fmt::format("ERR the node at {} is not in the cluster '{}' that --agents-cluster names", where.to_string(), agents.name));
+                refuse(
+                    fmt::format("ERR the node at {} is not in the cluster '{}' that --agents-cluster names",
+                                where.to_string(), agents.name));
             }
             if (e.reason() != replication::close_reason::wrong_proof) {
                 throw;

@@ -1,11 +1,12 @@
 #include <peer/commands/command.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -73,7 +74,8 @@ struct hello_request {
             next += 2;
         } else {
             // After AUTH, the word may be the rest of a password with a space.
-            refuse(fmt::format("ERR Syntax error in HELLO option '{}'", made.credentials.empty() ? c[next] : "(redacted)"));
+            refuse(fmt::format("ERR Syntax error in HELLO option '{}'",
+                               made.credentials.empty() ? c[next] : "(redacted)"));
         }
     }
     return made;
@@ -116,7 +118,14 @@ std::string describe_client(const client_state& client, net::nanoseconds now) {
         return std::to_string((now - then) / std::chrono::seconds(1));
     };
 
-    return fmt::format("id={} addr={} name={} age={} idle={} db=0 sub=0 psub=0 multi={} qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 cmd={} user={} resp={} lib-name={} lib-ver={}", client.id, client.address, client.name, seconds_since(client.connected), seconds_since(client.heard), client.block != nullptr ? static_cast<std::int64_t>(client.block->size()) : -1, client.last != nullptr ? client.last->name : "NULL", client.login.user->is_anonymous() ? std::string(default_user_name) : client.login.user->name(), client.protocol, client.library, client.library_version);
+    return fmt::format(
+        "id={} addr={} name={} age={} idle={} db=0 sub=0 psub=0 multi={} qbuf=0 qbuf-free=0 argv-mem=0 obl=0 "
+        "oll=0 omem=0 tot-mem=0 cmd={} user={} resp={} lib-name={} lib-ver={}",
+        client.id, client.address, client.name, seconds_since(client.connected), seconds_since(client.heard),
+        client.block != nullptr ? static_cast<std::int64_t>(client.block->size()) : -1,
+        client.last != nullptr ? client.last->name : "NULL",
+        client.login.user->is_anonymous() ? std::string(default_user_name) : client.login.user->name(),
+        client.protocol, client.library, client.library_version);
 }
 
 void run_ping(call& c) {

@@ -1,15 +1,16 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
-#include <peer/consensus/raft_commands.hpp>
 #include <peer/commands/command.hpp>
+#include <peer/consensus/raft_commands.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 #include <stdexcept>
 #include <string>
 #include <system_error>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -181,7 +182,8 @@ constexpr std::size_t command_name_max =
 constexpr std::size_t quoted_bytes_max = 128;
 
 std::string unknown_command(std::span<const std::string_view> request) {
-    std::string text = fmt::format("ERR unknown command '{}', with args beginning with: ", std::string(request[0].substr(0, quoted_bytes_max)));
+    std::string text = fmt::format("ERR unknown command '{}', with args beginning with: ",
+                                   std::string(request[0].substr(0, quoted_bytes_max)));
     std::size_t quoted = 0;
     for (const std::string_view each : request.subspan(1)) {
         if (quoted >= quoted_bytes_max) {
@@ -226,7 +228,8 @@ void refuse_count(std::string_view name) {
 }
 
 void refuse_subcommand(std::string_view command, std::string_view found) {
-    throw command_error(fmt::format("ERR unknown subcommand '{}'. Try {} HELP.", std::string(found.substr(0, quoted_bytes_max)), command));
+    throw command_error(fmt::format("ERR unknown subcommand '{}'. Try {} HELP.",
+                                    std::string(found.substr(0, quoted_bytes_max)), command));
 }
 
 void refuse_type() {
@@ -362,7 +365,8 @@ void executor::authorize(client_state& client, const command& what,
     if (denial->why == acl_denial::reason::command) {
         refuse(fmt::format("NOPERM this user has no permissions to run the '{}' command", denial->object));
     }
-    refuse(fmt::format("NOPERM this user has no permissions to access one of the {} used as arguments", denial->why == acl_denial::reason::key ? "keys" : "channels"));
+    refuse(fmt::format("NOPERM this user has no permissions to access one of the {} used as arguments",
+                       denial->why == acl_denial::reason::key ? "keys" : "channels"));
 }
 
 void executor::authorize_queued(client_state& client, std::span<const std::string_view> request) {
@@ -431,7 +435,7 @@ void executor::refuse_if_loading(const command& what) const {
 inline void executor::refuse_if_full(const command& what) {
     if (options_.memory_max != 0 && what.has(command_flag::deny_oom) &&
         peers_.used_memory() > options_.memory_max) [[unlikely]] {
-        const std::vector<std::uint64_t> absent = peers_.absent_members();
+        const std::vector<node_id> absent = peers_.absent_members();
         refuse("OOM command not allowed when used memory > 'maxmemory'." +
                (absent.empty() ? ""
                                : " Expired and deleted keys cannot be freed in the absence of " +
@@ -509,7 +513,10 @@ std::uint64_t executor::estimate_delta(const command& what, std::span<const std:
 void executor::reserve_delta(std::uint64_t bytes, std::string_view code) {
     const std::uint64_t limit = keys_.delta_bytes_max();
     if (bytes > limit) [[unlikely]] {
-        refuse(fmt::format("{} expected a write of at most {} bytes (the lowest object_bytes_max of all members), found about {}: write less at once, or upgrade or forget the member with that limit", code, limit, bytes));
+        refuse(fmt::format(
+            "{} expected a write of at most {} bytes (the lowest object_bytes_max of all members), found "
+            "about {}: write less at once, or upgrade or forget the member with that limit",
+            code, limit, bytes));
     }
     reserved_bytes_ += bytes;
     if (reserved_bytes_ > limit) [[unlikely]] {

@@ -19,11 +19,11 @@
 #include <phoenix/replication/update_log.hpp>
 
 #include <peer/acl/access_control.hpp>
+#include <peer/commands/steps.hpp>
+#include <peer/commands/transaction.hpp>
 #include <peer/consensus/raft_request.hpp>
 #include <peer/keyspace/keyspace.hpp>
 #include <peer/protocol/protocol.hpp>
-#include <peer/commands/steps.hpp>
-#include <peer/commands/transaction.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -62,11 +62,11 @@ public:
     [[nodiscard]] virtual std::vector<replication::logged_update> recent_updates(std::size_t count) const = 0;
     [[nodiscard]] virtual replication::update_log& updates() noexcept = 0;
 
-    virtual void cut(std::uint64_t node) = 0;
-    virtual void heal(std::uint64_t node) = 0;
-    virtual bool forget(std::uint64_t node, replication::departure kind) = 0;
+    virtual void cut(node_id node) = 0;
+    virtual void heal(node_id node) = 0;
+    virtual bool remove_member(node_id node, replication::departure kind) = 0;
     virtual void repair_now() = 0;
-    virtual bool repair_now(std::uint64_t peer) = 0;
+    virtual bool repair_now(node_id peer) = 0;
     virtual bool dial(const std::string& address) = 0;
     virtual bool stop_dialling(std::string_view address) = 0;
     [[nodiscard]] virtual replication::write_mark mark() = 0;
@@ -85,7 +85,7 @@ public:
     /// Returns the number of bytes that the process has allocated. The value may be some milliseconds old.
     [[nodiscard]] virtual std::size_t used_memory() = 0;
 
-    [[nodiscard]] virtual std::vector<std::uint64_t> absent_members() const { return {}; }
+    [[nodiscard]] virtual std::vector<node_id> absent_members() const { return {}; }
 
     /// Calls net::loop::measure_turns() for this peer's loop. Null ends the measurement.
     virtual void measure_turns(net::histogram* /*into*/) {}
@@ -172,7 +172,7 @@ struct outcome {
     std::size_t nodes = 0;
     net::nanoseconds at_most{0};
     bool needs_local = false;
-    std::uint64_t peer = 0;
+    node_id peer = 0;
 };
 
 struct executor_options {

@@ -4,9 +4,10 @@
 
 #include <peer/commands/command.hpp>
 
+#include <fmt/format.h>
+
 #include <cstdint>
 #include <string>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -24,7 +25,9 @@ void reply_members(const replication::members_status& now, const replication::gc
     reply.bulk("members");
     reply.array(now.members.size());
     for (const replication::members_status::member& each : now.members) {
-        reply.bulk(fmt::format("node={} address={} can_vote={} list={}", each.node, each.address, each.can_vote ? "1" : "0", each.list ? std::to_string(*each.list) : "unknown"));
+        reply.bulk(fmt::format("node={} address={} can_vote={} list={}", each.node, each.address,
+                               each.can_vote ? "1" : "0",
+                               each.list ? std::to_string(*each.list) : "unknown"));
     }
     reply.bulk("voters");
     reply.array(now.voters.size());
@@ -68,7 +71,9 @@ void reply_members(const replication::members_status& now, const replication::gc
     // The leader may have promoted a joining learner already.
     const replication::raft::member* const learner = find_node(now.members.learners, now.self.node);
     if (now.members.is_voter(now.self) || (learner != nullptr && learner->is_joining)) {
-        refuse(fmt::format("ERR this peer is a voter for the keys that begin with raft:. Run PHOENIX.RAFT REMOVE {} first{}", now.self.node, now.members.voters.size() == 1 ? ", after PHOENIX.RAFT ADD of another peer" : ""));
+        refuse(fmt::format(
+            "ERR this peer is a voter for the keys that begin with raft:. Run PHOENIX.RAFT REMOVE {} first{}",
+            now.self.node, now.members.voters.size() == 1 ? ", after PHOENIX.RAFT ADD of another peer" : ""));
     }
 }
 

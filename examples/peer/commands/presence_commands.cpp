@@ -1,10 +1,11 @@
 // PHOENIX.PRESENCE: entries that live as long as a client's connection, or as long as this peer.
 #include <peer/commands/command.hpp>
 
+#include <fmt/format.h>
+
 #include <string>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace resp {
 

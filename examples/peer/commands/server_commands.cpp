@@ -2,6 +2,8 @@
 
 #include <peer/commands/command.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <bit>
@@ -11,7 +13,6 @@
 
 #include <sys/resource.h>
 #include <sys/utsname.h>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -284,7 +285,8 @@ void run_info(call& c) {
         text += line("used_cpu_user", seconds(used.ru_utime));
     }
     if (section("Keyspace") && c.keys().size() > 0) {
-        text += line("db0", fmt::format("keys={},expires={},avg_ttl=0", c.keys().size(), c.keys().expiring()));
+        text +=
+            line("db0", fmt::format("keys={},expires={},avg_ttl=0", c.keys().size(), c.keys().expiring()));
     }
     c.reply.text(text);
 }

@@ -2,9 +2,10 @@
 
 #include <peer/commands/command.hpp>
 
+#include <fmt/format.h>
+
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -61,7 +62,8 @@ void run_exec(call& c) {
         refuse("EXECABORT Transaction discarded because of previous errors.");
     }
     if (block->is_too_large()) {
-        refuse(fmt::format("EXECABORT Transaction discarded because it is larger than {} bytes", transaction::bytes_max));
+        refuse(fmt::format("EXECABORT Transaction discarded because it is larger than {} bytes",
+                           transaction::bytes_max));
     }
     if (has_watched) {
         refuse("EXECABORT Transaction discarded because WATCH works only if all keys of the transaction "

@@ -5,6 +5,8 @@
 #include <peer/config/flag_file.hpp>
 #include <peer/config/number_options.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <charconv>
 #include <chrono>
@@ -14,7 +16,6 @@
 #include <sstream>
 #include <stdexcept>
 #include <system_error>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -157,7 +158,8 @@ void access_flags::apply_addresses(const CLI::App& app, port_options& ports) con
         // An abstract socket has no permissions.
         if (unix_socket_.empty() || unix_socket_.starts_with('@') ||
             unix_socket_.size() > net::endpoint::max_unix_name_bytes) {
-            throw std::runtime_error(fmt::format("--unixsocket: expected a path of 1 to {} bytes, found {}", net::endpoint::max_unix_name_bytes, unix_socket_));
+            throw std::runtime_error(fmt::format("--unixsocket: expected a path of 1 to {} bytes, found {}",
+                                                 net::endpoint::max_unix_name_bytes, unix_socket_));
         }
         std::error_code ignored;
         const std::filesystem::file_status found = std::filesystem::symlink_status(unix_socket_, ignored);
@@ -263,7 +265,8 @@ void access_flags::apply_users(const CLI::App& app, peer_options& made) const {
     // An empty password is most likely a variable that was not set. A longer one would not fit into AUTH.
     if (password.empty() || password.size() > anonymous_request_limits.bulk_bytes_max ||
         password.find('\n') != std::string::npos) {
-        throw std::runtime_error(fmt::format("{}: expected a password of one line, with 1 to {} bytes", flag, anonymous_request_limits.bulk_bytes_max));
+        throw std::runtime_error(fmt::format("{}: expected a password of one line, with 1 to {} bytes", flag,
+                                             anonymous_request_limits.bulk_bytes_max));
     }
     made.access.users.push_back(make_default_user(password));
 }

@@ -17,8 +17,9 @@
 #undef NDEBUG
 #define TOML_ASSERT(condition) static_assert(true)
 #define TOML_ENABLE_FORMATTERS 0
-#include <toml++/toml.h>
 #include <fmt/format.h>
+
+#include <toml++/toml.h>
 #pragma pop_macro("NDEBUG")
 
 namespace resp {

@@ -1,9 +1,10 @@
 #include <peer/config/flag_file.hpp>
 
+#include <fmt/format.h>
+
 #include <array>
 #include <fstream>
 #include <stdexcept>
-#include <fmt/format.h>
 
 namespace resp {
 

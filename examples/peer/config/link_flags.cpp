@@ -3,6 +3,8 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/tls/context.hpp>
 
+#include <fmt/format.h>
+
 #include <chrono>
 #include <map>
 #include <stdexcept>
@@ -10,7 +12,6 @@
 #include <utility>
 
 #include <CLI/CLI.hpp>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -76,13 +77,16 @@ security_options link_flags::read(bool has_secret, const std::string& secret_fla
     made.tls = tls_modes().at(!tls_.empty() ? tls_ : certificate_.empty() ? "off" : "required");
     made.is_secret_optional = is_secret_optional_;
     if (!has_secret && made.tls != tls_mode::required) {
-        throw std::runtime_error(fmt::format("{} is required, unless all links use TLS: see {}-certificate", secret_flag, prefix_));
+        throw std::runtime_error(fmt::format("{} is required, unless all links use TLS: see {}-certificate",
+                                             secret_flag, prefix_));
     }
     if (made.tls == tls_mode::off) {
         return made;
     }
     if (certificate_.empty() || key_.empty() || authorities_.empty()) {
-        throw std::runtime_error(fmt::format("{}{}: expected the paths {}-certificate, {}-key and {}-authorities", prefix_, tls_.empty() ? "-certificate" : "-tls", prefix_, prefix_, prefix_));
+        throw std::runtime_error(
+            fmt::format("{}{}: expected the paths {}-certificate, {}-key and {}-authorities", prefix_,
+                        tls_.empty() ? "-certificate" : "-tls", prefix_, prefix_, prefix_));
     }
     made.watched_files = {{{certificate_, key_}}, authorities_, revocations_};
     phoenix::net::loop here({.log = {.level = phoenix::net::log_level::off}});

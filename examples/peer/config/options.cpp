@@ -9,9 +9,11 @@
 #include <peer/config/compression_flag.hpp>
 #include <peer/config/config_file.hpp>
 #include <peer/config/link_flags.hpp>
-#include <peer/server/metrics_server.hpp>
 #include <peer/config/number_options.hpp>
 #include <peer/config/secret_file.hpp>
+#include <peer/server/metrics_server.hpp>
+
+#include <fmt/format.h>
 
 #include <cstddef>
 #include <fstream>
@@ -23,7 +25,6 @@
 #include <string_view>
 
 #include <CLI/CLI.hpp>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -38,7 +39,9 @@ net::endpoint read_address(const std::string& flag, const std::string& text) {
     try {
         return net::endpoint::parse(text);
     } catch (const std::exception& e) {
-        throw std::runtime_error(fmt::format("{}: expected an address and a port, such as 127.0.0.1:7001, found {}: {}", flag, text, e.what()));
+        throw std::runtime_error(
+            fmt::format("{}: expected an address and a port, such as 127.0.0.1:7001, found {}: {}", flag,
+                        text, e.what()));
     }
 }
 
@@ -54,7 +57,10 @@ void check_peer(const std::string& text) {
         try {
             (void)net::host_and_port::parse(text);
         } catch (const std::exception& e) {
-            throw std::runtime_error(fmt::format("--peer: expected the --listen address of a peer, such as 127.0.0.1:7101, host:7101 or _phoenix._tcp.example.org, found {}: {}", text, e.what()));
+            throw std::runtime_error(
+                fmt::format("--peer: expected the --listen address of a peer, such as 127.0.0.1:7101, "
+                            "host:7101 or _phoenix._tcp.example.org, found {}: {}",
+                            text, e.what()));
         }
     }
 }
@@ -86,7 +92,9 @@ void validate_node_flags(const peer_options& options) {
 phoenix::replication::member_options complete_member_options(phoenix::replication::member_options given,
                                                              const peer_options& of) {
     if (of.groups.is_initial_member(of.id) && of.data.empty()) {
-        throw std::runtime_error(fmt::format("--bootstrap-expect: expected --data on the peers 1 to {}, which must remember that they have created the cluster", of.groups.bootstrap_expect));
+        throw std::runtime_error(fmt::format("--bootstrap-expect: expected --data on the peers 1 to {}, "
+                                             "which must remember that they have created the cluster",
+                                             of.groups.bootstrap_expect));
     }
     given.directory = of.data;
     if (given.address.empty() && !of.listen.empty()) {
@@ -370,7 +378,8 @@ parsed_options parse_options(int argc, char** argv) {
         if (made.memory_max != 0) {
             if (made.memory_max < std::size_t{16} << 20 || made.memory_max > std::size_t{1} << 60) {
                 throw std::invalid_argument(
-                    fmt::format("--memory-max: expected 0 or at least 16MiB (16777216), up to 1EiB, found {}", made.memory_max));
+                    fmt::format("--memory-max: expected 0 or at least 16MiB (16777216), up to 1EiB, found {}",
+                                made.memory_max));
             }
             server_options& all = made.clients;
             // The backlog must hold a reply with the largest storable value, plus 2 MiB of other replies.

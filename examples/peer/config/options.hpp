@@ -25,7 +25,7 @@ struct peer_options {
     std::vector<phoenix::net::endpoint> listen;
     std::optional<phoenix::net::endpoint> metrics;
     std::vector<std::string> peers;
-    std::vector<std::uint64_t> members;
+    std::vector<node_id> members;
     bool admits_restrictive_nodes = false;
     /// Set by --agreed-members and by --bootstrap-expect.
     std::optional<phoenix::replication::member_options> raft_members;

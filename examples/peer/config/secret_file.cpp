@@ -4,12 +4,13 @@
 
 #include <peer/config/flag_file.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <filesystem>
 #include <stdexcept>
 #include <system_error>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -41,14 +42,17 @@ std::vector<std::string> parse_secrets(std::string_view text) {
             continue;
         }
         if (line.size() < secret_bytes_min || line.size() > secret_bytes_max) {
-            throw std::runtime_error(fmt::format("expected a secret of 16 to 4096 bytes on each line, found {} bytes on line {}", line.size(), number));
+            throw std::runtime_error(
+                fmt::format("expected a secret of 16 to 4096 bytes on each line, found {} bytes on line {}",
+                            line.size(), number));
         }
         if (std::ranges::find(found, line) == found.end()) {
             found.emplace_back(line);
         }
     }
     if (found.empty() || found.size() > secrets_max) {
-        throw std::runtime_error(fmt::format("expected 1 to {} secrets, one on each line, found {}", secrets_max, found.size()));
+        throw std::runtime_error(
+            fmt::format("expected 1 to {} secrets, one on each line, found {}", secrets_max, found.size()));
     }
     return found;
 }

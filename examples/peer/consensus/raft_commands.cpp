@@ -1,8 +1,8 @@
 #include <peer/consensus/raft_commands.hpp>
 
-#include <peer/consensus/raft_keys.hpp>
 #include <peer/commands/command.hpp>
 #include <peer/commands/command_options.hpp>
+#include <peer/consensus/raft_keys.hpp>
 
 #include <algorithm>
 #include <array>
@@ -41,7 +41,7 @@ void reply_text(const raft_call& c, const std::string* text) {
 }
 
 [[nodiscard]] std::optional<raft_expiry> expiry_argument(const raft_call& c, std::string_view text,
-                                                           std::optional<time_unit> unit) {
+                                                         std::optional<time_unit> unit) {
     if (!unit) {
         return std::nullopt;
     }

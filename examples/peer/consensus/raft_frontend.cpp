@@ -2,15 +2,16 @@
 
 #include <phoenix/replication/core/error.hpp>
 
-#include <peer/consensus/raft_commands.hpp>
 #include <peer/commands/command.hpp>
-#include <peer/protocol/failure_reply.hpp>
 #include <peer/commands/member_commands.hpp>
+#include <peer/consensus/raft_commands.hpp>
+#include <peer/protocol/failure_reply.hpp>
+
+#include <fmt/format.h>
 
 #include <charconv>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -34,7 +35,9 @@ void reply_outcome(const raft::outcome& found, reply_writer& reply) {
         reply.error(unavailable("the command was not applied: " + found.reason));
         return;
     case raft::outcome_kind::unknown:
-        reply.error(fmt::format("UNKNOWN the command may have been applied, or may still be: {}. PHOENIX.RAFT RESOLVE {} settles this", found.reason, token_of(found.id)));
+        reply.error(fmt::format("UNKNOWN the command may have been applied, or may still be: {}. "
+                                "PHOENIX.RAFT RESOLVE {} settles this",
+                                found.reason, token_of(found.id)));
         return;
     case raft::outcome_kind::expired:
         reply.error("UNKNOWN the command may have been applied, and this can no longer be settled: " +
@@ -43,7 +46,7 @@ void reply_outcome(const raft::outcome& found, reply_writer& reply) {
     }
 }
 
-[[nodiscard]] std::uint64_t node_argument(std::string_view text) {
+[[nodiscard]] node_id node_argument(std::string_view text) {
     const std::int64_t node = integer_argument(text);
     if (node <= 0) {
         refuse("ERR expected the id of a peer, found " + std::string(text));
@@ -104,7 +107,7 @@ raft_request raft_frontend::new_request(const reply_writer& reply) const {
 }
 
 net::task<> raft_frontend::answer(client_state& client, std::span<const std::string_view> request,
-                              reply_writer& reply) {
+                                  reply_writer& reply) {
     const std::size_t begin = reply.size();
     try {
         const command& what = *find_command(request[0]);
@@ -140,7 +143,7 @@ net::task<> raft_frontend::answer(client_state& client, std::span<const std::str
 }
 
 net::task<> raft_frontend::read(std::span<const std::string_view> request, bool may_be_stale,
-                            reply_writer& reply) {
+                                reply_writer& reply) {
     if (may_be_stale) {
         co_await group_.allow_stale_read();
     } else {
@@ -167,13 +170,15 @@ net::task<raft::outcome> raft_frontend::propose(const raft_request& wanted) {
     std::vector<std::byte> command = wanted.encode();
     // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
     if (command.size() > raft::command_bytes_max) {
-        refuse(fmt::format("ERR expected at most {} bytes in a command or MULTI block that uses raft:* keys, found {}", raft::command_bytes_max, command.size()));
+        refuse(fmt::format(
+            "ERR expected at most {} bytes in a command or MULTI block that uses raft:* keys, found {}",
+            raft::command_bytes_max, command.size()));
     }
     return group_.propose(std::move(command));
 }
 
 net::task<> raft_frontend::watch(client_state& client, std::span<const std::string_view> request,
-                             reply_writer& reply) {
+                                 reply_writer& reply) {
     // A client may send its MULTI block without waiting for the reply to WATCH. That block must not run if catch_up()
     // fails, so the keys first get a version that never matches.
     for (const std::string_view key : request.subspan(1)) {
@@ -275,7 +280,8 @@ void raft_frontend::reply_status(reply_writer& reply) const {
     const auto members = [&](std::string_view name, const std::vector<raft::member>& all) {
         field(name).array(all.size());
         for (const raft::member& each : all) {
-            fields.bulk(fmt::format("{} priority={}{}", name_of(each.id), each.priority, each.is_joining ? " joining" : ""));
+            fields.bulk(fmt::format("{} priority={}{}", name_of(each.id), each.priority,
+                                    each.is_joining ? " joining" : ""));
         }
     };
     field("role").bulk(role_of(now));
@@ -293,7 +299,8 @@ void raft_frontend::reply_status(reply_writer& reply) const {
     members("learners", now.members.learners);
     field("followers").array(now.followers.size());
     for (const raft::group_status::follower& each : now.followers) {
-        fields.bulk(fmt::format("{} state={} matched={}", name_of(each.id), to_string(each.state), each.matched.value));
+        fields.bulk(fmt::format("{} state={} matched={}", name_of(each.id), to_string(each.state),
+                                each.matched.value));
     }
     field("events").array(now.events.size());
     for (const raft::group_event& each : now.events) {

@@ -9,8 +9,8 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 
-#include <peer/consensus/raft_keys.hpp>
 #include <peer/commands/executor.hpp>
+#include <peer/consensus/raft_keys.hpp>
 
 #include <span>
 #include <string>
@@ -24,7 +24,7 @@ public:
     /// `backups` is the directory for backups, or empty if there is none. `members` may be null. All other arguments
     /// must outlive this object.
     raft_frontend(const replication::node& self, raft::group agreed, raft_keys& keys, std::string backups,
-              replication::member_service* members)
+                  replication::member_service* members)
         : self_(self), group_(agreed), keys_(keys), backups_(std::move(backups)), members_(members) {}
 
     /// Writes the reply. `request` must stay valid until the task ends.

@@ -1,6 +1,7 @@
 #include <peer/consensus/raft_request.hpp>
 
 #include <phoenix/crdt/core/byte_stream.hpp>
+
 #include <fmt/format.h>
 
 namespace resp {

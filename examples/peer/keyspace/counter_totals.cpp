@@ -164,12 +164,12 @@ bool field_counters::has_writes_of(const crdt::replica_id& writer) const noexcep
     return std::ranges::any_of(all(), [&](const auto& each) { return each.second.has_writes_of(writer); });
 }
 
-std::uint64_t field_counters::forget(const field_counters& stable, const crdt::replica_id& here,
-                                     std::uint64_t above) {
+std::uint64_t field_counters::collect(const field_counters& stable, const crdt::replica_id& here,
+                                      std::uint64_t above) {
     std::uint64_t used = 0;
     change_each([&](const std::string& field, counter_totals& mine) {
         if (const counter_totals* const earlier = stable.find(field)) {
-            used = std::max(used, mine.forget(*earlier, here, above));
+            used = std::max(used, mine.collect(*earlier, here, above));
         }
     });
     return used;

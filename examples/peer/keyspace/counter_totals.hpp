@@ -80,8 +80,8 @@ public:
         return shares_.has_writes_of(writer);
     }
 
-    std::uint64_t forget(const counter_totals& stable, const crdt::replica_id& here, std::uint64_t above) {
-        return is_bottom() ? 0 : shares_.forget(stable.shares_, here, above);
+    std::uint64_t collect(const counter_totals& stable, const crdt::replica_id& here, std::uint64_t above) {
+        return is_bottom() ? 0 : shares_.collect(stable.shares_, here, above);
     }
 
     void keep_only(std::span<const crdt::replica_id> writers) { shares_.keep_only(writers); }
@@ -163,7 +163,7 @@ public:
 
     [[nodiscard]] bool has_garbage() const noexcept;
     [[nodiscard]] bool has_writes_of(const crdt::replica_id& writer) const noexcept;
-    std::uint64_t forget(const field_counters& stable, const crdt::replica_id& here, std::uint64_t above);
+    std::uint64_t collect(const field_counters& stable, const crdt::replica_id& here, std::uint64_t above);
     void keep_only(std::span<const crdt::replica_id> writers);
     void prepare_fold(const crdt::replica_id& here, field_counters& delta);
     void complete_fold(const crdt::replica_id& here, field_counters& delta);

@@ -85,7 +85,7 @@ std::vector<crdt::replica_id> deadlines::writers() const {
     return all;
 }
 
-void deadlines::forget(const crdt::replica_id& replica, const deadlines& stable) noexcept {
+void deadlines::collect(const crdt::replica_id& replica, const deadlines& stable) noexcept {
     const entry* const mine = find(replica);
     const entry* const earlier = stable.find(replica);
     if (mine == nullptr || earlier == nullptr || !mine->leq(*earlier)) {

@@ -58,7 +58,7 @@ public:
     [[nodiscard]] std::vector<crdt::replica_id> writers() const;
 
     /// Drops a replica's entry, unless the entry has changed since the earlier state `stable` (crdt/gc.hpp).
-    void forget(const crdt::replica_id& replica, const deadlines& stable) noexcept;
+    void collect(const crdt::replica_id& replica, const deadlines& stable) noexcept;
 
     void join(const deadlines& theirs);
     [[nodiscard]] deadlines delta_and_merge(const deadlines& theirs);

@@ -4,10 +4,11 @@
 
 #include <peer/protocol/protocol.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <charconv>
 #include <string>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -198,15 +199,15 @@ bool redis_value::has_writes_of(const crdt::replica_id& writer) const noexcept {
            fields_counted_.has_writes_of(writer);
 }
 
-void redis_value::forget(const redis_value& stable, const crdt::replica_id& here) {
+void redis_value::collect(const redis_value& stable, const crdt::replica_id& here) {
     for (const crdt::replica_id& each : deadlines_.writers()) {
         if (!needs_deadlines_of(each) && !stable.needs_deadlines_of(each)) {
-            deadlines_.forget(each, stable.deadlines_);
+            deadlines_.collect(each, stable.deadlines_);
         }
     }
-    content_.forget(stable.content_, here);
-    const std::uint64_t of_key = counted_.forget(stable.counted_, here, above_);
-    const std::uint64_t of_fields = fields_counted_.forget(stable.fields_counted_, here, above_);
+    content_.collect(stable.content_, here);
+    const std::uint64_t of_key = counted_.collect(stable.counted_, here, above_);
+    const std::uint64_t of_fields = fields_counted_.collect(stable.fields_counted_, here, above_);
     above_ = std::max({above_, of_key, of_fields});
 }
 
@@ -344,7 +345,9 @@ redis_value redis_value::read(crdt::byte_reader& in) {
     const std::size_t at = in.position();
     const std::uint64_t parts = in.read_varint();
     if ((parts & ~all_parts) != 0) {
-        crdt::byte_reader::fail_at(at, fmt::format("part flags of at most {}, found {}, which a later release may know", all_parts, parts));
+        crdt::byte_reader::fail_at(
+            at, fmt::format("part flags of at most {}, found {}, which a later release may know", all_parts,
+                            parts));
     }
     redis_value made;
     if ((parts & content_part) != 0) {

@@ -168,7 +168,7 @@ public:
     void start_above(const crdt::used_numbers& used) noexcept;
     [[nodiscard]] bool has_garbage() const;
     [[nodiscard]] bool has_writes_of(const crdt::replica_id& writer) const noexcept;
-    void forget(const redis_value& stable, const crdt::replica_id& here);
+    void collect(const redis_value& stable, const crdt::replica_id& here);
     /// Removes a deleted key's deadline, and the incomplete folds of its counters (crdt/core/share_table.hpp).
     redis_value retire(const crdt::replica_id& here, const redis_value& stable);
     void keep_only(std::span<const crdt::replica_id> writers);

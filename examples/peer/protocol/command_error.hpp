@@ -28,6 +28,6 @@ public:
 [[nodiscard]] std::int64_t integer_argument(std::string_view text);
 
 /// Returns the id of a peer. Throws command_error unless the text is an integer of at least 1.
-[[nodiscard]] std::uint64_t peer_argument(std::string_view text);
+[[nodiscard]] node_id peer_argument(std::string_view text);
 
 } // namespace resp

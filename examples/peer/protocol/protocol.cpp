@@ -1,5 +1,7 @@
 #include <peer/protocol/protocol.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -8,7 +10,6 @@
 #include <limits>
 #include <stdexcept>
 #include <utility>
-#include <fmt/format.h>
 
 namespace resp {
 

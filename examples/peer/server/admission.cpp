@@ -5,8 +5,9 @@
 
 #include <peer/server/linger.hpp>
 
-#include <utility>
 #include <fmt/format.h>
+
+#include <utility>
 
 namespace resp {
 
@@ -38,8 +39,10 @@ net::task<std::optional<client_stream>> admission::shake_hands(net::stream socke
     const client_source source(address);
     if (handshakes_.size() >= handshakes_max_ && !handshakes_.evict_for(source, here.now())) {
         ++tls_failures_;
-        here.log(net::log_level::warning, "resp.server", "too_many_handshakes",
-                 fmt::format("refused client {}: {} TLS handshakes are in progress already (--tls-max-handshakes)", address.to_string(), handshakes_max_));
+        here.log(
+            net::log_level::warning, "resp.server", "too_many_handshakes",
+            fmt::format("refused client {}: {} TLS handshakes are in progress already (--tls-max-handshakes)",
+                        address.to_string(), handshakes_max_));
         co_return std::nullopt;
     }
     net::event evicted;
@@ -71,7 +74,8 @@ std::string admission::try_to_admit(const net::endpoint& address, net::loop& her
         ++protected_refusals_;
         return fmt::format("-{}\r\n", protected_mode_error);
     }
-    if (run_.clients().size() >= clients_max_ && !unauthenticated_.evict_for(client_source(address), here.now())) {
+    if (run_.clients().size() >= clients_max_ &&
+        !unauthenticated_.evict_for(client_source(address), here.now())) {
         here.log(net::log_level::warning, "resp.server", "too_many_clients",
                  fmt::format("refused a client: there are {} already", clients_max_));
         ++refused_clients_;
@@ -90,14 +94,16 @@ void admission::report_tls_failure(const std::system_error& failure, const net::
     const std::string client = address.to_string();
     // Each cause has a rate limit of its own, so that a flood of one kind hides no other.
     here.log(net::log_level::warning, "resp.server", fmt::format("tls_failed:{}", code.value()),
-             fmt::format("disconnecting client {}: {}{}", client, failure.what(), flag), {{"address", client}});
+             fmt::format("disconnecting client {}: {}{}", client, failure.what(), flag),
+             {{"address", client}});
 }
 
 void admission::report_eviction(std::string_view missing, const net::endpoint& address, net::loop& here) {
     ++evicted_clients_;
     const std::string client = address.to_string();
     here.log(net::log_level::warning, "resp.server", "client_evicted",
-             fmt::format("disconnecting client {} to make room for another: it has not completed its {}", client, missing),
+             fmt::format("disconnecting client {} to make room for another: it has not completed its {}",
+                         client, missing),
              {{"address", client}});
 }
 

@@ -12,8 +12,8 @@
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
-#include <peer/protocol/client_stream.hpp>
 #include <peer/acl/login_throttle.hpp>
+#include <peer/protocol/client_stream.hpp>
 #include <peer/server/server.hpp>
 #include <peer/server/waiting_room.hpp>
 

@@ -31,6 +31,7 @@ inline constexpr linger after_refusal{std::chrono::seconds(1), std::chrono::seco
 
 /// Reads and drops input until the client has closed its side. Returns false if a limit of `options` is reached first.
 /// `sent_bytes` must grow whenever output is sent.
-[[nodiscard]] net::task<bool> discard_input(client_stream& peer, linger setting, const std::uint64_t& sent_bytes);
+[[nodiscard]] net::task<bool> discard_input(client_stream& peer, linger setting,
+                                            const std::uint64_t& sent_bytes);
 
 } // namespace resp

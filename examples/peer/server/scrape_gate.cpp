@@ -7,6 +7,8 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 
+#include <fmt/format.h>
+
 #include <exception>
 #include <functional>
 #include <span>
@@ -14,7 +16,6 @@
 #include <utility>
 
 #include <pthread.h>
-#include <fmt/format.h>
 
 namespace resp {
 

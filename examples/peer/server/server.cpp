@@ -11,18 +11,20 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/shard/delta/full_sync.hpp>
-#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
 #include <peer/acl/acl_file.hpp>
+#include <peer/commands/command.hpp>
+#include <peer/protocol/client_stream.hpp>
 #include <peer/server/admission.hpp>
 #include <peer/server/client_certificates.hpp>
-#include <peer/protocol/client_stream.hpp>
-#include <peer/commands/command.hpp>
 #include <peer/server/linger.hpp>
 #include <peer/server/reply_backlog.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <functional>
@@ -32,7 +34,6 @@
 #include <utility>
 
 #include <poll.h>
-#include <fmt/format.h>
 
 namespace resp {
 
@@ -220,7 +221,7 @@ private:
     bool count_request();
     /// Answers a request on keys that begin with "raft:".
     net::task<> agree();
-    net::task<> answer_sync(std::uint64_t peer);
+    net::task<> answer_sync(node_id peer);
     /// These answer a WAIT or WAITAOF, and a PHOENIX.REACH. They return false if the client has left.
     net::task<bool> wait_for_copies(const outcome& asked);
     net::task<bool> reach(net::nanoseconds at_most);
@@ -477,7 +478,7 @@ net::task<> connection::agree() {
     }
 }
 
-net::task<> connection::answer_sync(std::uint64_t peer) {
+net::task<> connection::answer_sync(node_id peer) {
     const replication::full_sync_result result = co_await all_.self.request_full_sync(peer);
     if (result) {
         reply_.integer(static_cast<std::int64_t>(result.transfer.objects));
@@ -715,8 +716,9 @@ void connection::warn(std::string_view key, const std::string& text) const {
 }
 
 void connection::drop() {
-    warn("too_many_replies_together",
-         fmt::format("disconnecting client {}: all clients together have {} bytes of unread replies, and this client has the most: {}", state_.address, all_.backlogs.bytes(), bytes()));
+    warn("too_many_replies_together", fmt::format("disconnecting client {}: all clients together have {} "
+                                                  "bytes of unread replies, and this client has the most: {}",
+                                                  state_.address, all_.backlogs.bytes(), bytes()));
     leave_pool();
     abort("too many unread replies");
 }

@@ -11,9 +11,9 @@
 #include <phoenix/net/tls/context.hpp>
 #include <phoenix/replication/node.hpp>
 
-#include <peer/consensus/raft_frontend.hpp>
 #include <peer/commands/conflict_commands.hpp>
 #include <peer/commands/executor.hpp>
+#include <peer/consensus/raft_frontend.hpp>
 #include <peer/protocol/protocol.hpp>
 
 #include <chrono>

@@ -2,9 +2,10 @@
 
 #include "rank_test.hpp"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <stdexcept>
-#include <fmt/format.h>
 
 namespace bench {
 
@@ -12,7 +13,9 @@ namespace {
 
 void require_equal(const run& first, const setting& expected, const run& other, const setting& found) {
     if (found.second != expected.second) {
-        throw std::runtime_error(fmt::format("cannot compare runs with different settings: {} is {} in {}, and {} in {}", found.first, expected.second, first.source, found.second, other.source));
+        throw std::runtime_error(
+            fmt::format("cannot compare runs with different settings: {} is {} in {}, and {} in {}",
+                        found.first, expected.second, first.source, found.second, other.source));
     }
 }
 

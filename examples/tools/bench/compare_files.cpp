@@ -4,6 +4,7 @@
 #include "text.hpp"
 
 #include <boost/json.hpp>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cmath>
@@ -13,7 +14,6 @@
 #include <sstream>
 #include <stdexcept>
 #include <utility>
-#include <fmt/format.h>
 
 namespace bench {
 
@@ -97,7 +97,8 @@ std::vector<run> read_files(std::span<const std::string> files) {
 /// Returns a text like "p50 latency +10.0 %".
 std::string change_of(const difference& found) {
     constexpr double percent = 100;
-    return fmt::format("{}{}{} %", found.what->name, found.ratio < 1 ? " -" : " +", with_decimals(std::abs(found.ratio - 1) * percent, 1));
+    return fmt::format("{}{}{} %", found.what->name, found.ratio < 1 ? " -" : " +",
+                       with_decimals(std::abs(found.ratio - 1) * percent, 1));
 }
 
 /// Summarizes the comparison in one or two sentences.
@@ -107,7 +108,9 @@ std::string summarize(const comparison& found) {
     bool is_better = false;
     for (const difference& each : found.differences) {
         if (each.about_b == verdict::too_few_runs) {
-            return fmt::format("These are too few runs to tell a difference from noise. Use at least {} runs on each side.", runs_needed);
+            return fmt::format(
+                "These are too few runs to tell a difference from noise. Use at least {} runs on each side.",
+                runs_needed);
         }
         if (each.about_b != verdict::no_difference) {
             changes += (changes.empty() ? "" : ", ") + change_of(each);
@@ -120,10 +123,11 @@ std::string summarize(const comparison& found) {
     const std::string_view opinion = is_worse && is_better ? "partly better and partly worse"
                                      : is_worse            ? "worse"
                                                            : "better";
-    return fmt::format("B is {} than A: {}.{}", opinion, changes, found.is_one_after_the_other
-                ? " But the machine may have changed between the runs of A and those of B. "
-                  "Alternate them to be sure."
-                : "");
+    return fmt::format("B is {} than A: {}.{}", opinion, changes,
+                       found.is_one_after_the_other
+                           ? " But the machine may have changed between the runs of A and those of B. "
+                             "Alternate them to be sure."
+                           : "");
 }
 
 std::string_view to_string(const difference& found) {

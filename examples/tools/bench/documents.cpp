@@ -1,13 +1,13 @@
 #include "documents.hpp"
 
 #include <boost/json/stream_parser.hpp>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <fstream>
 #include <sstream>
 #include <stdexcept>
 #include <utility>
-#include <fmt/format.h>
 
 namespace bench {
 
@@ -19,7 +19,8 @@ void require_texts(const json::object& document, const std::string& source) {
     for (const std::string_view name : {"started", "workload", "loop"}) {
         const json::value* const found = document.if_contains(name);
         if (found == nullptr || !found->is_string()) {
-            throw std::runtime_error(fmt::format("{}: expected the output of phoenix-bench --json, found no text for \"{}\"", source, name));
+            throw std::runtime_error(fmt::format(
+                "{}: expected the output of phoenix-bench --json, found no text for \"{}\"", source, name));
         }
     }
 }

@@ -5,12 +5,11 @@
 #include <phoenix/net/task.hpp>
 
 #include "workload.hpp"
+#include <peer/protocol/client_stream.hpp>
 
 #include <cstddef>
 #include <cstdint>
 #include <span>
-
-#include <peer/protocol/client_stream.hpp>
 
 namespace bench {
 

@@ -5,12 +5,13 @@
 #include "peer_node.hpp"
 #include "workloads.hpp"
 
+#include <fmt/format.h>
+
 #include <array>
 #include <cstddef>
 #include <optional>
 #include <stdexcept>
 #include <string>
-#include <fmt/format.h>
 
 namespace bench {
 
@@ -42,7 +43,8 @@ net::task<> join_once(client_run* run) {
     replication::node self(run->here, node_types(), client_node(*run));
     co_await net::with_scope(&catch_up, run, &self);
     if (self.objects().size() != run->wanted.objects) {
-        throw std::runtime_error(fmt::format("expected the new node to receive {} objects, found {}", run->wanted.objects, self.objects().size()));
+        throw std::runtime_error(fmt::format("expected the new node to receive {} objects, found {}",
+                                             run->wanted.objects, self.objects().size()));
     }
     run->seen.took(run->now() - began);
     run->seen.completed(run->wanted.objects);

@@ -3,6 +3,11 @@
 #include <phoenix/config.hpp>
 
 #include "workload.hpp"
+#include <peer/config/command_line.hpp>
+#include <peer/config/link_flags.hpp>
+#include <peer/config/number_options.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>
@@ -10,10 +15,6 @@
 #include <stdexcept>
 
 #include <CLI/CLI.hpp>
-#include <peer/config/command_line.hpp>
-#include <peer/config/link_flags.hpp>
-#include <peer/config/number_options.hpp>
-#include <fmt/format.h>
 
 namespace bench {
 
@@ -149,11 +150,13 @@ void complete(command& made, const given_options& given) {
     made.port = given.port.value_or(about.default_port);
     made.wanted.validate();
     if (made.wanted.parallel > about.parallel_max) {
-        throw std::runtime_error(fmt::format("--parallel: {} supports only {}", made.wanted.workload, about.parallel_max));
+        throw std::runtime_error(
+            fmt::format("--parallel: {} supports only {}", made.wanted.workload, about.parallel_max));
     }
     constexpr double day_s = 24 * 3600;
     if (!(made.interval_s >= 0.1 && made.interval_s <= day_s)) {
-        throw std::runtime_error(fmt::format("--interval: expected 0.1 s to a day, found {} s", made.interval_s));
+        throw std::runtime_error(
+            fmt::format("--interval: expected 0.1 s to a day, found {} s", made.interval_s));
     }
 }
 
@@ -187,7 +190,9 @@ parsed_command parse_command(int argc, char** argv) {
         throw std::runtime_error("expected either -s for the server, or -c HOST for the client; see --help");
     }
     if (given.is_server && app.count("workload") > 0) {
-        throw std::runtime_error(fmt::format("-s: expected no workload, since each client chooses one, found '{}'", find_workload(made.wanted.workload).traits().name));
+        throw std::runtime_error(
+            fmt::format("-s: expected no workload, since each client chooses one, found '{}'",
+                        find_workload(made.wanted.workload).traits().name));
     }
     if (given.is_server && given.port == std::numeric_limits<std::uint16_t>::max()) {
         throw std::runtime_error("--port: expected at most 65534, since some tests also use the next port");
@@ -195,7 +200,9 @@ parsed_command parse_command(int argc, char** argv) {
     made.what = given.is_server ? action::serve : action::measure;
     made.host = given.is_server ? given.listen : given.host;
     if (std::ranges::count(made.host, ':') == 1) {
-        throw std::runtime_error(fmt::format("{}: expected a host without a port, found '{}'; set the port with --port", given.is_server ? "--bind" : "--client", made.host));
+        throw std::runtime_error(
+            fmt::format("{}: expected a host without a port, found '{}'; set the port with --port",
+                        given.is_server ? "--bind" : "--client", made.host));
     }
     made.wanted.credentials = certificate.read(/*has_secret=*/true, "").credentials;
     made.wanted.links.uses_tls = !given.is_server && !made.wanted.credentials.identities.empty();

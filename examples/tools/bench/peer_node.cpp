@@ -8,6 +8,7 @@
 #include "random_values.hpp"
 
 #include <boost/json/value_to.hpp>
+#include <fmt/format.h>
 
 #include <chrono>
 #include <filesystem>
@@ -15,7 +16,6 @@
 #include <string>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace bench {
 
@@ -29,7 +29,7 @@ replication::node_options node_with(std::uint64_t id, std::string secret, const 
     options.secret = std::move(secret);
     // The output states the protection, so the link must not fall back to a weaker one.
     options.security.frames = wanted.links.authenticates_frames ? replication::frame_authentication::required
-                                                            : replication::frame_authentication::off;
+                                                                : replication::frame_authentication::off;
     if (wanted.links.uses_tls) {
         options.security.tls = replication::tls_mode::required;
         options.security.credentials = credentials;
@@ -85,8 +85,10 @@ net::task<> catch_up_with_server(replication::node* self) {
     const replication::node_status now = self->status();
     if (now.links.empty()) {
         const replication::target_status& server = now.targets.at(0);
-        throw std::runtime_error(
-            fmt::format("no link to the server's node at {}: check that no firewall blocks this port (the value of --port plus 1){}", server.address, server.failure.empty() ? "" : "; the last attempt failed: " + server.failure));
+        throw std::runtime_error(fmt::format(
+            "no link to the server's node at {}: check that no firewall blocks this port (the value of "
+            "--port plus 1){}",
+            server.address, server.failure.empty() ? "" : "; the last attempt failed: " + server.failure));
     }
 }
 

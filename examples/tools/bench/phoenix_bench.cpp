@@ -19,6 +19,7 @@
 #include "workload.hpp"
 
 #include <boost/json/serialize.hpp>
+#include <fmt/format.h>
 
 #include <csignal>
 #include <exception>
@@ -34,7 +35,6 @@
 
 #include <sys/prctl.h>
 #include <unistd.h>
-#include <fmt/format.h>
 
 namespace {
 
@@ -114,7 +114,9 @@ void run_client(net::loop& here, const command& wanted) {
         require_writable(wanted.report);
     }
     if (const std::uint64_t room = connections_max(); wanted.wanted.parallel > room) {
-        throw std::runtime_error(fmt::format("--parallel: expected at most {}, since this process may not open more files (see ulimit -n), found {}", count(room), count(wanted.wanted.parallel)));
+        throw std::runtime_error(fmt::format("--parallel: expected at most {}, since this process may not "
+                                             "open more files (see ulimit -n), found {}",
+                                             count(room), count(wanted.wanted.parallel)));
     }
     terminal shown(std::cout, ::isatty(STDOUT_FILENO) == 1);
     observer nobody;

@@ -7,11 +7,11 @@
 
 #include <boost/json/value_from.hpp>
 #include <boost/json/value_to.hpp>
+#include <fmt/format.h>
 
 #include <exception>
 #include <stdexcept>
 #include <string_view>
-#include <fmt/format.h>
 
 namespace bench {
 
@@ -52,8 +52,10 @@ plan read_fields(const boost::json::object& from) {
                           .compression = boost::json::value_to<std::string>(from.at("compression"))};
         }
     } catch (const std::exception& e) {
-        throw std::runtime_error(fmt::format("{}{}): use the same version on both machines", "expected a test as phoenix-bench " PHOENIX_VERSION_STRING
-                                 " describes it, found one with a missing or invalid field (", e.what()));
+        throw std::runtime_error(fmt::format("{}{}): use the same version on both machines",
+                                             "expected a test as phoenix-bench " PHOENIX_VERSION_STRING
+                                             " describes it, found one with a missing or invalid field (",
+                                             e.what()));
     }
     return made;
 }

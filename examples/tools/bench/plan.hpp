@@ -3,13 +3,13 @@
 
 #include <phoenix/net/tls/credentials.hpp>
 
+#include <tools/resp_client/login_options.hpp>
+
 #include <boost/json/object.hpp>
 
 #include <cstdint>
 #include <string>
 #include <vector>
-
-#include <tools/resp_client/login_options.hpp>
 
 namespace bench {
 

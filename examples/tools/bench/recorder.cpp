@@ -1,6 +1,7 @@
 #include "recorder.hpp"
 
 #include <boost/json/value.hpp>
+#include <fmt/format.h>
 
 #include <chrono>
 #include <fstream>
@@ -11,7 +12,6 @@
 
 #include <sys/resource.h>
 #include <sys/utsname.h>
-#include <fmt/format.h>
 
 namespace bench {
 

@@ -12,6 +12,7 @@
 #include "workloads.hpp"
 
 #include <boost/algorithm/string/predicate.hpp>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -21,7 +22,6 @@
 #include <system_error>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace bench {
 

@@ -3,6 +3,7 @@
 #include "text.hpp"
 
 #include <boost/algorithm/string/replace.hpp>
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <charconv>
@@ -10,7 +11,6 @@
 #include <optional>
 #include <sstream>
 #include <utility>
-#include <fmt/format.h>
 
 namespace bench {
 

@@ -7,6 +7,7 @@
 #include <phoenix/net/task.hpp>
 
 #include "far_side.hpp"
+#include <tools/resp_client/client.hpp>
 
 #include <boost/json/object.hpp>
 
@@ -15,8 +16,6 @@
 #include <string>
 #include <string_view>
 #include <utility>
-
-#include <tools/resp_client/client.hpp>
 
 namespace bench {
 

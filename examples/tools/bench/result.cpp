@@ -3,11 +3,11 @@
 #include <phoenix/config.hpp>
 
 #include <boost/json/array.hpp>
+#include <fmt/format.h>
 
 #include <cstddef>
 #include <cstdint>
 #include <utility>
-#include <fmt/format.h>
 
 namespace bench {
 
@@ -87,7 +87,8 @@ double result::bits_per_s(const activity& part) const noexcept {
 
 std::string result::settings() const {
     if (wanted.workload == "resp") {
-        return fmt::format("TLS {}. Each __data__ is a new random value.", wanted.login.uses_tls ? "on" : "off");
+        return fmt::format("TLS {}. Each __data__ is a new random value.",
+                           wanted.login.uses_tls ? "on" : "off");
     }
     if (!wanted.has_nodes()) {
         return "Plain TCP. One random message is repeated.";

@@ -12,6 +12,7 @@
 #include "workload.hpp"
 
 #include <boost/json/value_to.hpp>
+#include <fmt/format.h>
 
 #include <array>
 #include <chrono>
@@ -25,7 +26,6 @@
 #include <string_view>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace bench {
 
@@ -45,7 +45,8 @@ net::task<std::optional<json::object>> next_request(net::line_reader* requests) 
         if (e.code() != net::errc::timed_out) {
             throw;
         }
-        throw std::runtime_error(fmt::format("the client has been silent for {} s: it may be suspended", silence_max.count()));
+        throw std::runtime_error(
+            fmt::format("the client has been silent for {} s: it may be suspended", silence_max.count()));
     }
     if (!line) {
         co_return std::nullopt;
@@ -59,7 +60,9 @@ std::string reason_of(const std::exception& error, const net::endpoint& listens)
     if (failed == nullptr || failed->code() != std::errc::address_in_use) {
         return error.what();
     }
-    return fmt::format("this test also needs port {} of the server, but another program uses it: start the server with another --port", listens.port() + 1);
+    return fmt::format("this test also needs port {} of the server, but another program uses it: start the "
+                       "server with another --port",
+                       listens.port() + 1);
 }
 
 /// Reads one line, and drops any data after it. The client must therefore wait for a reply before sending more data.
@@ -190,7 +193,9 @@ std::unique_ptr<test_server::session> test_server::begin(const json::object& req
             "TLS: expected a certificate at the server, found none: start it with --node-certificate");
     }
     if (const std::uint64_t room = connections_max(); wanted.parallel > room) {
-        throw std::runtime_error(fmt::format("--parallel: expected at most {}, since the server may not open more files (see ulimit -n), found {}", count(room), count(wanted.parallel)));
+        throw std::runtime_error(fmt::format("--parallel: expected at most {}, since the server may not open "
+                                             "more files (see ulimit -n), found {}",
+                                             count(room), count(wanted.parallel)));
     }
     if (current_ != nullptr) {
         throw std::runtime_error("the server is busy with a test of " + current_->client +

@@ -5,13 +5,13 @@
 #include "text.hpp"
 
 #include <boost/json/value_to.hpp>
+#include <fmt/format.h>
 
 #include <cstddef>
 #include <initializer_list>
 #include <stdexcept>
 #include <string>
 #include <string_view>
-#include <fmt/format.h>
 
 namespace bench {
 
@@ -42,7 +42,8 @@ std::string from_ns(double ns) {
 }
 
 std::string seconds_of(const interval& part) {
-    return fmt::format("{} - {} s", right(with_decimals(part.from_s, 1), 7), right(with_decimals(part.to_s, 1), 7));
+    return fmt::format("{} - {} s", right(with_decimals(part.from_s, 1), 7),
+                       right(with_decimals(part.to_s, 1), 7));
 }
 
 /// Returns "round trip" for "round trips".

@@ -6,8 +6,15 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/admin/comparison.hpp>
 #include <phoenix/replication/admin/admin_client.hpp>
+#include <phoenix/replication/admin/comparison.hpp>
+
+#include <peer/config/command_line.hpp>
+#include <peer/config/link_flags.hpp>
+#include <peer/config/secret_file.hpp>
+#include <peer/keyspace/redis_value.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cstddef>
@@ -20,11 +27,6 @@
 #include <vector>
 
 #include <CLI/CLI.hpp>
-#include <peer/config/command_line.hpp>
-#include <peer/config/link_flags.hpp>
-#include <peer/keyspace/redis_value.hpp>
-#include <peer/config/secret_file.hpp>
-#include <fmt/format.h>
 
 namespace {
 
@@ -61,9 +63,12 @@ std::uint64_t missing(const replication::compared_node& behind, const replicatio
 
 std::string reason(const replication::compared_node& behind, const replication::compared_node& ahead) {
     if (const std::uint64_t batches = missing(behind, ahead)) {
-        return fmt::format("{} lacks {}{} of changes that {} has: the link is slow or down", name_of(behind), batches, batches == 1 ? " batch" : " batches", name_of(ahead));
+        return fmt::format("{} lacks {}{} of changes that {} has: the link is slow or down", name_of(behind),
+                           batches, batches == 1 ? " batch" : " batches", name_of(ahead));
     }
-    return fmt::format("{} has received all changes of {} but has since lost this change: the next repair restores it", name_of(behind), name_of(ahead));
+    return fmt::format(
+        "{} has received all changes of {} but has since lost this change: the next repair restores it",
+        name_of(behind), name_of(ahead));
 }
 
 /// Returns the text, shortened to the part around `at`.
@@ -174,7 +179,8 @@ net::task<> connect(replication::admin_client* to, std::string name) {
             failure = e.what();
         }
     }
-    throw std::runtime_error(fmt::format("{}: {} (expected the address at which a node listens for other nodes)", name, failure));
+    throw std::runtime_error(
+        fmt::format("{}: {} (expected the address at which a node listens for other nodes)", name, failure));
 }
 
 net::task<> compare(net::loop& here, diff_options options, exit_code* code) {
@@ -213,7 +219,8 @@ int main(int argc, char** argv) {
         ->required()
         ->expected(2);
     app.add_option("--cluster", options.cluster, "The cluster's name")->required();
-    app.add_option("--secret-file", options.secret_file, "A file whose first line is the secret of the cluster");
+    app.add_option("--secret-file", options.secret_file,
+                   "A file whose first line is the secret of the cluster");
     resp::link_flags links(app, "--node", "a certificate with the URI phoenix://CLUSTER/visitor");
     app.add_flag("--explain", options.explains, "Print the reason for each difference, and both values");
     exit_code code = failed;

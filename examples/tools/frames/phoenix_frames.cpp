@@ -5,9 +5,9 @@
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/admin/frames_tool.hpp>
 
-#include <string>
-
 #include <peer/keyspace/redis_value.hpp>
+
+#include <string>
 
 int main(int argc, char** argv) {
     phoenix::replication::printable_types types;

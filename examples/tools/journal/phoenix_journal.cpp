@@ -3,13 +3,14 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/shard/persistence/inspection.hpp>
 
+#include <peer/config/command_line.hpp>
+
 #include <cstdint>
 #include <exception>
 #include <iostream>
 #include <string>
 
 #include <CLI/CLI.hpp>
-#include <peer/config/command_line.hpp>
 
 namespace {
 

@@ -2,6 +2,8 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/loop.hpp>
 
+#include <tools/resp_client/client.hpp>
+
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
@@ -11,8 +13,6 @@
 #include <string>
 #include <utility>
 #include <vector>
-
-#include <tools/resp_client/client.hpp>
 
 namespace {
 

@@ -4,6 +4,8 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -15,7 +17,6 @@
 #include <span>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace resp_client {
 
@@ -191,7 +192,8 @@ constexpr int depth_max = 4;
             throw;
         }
     }
-    throw std::runtime_error(fmt::format("the server has accepted the connection, but has not replied within {} s", timeout.count()));
+    throw std::runtime_error(fmt::format(
+        "the server has accepted the connection, but has not replied within {} s", timeout.count()));
 }
 
 } // namespace

@@ -13,6 +13,7 @@
 #include <phoenix/net/tls/context.hpp>
 
 #include "login_options.hpp"
+#include <peer/protocol/client_stream.hpp>
 
 #include <chrono>
 #include <memory>
@@ -21,8 +22,6 @@
 #include <string_view>
 #include <utility>
 #include <vector>
-
-#include <peer/protocol/client_stream.hpp>
 
 namespace resp_client {
 

@@ -1,5 +1,7 @@
 #include "cluster_view.hpp"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <chrono>
@@ -8,7 +10,6 @@
 #include <set>
 #include <string>
 #include <string_view>
-#include <fmt/format.h>
 
 namespace top {
 
@@ -140,7 +141,8 @@ void add_node(table& nodes, const host_watcher& host) {
 
 [[nodiscard]] std::string transfer_text(const fields& peer, const std::string& direction) {
     const figure objects = peer.number("transfer_" + direction + "_keys");
-    return objects ? fmt::format("{} {}/{} keys  ", direction, count_text(objects), count_text(peer.number("transfer_" + direction + "_expected_keys")))
+    return objects ? fmt::format("{} {}/{} keys  ", direction, count_text(objects),
+                                 count_text(peer.number("transfer_" + direction + "_expected_keys")))
                    : "";
 }
 

@@ -5,11 +5,12 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <stdexcept>
 #include <system_error>
 #include <vector>
-#include <fmt/format.h>
 
 namespace top {
 

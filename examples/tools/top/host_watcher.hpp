@@ -9,14 +9,13 @@
 #include <phoenix/net/time.hpp>
 
 #include "node_sample.hpp"
+#include <tools/resp_client/client.hpp>
 
 #include <chrono>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <utility>
-
-#include <tools/resp_client/client.hpp>
 
 namespace top {
 

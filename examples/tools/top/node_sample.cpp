@@ -1,11 +1,11 @@
 #include "node_sample.hpp"
 
+#include <tools/resp_client/client.hpp>
+
 #include <algorithm>
 #include <charconv>
 #include <cmath>
 #include <cstddef>
-
-#include <tools/resp_client/client.hpp>
 
 namespace top {
 

@@ -9,6 +9,8 @@
 #include "cluster_view.hpp"
 #include "host_watcher.hpp"
 #include "screen.hpp"
+#include <peer/config/command_line.hpp>
+#include <peer/config/number_options.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -24,8 +26,6 @@
 #include <vector>
 
 #include <CLI/CLI.hpp>
-#include <peer/config/command_line.hpp>
-#include <peer/config/number_options.hpp>
 
 namespace {
 
@@ -119,7 +119,8 @@ net::task<bool> show_views(const std::vector<host_watcher>* hosts, const top_opt
     const net::monotonic_time began = here.now();
     while (terminal.handle_input()) {
         terminal.draw(view_of(*hosts, terminal.width()));
-        if (options->iterations != 0 && (here.now() - began) / options->watch.interval >= options->iterations) {
+        if (options->iterations != 0 &&
+            (here.now() - began) / options->watch.interval >= options->iterations) {
             co_return true;
         }
         co_await net::sleep_for(frame_interval);

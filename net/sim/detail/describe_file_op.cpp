@@ -2,8 +2,9 @@
 
 #include <phoenix/net/sim/detail/sim_files.hpp>
 
-#include <cstdint>
 #include <fmt/format.h>
+
+#include <cstdint>
 
 namespace phoenix::net::sim {
 
@@ -34,7 +35,8 @@ std::string describe(const file_op& operation) {
     case op_kind::file_size:
         return "get the size of " + path;
     case op_kind::resize_file:
-        return fmt::format("resize {} to {} bytes", path, static_cast<const resize_file_op&>(operation).bytes);
+        return fmt::format("resize {} to {} bytes", path,
+                           static_cast<const resize_file_op&>(operation).bytes);
     case op_kind::preallocate: {
         const auto& taking = static_cast<const preallocate_op&>(operation);
         return "preallocate " + range(taking.offset, taking.bytes) + path;

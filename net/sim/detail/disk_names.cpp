@@ -135,7 +135,8 @@ void disk_names::change(name_change what) {
     }
 }
 
-void disk_names::add_file(change_number number, const position& where, const std::shared_ptr<disk_file>& file) {
+void disk_names::add_file(change_number number, const position& where,
+                          const std::shared_ptr<disk_file>& file) {
     change({.number = number,
             .from = nullptr,
             .old_name = {},

@@ -15,7 +15,8 @@ class connection_end;
 
 class listening {
 public:
-    listening(const endpoint& local, const listener_options& options) noexcept : local(local), settings(options) {}
+    listening(const endpoint& local, const listener_options& options) noexcept
+        : local(local), options(options) {}
 
     [[nodiscard]] bool is_full() const noexcept {
         return arrived.size() >= static_cast<std::size_t>(options.backlog);

@@ -4,13 +4,14 @@
 #include <phoenix/net/sim/detail/sim_driver.hpp>
 #include <phoenix/net/sim/detail/world_core.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cerrno>
 #include <cstddef>
 #include <string>
 #include <system_error>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 

@@ -3,13 +3,14 @@
 #include <phoenix/net/sim/detail/connection.hpp>
 #include <phoenix/net/sim/detail/sim_driver.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <bit>
 #include <cstring>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 

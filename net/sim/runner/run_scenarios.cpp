@@ -6,6 +6,8 @@
 #include <phoenix/net/sim/runner/detail/seed_runner.hpp>
 #include <phoenix/net/sim/runner/scenario.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
@@ -23,7 +25,6 @@
 
 #include <CLI/CLI.hpp>
 #include <unistd.h>
-#include <fmt/format.h>
 
 namespace phoenix::net::sim {
 
@@ -78,7 +79,10 @@ struct command {
     /// Returns the arguments of that command.
     [[nodiscard]] std::string words_for(std::uint64_t seed) const {
         const bool has_own_timeout = options.seed_time_max != runner_options().seed_time_max;
-        return fmt::format(" --scenario {}{}{}{}{} --seeds {}", scenario, options.run.without_faults ? " --no-faults" : "", options.twice ? " --twice" : "", plan.empty() ? "" : " --plan " + shell_word(plan), has_own_timeout ? fmt::format(" --timeout {}", options.seed_time_max.count()) : "", seed);
+        return fmt::format(
+            " --scenario {}{}{}{}{} --seeds {}", scenario, options.run.without_faults ? " --no-faults" : "",
+            options.twice ? " --twice" : "", plan.empty() ? "" : " --plan " + shell_word(plan),
+            has_own_timeout ? fmt::format(" --timeout {}", options.seed_time_max.count()) : "", seed);
     }
 };
 
@@ -96,8 +100,9 @@ seed_range to_range(std::string_view text) {
     const auto number = [text](std::string_view digits) {
         const auto value = try_parse_number<std::uint64_t>(digits);
         if (!value) {
-            throw CLI::ValidationError("--seeds",
-                                       fmt::format("\"{}\": expected a seed such as 7, or a range such as 1..1000", text));
+            throw CLI::ValidationError(
+                "--seeds",
+                fmt::format("\"{}\": expected a seed such as 7, or a range such as 1..1000", text));
         }
         return *value;
     };
@@ -105,12 +110,10 @@ seed_range to_range(std::string_view text) {
     const std::uint64_t first = number(text.substr(0, dots));
     const std::uint64_t last = dots == std::string_view::npos ? first : number(text.substr(dots + 2));
     if (first > last) {
-        throw CLI::ValidationError("--seeds",
-                                   fmt::format("\"{}\": expected the smaller seed first", text));
+        throw CLI::ValidationError("--seeds", fmt::format("\"{}\": expected the smaller seed first", text));
     }
     if (last - first == ~std::uint64_t{0}) {
-        throw CLI::ValidationError("--seeds",
-                                   fmt::format("\"{}\": expected fewer than 2^64 seeds", text));
+        throw CLI::ValidationError("--seeds", fmt::format("\"{}\": expected fewer than 2^64 seeds", text));
     }
     return {first, last};
 }
@@ -158,9 +161,12 @@ public:
     }
 
     [[nodiscard]] std::string last_line() const {
-        std::string line = fmt::format("{} green, {} red in {} s; {}; {} operations, {} faults", green_, red_, fixed(seconds(clock_type::now() - began_)), pace(), operations_, faults_);
+        std::string line =
+            fmt::format("{} green, {} red in {} s; {}; {} operations, {} faults", green_, red_,
+                        fixed(seconds(clock_type::now() - began_)), pace(), operations_, faults_);
         if (longest_healing_ > nanoseconds(0)) {
-            line += fmt::format("; longest time to heal: {} s (seed {})", fixed(seconds(longest_healing_)), slowest_to_heal_);
+            line += fmt::format("; longest time to heal: {} s (seed {})", fixed(seconds(longest_healing_)),
+                                slowest_to_heal_);
         }
         return line;
     }
@@ -174,14 +180,17 @@ public:
             return fmt::format("only {} of {} seeds were run", green_, asked.count());
         }
         // A single seed may have no faults, and a plan file or --no-faults may disable faults.
-        const bool expects_faults = !asked.is_one() && asked.plan.empty() && !asked.options.run.without_faults;
+        const bool expects_faults =
+            !asked.is_one() && asked.plan.empty() && !asked.options.run.without_faults;
         return !expects_faults || faults_ > 0 ? "" : "no run had any faults, so the result proves nothing";
     }
 
 private:
     [[nodiscard]] std::string pace() const {
         const double took = seconds(clock_type::now() - began_);
-        return fmt::format("per second: {} seeds, {} simulated seconds", fixed(static_cast<double>(green_ + red_) / took), fixed(seconds(simulated_) / took, 0));
+        return fmt::format("per second: {} seeds, {} simulated seconds",
+                           fixed(static_cast<double>(green_ + red_) / took),
+                           fixed(seconds(simulated_) / took, 0));
     }
 
     const clock_type::time_point began_ = clock_type::now();

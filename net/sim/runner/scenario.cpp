@@ -2,8 +2,9 @@
 
 #include <phoenix/net/sim/world.hpp>
 
-#include <utility>
 #include <fmt/format.h>
+
+#include <utility>
 
 namespace phoenix::net::sim {
 

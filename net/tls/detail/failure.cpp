@@ -2,11 +2,12 @@
 
 #include <phoenix/net/tls/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 
 #include <openssl/err.h>
-#include <fmt/format.h>
 
 namespace phoenix::net::detail {
 

@@ -3,6 +3,8 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/tls/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <climits>
@@ -13,7 +15,6 @@
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
-#include <fmt/format.h>
 
 namespace phoenix::net::detail {
 
@@ -64,7 +65,9 @@ template <class T>
     // OpenSSL also skips an object whose first line it does not recognize.
     if (const std::size_t markers = count_markers(text, label); markers > 2 * found.size()) {
         throw_error(tls_errc::invalid_credentials,
-                    fmt::format("expected {} with each BEGIN and END marker at the start of a line, found {} markers, of which only {} could be read", what, markers, 2 * found.size()));
+                    fmt::format("expected {} with each BEGIN and END marker at the start of a line, found {} "
+                                "markers, of which only {} could be read",
+                                what, markers, 2 * found.size()));
     }
     return found;
 }
@@ -101,7 +104,8 @@ void expect_distinct_times(const std::vector<owned<X509_CRL>>& lists) {
 } // namespace
 
 void refuse_credentials(const std::string& expected) {
-    throw_error(tls_errc::invalid_credentials, fmt::format("expected {} ({})", expected, take_openssl_error()));
+    throw_error(tls_errc::invalid_credentials,
+                fmt::format("expected {} ({})", expected, take_openssl_error()));
 }
 
 std::vector<owned<X509>> parse_chain(const std::string& text) {
@@ -118,7 +122,8 @@ std::vector<owned<X509_CRL>> parse_revocations(const std::string& text) {
     for (const owned<X509_CRL>& each : lists) {
         if (is_indirect(*each) || is_delta(*each)) {
             throw_error(tls_errc::invalid_credentials,
-                        fmt::format("expected a complete revocation list of each issuer, found {} list", is_delta(*each) ? "a delta" : "an indirect"));
+                        fmt::format("expected a complete revocation list of each issuer, found {} list",
+                                    is_delta(*each) ? "a delta" : "an indirect"));
         }
     }
     expect_distinct_times(lists);

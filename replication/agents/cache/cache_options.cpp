@@ -1,8 +1,8 @@
 #include <phoenix/replication/agents/cache/cache_options.hpp>
 
 #include <phoenix/codec/cache_messages.hpp>
-#include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/agents/cache/detail/cache_store.hpp>
+#include <phoenix/replication/core/options_check.hpp>
 
 namespace phoenix::replication::agents {
 

@@ -1,10 +1,10 @@
 #include <phoenix/replication/agents/cache/cache_service.hpp>
 
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/agents/cache/detail/cache_client.hpp>
 #include <phoenix/replication/agents/exchange/member_view.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
+#include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
 #include <array>
@@ -100,7 +100,7 @@ net::task<update_result> cache_service::invalidate(std::string key, net::nanosec
         {.action = codec::cache_action::invalidate, .key = std::move(key)}, timeout);
 }
 
-std::uint64_t cache_service::owner_of(std::string_view key) const noexcept {
+node_id cache_service::owner_of(std::string_view key) const noexcept {
     return parts_->shared.owner_of(key);
 }
 
@@ -125,7 +125,7 @@ void cache_service::parts::observe_node() {
     if (!listed.refresh() && shared.self == *node_self) {
         return;
     }
-    std::vector<std::uint64_t> members = listed.all();
+    std::vector<node_id> members = listed.all();
     const bool is_member = others->members().is_listed(node_self->node);
     if (!is_member) {
         std::erase(members, node_self->node);

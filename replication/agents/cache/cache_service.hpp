@@ -12,14 +12,15 @@
 // cancelled task throws net::errc::canceled; its update then has the outcome `unknown`.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/agents/cache/cache_entry.hpp>
 #include <phoenix/replication/agents/cache/cache_options.hpp>
 #include <phoenix/replication/agents/cache/cache_status.hpp>
 #include <phoenix/replication/agents/update_result.hpp>
+#include <phoenix/replication/cluster/membership_client.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
 #include <cstddef>
@@ -71,7 +72,7 @@ public:
     [[nodiscard]] net::task<update_result> invalidate(std::string key, net::nanoseconds timeout);
 
     /// Returns the id of the key's owner, according to this node's member list; 0 before the node runs.
-    [[nodiscard]] std::uint64_t owner_of(std::string_view key) const noexcept;
+    [[nodiscard]] node_id owner_of(std::string_view key) const noexcept;
 
     [[nodiscard]] cache_status status() const;
 

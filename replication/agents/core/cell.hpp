@@ -150,11 +150,11 @@ public:
         return body_.has_writes_of(writer);
     }
 
-    void forget(const cell& stable, const crdt::replica_id& here)
+    void collect(const cell& stable, const crdt::replica_id& here)
         requires crdt::collectable<body>
     {
         if (!mark_) {
-            body_.forget(stable.body_, here);
+            body_.collect(stable.body_, here);
         }
     }
 

@@ -51,15 +51,14 @@ private:
             });
         }
 
-        [[nodiscard]] encoded_state apply_to_raft(encoded_view bytes,
-                                                    const crdt::replica_id& writer) final {
+        [[nodiscard]] encoded_state apply_to_raft(encoded_view bytes, const crdt::replica_id& writer) final {
             T state = decode_state<T>(bytes);
             T unused;
             change(state, unused, writer);
             // A removable type keeps no record for each removal.
             if constexpr (crdt::collectable<T> && !crdt::removable<T>) {
                 if (state.has_garbage() && !slot_.has_copies()) {
-                    state.forget(T(state), writer);
+                    state.collect(T(state), writer);
                 }
             }
             return crdt::encode(state);
@@ -122,4 +121,4 @@ private:
     Function function_;
 };
 
-} // namespace phoenix::replication::state::detail
+} // namespace phoenix::replication::agents::detail

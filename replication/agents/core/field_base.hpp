@@ -5,6 +5,7 @@
 #pragma once
 
 #include <phoenix/crdt/conflict/strategy.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/agents/core/field_slot.hpp>
@@ -50,7 +51,7 @@ public:
 
     /// Returns the ids of the nodes that keep the field in its present tier, ascending, as far as this node knows: this
     /// node (`local`), the owner (`cache`), the group's members (`consensus`), or all members. They may be down or behind.
-    [[nodiscard]] std::vector<std::uint64_t> replicas() const { return any_slot().replicas(); }
+    [[nodiscard]] std::vector<node_id> replicas() const { return any_slot().replicas(); }
 
     /// Waits until all members have confirmed the field's tier, or until the timeout. Returns the status.
     [[nodiscard]] net::task<field_status> until_settled(net::nanoseconds timeout = default_timeout) const {

@@ -2,13 +2,13 @@
 #pragma once
 
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/agents/cache/cache_service.hpp>
-#include <phoenix/replication/agents/core/raft_fields.hpp>
 #include <phoenix/replication/agents/core/field_host.hpp>
+#include <phoenix/replication/agents/core/raft_fields.hpp>
 #include <phoenix/replication/agents/exchange/commit_exchange.hpp>
 #include <phoenix/replication/agents/exchange/schema_exchange.hpp>
 #include <phoenix/replication/agents/update_result.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <array>

@@ -6,12 +6,13 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <system_error>
 #include <tuple>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
 
@@ -109,11 +110,11 @@ net::task<> field_service::excuse_former_members() {
     if (agreed_.moving().empty() || !announcements_.knows_members()) {
         co_return;
     }
-    const std::vector<std::uint64_t> members = announcements_.members();
+    const std::vector<node_id> members = announcements_.members();
     std::vector<std::vector<std::byte>> commands;
     for (const std::string& key : agreed_.moving()) {
         const raft_field& field = *agreed_.find(key);
-        for (const std::uint64_t node : field.awaited) {
+        for (const node_id node : field.awaited) {
             if (!std::ranges::binary_search(members, node)) {
                 commands.push_back(raft_fields::encode(confirm_command{key, field.epoch.number, node}));
             }

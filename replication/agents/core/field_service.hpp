@@ -3,10 +3,10 @@
 
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/scope.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>
 #include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
 #include <array>

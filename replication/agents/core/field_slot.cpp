@@ -27,7 +27,8 @@ void check_disk(const field_context& context, const consistency_level& promised)
 } // namespace
 
 field_slot::field_slot(field_context& context, const field_definition& field, std::string_view agent)
-    : context_(context), field_(field), key_(key_of(field.name, agent)), epoch_{0, field.declared.consistency()} {
+    : context_(context), field_(field), key_(key_of(field.name, agent)),
+      epoch_{0, field.declared.consistency()} {
     choose_local_writer();
 }
 
@@ -39,7 +40,7 @@ std::string field_slot::key_of(std::string_view field, std::string_view agent) {
     return std::string(field).append("/").append(agent);
 }
 
-std::uint64_t field_slot::node() const noexcept {
+node_id field_slot::node() const noexcept {
     return context_.store->self().node;
 }
 

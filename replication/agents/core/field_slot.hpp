@@ -8,15 +8,16 @@
 // the cell are joined into the group's state. After a demotion, the group's state is joined into the cell.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/core/frame_pool.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/agents/conflict.hpp>
 #include <phoenix/replication/agents/core/field_definition.hpp>
 #include <phoenix/replication/agents/field_status.hpp>
 #include <phoenix/replication/agents/update_result.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -52,8 +53,7 @@ public:
 
     virtual void apply_locally() = 0;
     virtual void apply_to_cell(const cell_change& kind) = 0;
-    [[nodiscard]] virtual encoded_state apply_to_raft(encoded_view state,
-                                                        const crdt::replica_id& writer) = 0;
+    [[nodiscard]] virtual encoded_state apply_to_raft(encoded_view state, const crdt::replica_id& writer) = 0;
 
     /// `entry` is empty if the cache has none.
     [[nodiscard]] virtual encoded_state apply_to_cached(encoded_view /*entry*/) { return {}; }
@@ -102,8 +102,8 @@ public:
 
     // --- Updates. Exceptions of the user's function propagate.
 
-    [[nodiscard]] net::task<update_result> update(std::unique_ptr<field_operation> change, consistency_level wanted,
-                                                  net::nanoseconds timeout);
+    [[nodiscard]] net::task<update_result> update(std::unique_ptr<field_operation> change,
+                                                  consistency_level wanted, net::nanoseconds timeout);
     [[nodiscard]] net::task<update_result> invalidate(net::nanoseconds timeout);
 
     // --- Reads. Tasks throw errc::unavailable.
@@ -147,12 +147,12 @@ public:
     void close() noexcept;
 
     [[nodiscard]] field_status status();
-    [[nodiscard]] std::vector<std::uint64_t> replicas();
+    [[nodiscard]] std::vector<node_id> replicas();
     [[nodiscard]] net::task<field_status> until_settled(net::nanoseconds timeout);
 
     // --- For operations.
 
-    [[nodiscard]] std::uint64_t node() const noexcept;
+    [[nodiscard]] node_id node() const noexcept;
     [[nodiscard]] crdt::timestamp stamp();
 
     /// In the tier `consensus`: true if a cell may hold data that only the tombstones in the group's state keep out.
@@ -226,8 +226,8 @@ private:
     [[nodiscard]] std::optional<encoded_state> with_late_changes(encoded_view agreed);
     [[nodiscard]] std::vector<std::byte> write_command_for(field_operation* change);
     /// Without `change`, commits only the late changes. Returns nothing if the field has left the tier.
-    [[nodiscard]] net::task<std::optional<update_result>> update_raft(field_operation* change, consistency_level wanted,
-                                                                        net::monotonic_time deadline);
+    [[nodiscard]] net::task<std::optional<update_result>>
+    update_raft(field_operation* change, consistency_level wanted, net::monotonic_time deadline);
     [[nodiscard]] net::task<> commit_late_changes(net::monotonic_time deadline);
 
     // field_slot_moves.cpp

@@ -1,13 +1,14 @@
 // The errors and deadlines of a field's reads and updates.
 #include <phoenix/net/error.hpp>
-#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
 #include <phoenix/replication/agents/core/field_slot.hpp>
+#include <phoenix/replication/core/error.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
 
@@ -21,7 +22,8 @@ update_result field_slot::named(update_result result) const {
 update_result field_slot::not_on_disk(const acknowledgements& kept) const {
     const bool is_replicated = field_.declared.durability() == durability_level::replicated;
     const std::size_t needed = is_replicated ? field_.declared.factor() : 1;
-    return update_result::unconfirmed(fmt::format("expected the update on {}{}{}", needed, needed == 1 ? " disk; " : " disks; ", to_string(kept)));
+    return update_result::unconfirmed(fmt::format("expected the update on {}{}{}", needed,
+                                                  needed == 1 ? " disk; " : " disks; ", to_string(kept)));
 }
 
 void field_slot::throw_disputed() const {
@@ -29,7 +31,9 @@ void field_slot::throw_disputed() const {
 }
 
 void field_slot::throw_no_levels() const {
-    throw refusal(fmt::format("the tier {} has no consistency levels: leave the level out, or choose another tier", to_string(epoch_.where)));
+    throw refusal(
+        fmt::format("the tier {} has no consistency levels: leave the level out, or choose another tier",
+                    to_string(epoch_.where)));
 }
 
 void field_slot::throw_unavailable(const refusal& why) const {

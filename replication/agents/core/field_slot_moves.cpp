@@ -3,12 +3,13 @@
 #include <phoenix/replication/agents/core/field_context.hpp>
 #include <phoenix/replication/agents/core/field_slot.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <exception>
 #include <iterator>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
 
@@ -74,10 +75,11 @@ void field_slot::close() noexcept {
             join_into_cell(export_local(), std::nullopt);
         }
     } catch (const std::exception& e) {
-        context_.loop.log(net::log_level::warning, "fields", "field_changes_dropped",
-                       "the local changes of a promoted field are lost, because its agent was closed before "
-                       "they could be handed over",
-                       {{"field", key_}, {"reason", e.what()}});
+        context_.loop.log(
+            net::log_level::warning, "fields", "field_changes_dropped",
+            "the local changes of a promoted field are lost, because its agent was closed before "
+            "they could be handed over",
+            {{"field", key_}, {"reason", e.what()}});
     }
 }
 
@@ -94,15 +96,14 @@ net::task<bool> field_slot::confirm_epoch(net::nanoseconds timeout) {
         // After a restart, the cell's mark tells this node the tier before the group can.
         seed_cell();
         if (context_.has_disk) {
-            const acknowledgements kept =
-                co_await context_.host.acknowledge_writes(true, consistency_level::local.durable(), time_left(deadline));
+            const acknowledgements kept = co_await context_.host.acknowledge_writes(
+                true, consistency_level::local.durable(), time_left(deadline));
             if (!kept) {
                 co_return false;
             }
         }
         co_await commit_late_changes(deadline);
-        std::vector<std::byte> command =
-            raft_fields::encode(confirm_command{key_, confirmed.number, node()});
+        std::vector<std::byte> command = raft_fields::encode(confirm_command{key_, confirmed.number, node()});
         const raft::outcome sent = co_await context_.group.propose(std::move(command), time_left(deadline));
         co_return sent.is_committed();
     } catch (const refusal&) {
@@ -132,14 +133,17 @@ void field_slot::check_move(tier to) {
         }
         const std::size_t bytes = std::max(state.size(), has_local_changes_ ? export_local().size() : 0);
         if (bytes > bytes_max) {
-            throw refusal(fmt::format("expected at most {} bytes for the tier consensus, found {}", bytes_max, bytes));
+            throw refusal(
+                fmt::format("expected at most {} bytes for the tier consensus, found {}", bytes_max, bytes));
         }
     }
     if (to == tier::persistent) {
         const auto peers = context_.schema.linked();
         const auto without = std::ranges::find(peers, false, &schema_exchange::participant::has_disk);
         if (!context_.has_disk || without != peers.end()) {
-            throw refusal(fmt::format("the tier persistent needs a disk: set node_options::directory on node {}", context_.has_disk ? without->node : node()));
+            throw refusal(
+                fmt::format("the tier persistent needs a disk: set node_options::directory on node {}",
+                            context_.has_disk ? without->node : node()));
         }
     }
 }
@@ -156,7 +160,8 @@ net::task<update_result> field_slot::move(tier to, move_phase direction, net::na
                 co_return update_result();
             }
             if ((before.current < to) != (direction == move_phase::promoting)) {
-                throw refusal(fmt::format("the field is in the tier {}: use {}", to_string(before.current), before.current < to ? "promote()" : "demote()"));
+                throw refusal(fmt::format("the field is in the tier {}: use {}", to_string(before.current),
+                                          before.current < to ? "promote()" : "demote()"));
             }
             if (!before.awaited.empty() && before.current != tier::consensus) {
                 throw refusal("the previous move has not ended: " + to_string(before));
@@ -192,7 +197,7 @@ field_status field_slot::status() {
         made.phase = before > epoch_.where ? move_phase::demoting : move_phase::promoting;
         return made;
     }
-    const std::vector<std::uint64_t> members =
+    const std::vector<node_id> members =
         context_.schema.knows_members() ? context_.schema.members() : found->awaited;
     std::ranges::set_intersection(found->awaited, members, std::back_inserter(made.awaited));
     if (!made.awaited.empty()) {
@@ -201,12 +206,12 @@ field_status field_slot::status() {
     return made;
 }
 
-std::vector<std::uint64_t> field_slot::replicas() {
+std::vector<node_id> field_slot::replicas() {
     refresh();
     if (is_in_store()) {
         return context_.schema.members();
     }
-    std::vector<std::uint64_t> nodes;
+    std::vector<node_id> nodes;
     if (epoch_.where == tier::local) {
         nodes.push_back(node());
     } else if (epoch_.where == tier::consensus) {
@@ -217,7 +222,7 @@ std::vector<std::uint64_t> field_slot::replicas() {
         // A node is listed twice while its disk is being replaced.
         std::ranges::sort(nodes);
         nodes.erase(std::ranges::unique(nodes).begin(), nodes.end());
-    } else if (const std::uint64_t owner = context_.cache.owner_of(key_); owner != 0) {
+    } else if (const node_id owner = context_.cache.owner_of(key_); owner != 0) {
         nodes.push_back(owner);
     }
     return nodes;

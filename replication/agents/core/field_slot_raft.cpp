@@ -2,15 +2,16 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
 #include <phoenix/replication/agents/core/field_slot.hpp>
+#include <phoenix/replication/raft/core/consensus.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
 
@@ -63,7 +64,9 @@ net::task<> field_slot::until_enough_voters(net::monotonic_time deadline) {
                 "this node is not in the fields' Raft group: in a new cluster, set raft.bootstrap_expect or "
                 "call state_node::found(); or else wait until the group's leader is linked to this node");
         }
-        throw refusal(fmt::format("the replication factor is {}, but the number of voters is {}: start more nodes, or lower the factor", field_.declared.factor(), voters));
+        throw refusal(fmt::format("the replication factor is {}, but the number of voters is {}: start more "
+                                  "nodes, or lower the factor",
+                                  field_.declared.factor(), voters));
     }
 }
 
@@ -147,8 +150,8 @@ void field_slot::mark_as_agreed() {
     }
 }
 
-net::task<std::optional<update_result>> field_slot::update_raft(field_operation* change, consistency_level wanted,
-                                                                  net::monotonic_time deadline) {
+net::task<std::optional<update_result>>
+field_slot::update_raft(field_operation* change, consistency_level wanted, net::monotonic_time deadline) {
     std::optional<net::semaphore::permit> turn = writing_.try_acquire();
     if (!turn) {
         turn = co_await wait_in_line(&writing_, deadline);
@@ -205,7 +208,8 @@ net::task<> field_slot::commit_late_changes(net::monotonic_time deadline) {
     if (!is_ready() || epoch_.where != tier::consensus || !with_late_changes(raft_source().bytes)) {
         co_return;
     }
-    const std::optional<update_result> result = co_await update_raft(nullptr, consistency_level::local, deadline);
+    const std::optional<update_result> result =
+        co_await update_raft(nullptr, consistency_level::local, deadline);
     if (result && !*result) {
         throw refusal("changes from an earlier tier are not committed yet: " + result->reason);
     }

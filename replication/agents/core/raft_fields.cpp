@@ -33,7 +33,7 @@ void end_turn(raft_field& field, std::chrono::microseconds now) {
     field.turn_ends = microseconds_of(now + raft_fields::turn_length);
 }
 
-void queue_for_turn(raft_field& field, std::uint64_t node, std::chrono::microseconds now) {
+void queue_for_turn(raft_field& field, node_id node, std::chrono::microseconds now) {
     if (field.turns.empty()) {
         field.turn_ends = microseconds_of(now + raft_fields::turn_length);
     }
@@ -63,7 +63,7 @@ using any_field_command = std::variant<write_command, move_command, confirm_comm
         return move_command{
             key, tier_epoch::read(in),
             static_cast<tier>(in.read_varint(static_cast<std::uint64_t>(tier::consensus), "a tier")),
-            crdt::read_value<std::vector<std::uint64_t>>(in)};
+            crdt::read_value<std::vector<node_id>>(in)};
     case field_command::confirm:
         return confirm_command{key, in.read_varint(), in.read_varint()};
     }
@@ -107,13 +107,13 @@ raft_field raft_field::read(crdt::byte_reader& in) {
     raft_field made;
     made.epoch = tier_epoch::read(in);
     made.previous = crdt::read_value<tier>(in);
-    made.awaited = crdt::read_value<std::vector<std::uint64_t>>(in);
+    made.awaited = crdt::read_value<std::vector<node_id>>(in);
     made.version = in.read_varint();
     made.type = in.read_fixed64();
     const std::span<const std::byte> state = read_blob(in);
     made.state.assign(state.begin(), state.end());
     made.deadline = in.read_varint();
-    made.turns = crdt::read_value<std::vector<std::uint64_t>>(in);
+    made.turns = crdt::read_value<std::vector<node_id>>(in);
     made.turn_ends = in.read_varint();
     made.stamp = crdt::timestamp::read(in);
     made.has_copies = crdt::read_value<bool>(in);

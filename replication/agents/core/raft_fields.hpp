@@ -10,10 +10,11 @@
 #pragma once
 
 #include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/agents/core/tier_epoch.hpp>
 #include <phoenix/replication/raft/group/outcome.hpp>
 #include <phoenix/replication/raft/group/snapshot_map.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
-#include <phoenix/replication/agents/core/tier_epoch.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -34,7 +35,7 @@ struct raft_field {
     /// The tier of the previous epoch.
     tier previous = tier::local;
     /// The members that have not confirmed the epoch yet, ascending.
-    std::vector<std::uint64_t> awaited;
+    std::vector<node_id> awaited;
     /// The log index of the last write or move.
     std::uint64_t version = 0;
     /// A hash of the name of the state's type.
@@ -44,7 +45,7 @@ struct raft_field {
     /// The group's time at which the field expires, in microseconds; 0 for never.
     std::uint64_t deadline = 0;
     /// The nodes that have lost a race, in the order of their turns, and the group's time at which the first turn ends.
-    std::vector<std::uint64_t> turns;
+    std::vector<node_id> turns;
     std::uint64_t turn_ends = 0;
     /// The latest timestamp that a writer has used for the field.
     crdt::timestamp stamp;
@@ -57,7 +58,7 @@ struct raft_field {
 
 struct write_command {
     std::string_view key;
-    std::uint64_t node = 0;
+    node_id node = 0;
     tier_epoch epoch;
     /// The version from which `state` was computed; 0 if the field did not exist.
     std::uint64_t version = 0;
@@ -74,13 +75,13 @@ struct move_command {
     tier_epoch from;
     tier to = tier::local;
     /// The members that must confirm the new epoch, ascending.
-    std::vector<std::uint64_t> members;
+    std::vector<node_id> members;
 };
 
 struct confirm_command {
     std::string_view key;
     std::uint64_t epoch = 0;
-    std::uint64_t node = 0;
+    node_id node = 0;
 };
 
 enum class verdict : std::uint8_t {

@@ -4,8 +4,8 @@
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/replication/agents/core/crdt_slot.hpp>
 #include <phoenix/replication/agents/core/policy_rules.hpp>
-#include <phoenix/replication/core/reflection.hpp>
 #include <phoenix/replication/agents/core/value_slot.hpp>
+#include <phoenix/replication/core/reflection.hpp>
 
 #include <concepts>
 #include <memory>

@@ -53,7 +53,7 @@ void remember(std::vector<value_version>& versions, const value_version& seen) {
 
 /// Returns the history of the write with which `node` replaces the contents of `stored`.
 [[nodiscard]] write_history history_after(const value_register& stored, const value_rules& rules,
-                                          const resolved_value& before, std::uint64_t node) {
+                                          const resolved_value& before, node_id node) {
     write_history made;
     for (const auto& [by, time, value] : stored.siblings()) {
         const write_history& past = value.history();
@@ -165,7 +165,7 @@ resolved_value resolve(const value_register& stored, const value_rules& rules, s
 }
 
 written_value next_write(const value_register& stored, const value_rules& rules, const resolved_value& before,
-                         std::uint64_t node, std::string_view bytes) {
+                         node_id node, std::string_view bytes) {
     written_value made{rules.type, node, encoded_value(bytes), nullptr};
     if (rules.needs_ancestor()) {
         made.past = std::make_shared<const write_history>(history_after(stored, rules, before, node));

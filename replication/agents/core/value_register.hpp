@@ -14,6 +14,7 @@
 
 #include <phoenix/crdt/conflict/strategy.hpp>
 #include <phoenix/crdt/register.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/agents/conflict.hpp>
 #include <phoenix/replication/agents/policy.hpp>
@@ -107,8 +108,7 @@ struct resolved_value {
 
 /// Returns the write that replaces the contents of `stored`. `before` is the result of resolve() for `stored`.
 [[nodiscard]] written_value next_write(const value_register& stored, const value_rules& rules,
-                                       const resolved_value& before, std::uint64_t node,
-                                       std::string_view bytes);
+                                       const resolved_value& before, node_id node, std::string_view bytes);
 
 /// Returns a number that identifies the writes in a register.
 [[nodiscard]] std::uint64_t ticket_of(const value_register& stored);

@@ -3,10 +3,11 @@
 #include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/conflict/vector_clock.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstring>
 #include <iterator>
-#include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
 
@@ -106,8 +107,8 @@ void any_value_slot::any_operation::apply_to_cell(const cell_change& kind) {
     // The user's function runs first, so that an exception leaves the cell as it was.
     const cell<value_register>* const found =
         kind.before != nullptr ? &value_cells::cell_in(*kind.before) : nullptr;
-    written_value next =
-        found != nullptr && kind.now < found->deadline() ? replace(found->state()) : replace(value_register());
+    written_value next = found != nullptr && kind.now < found->deadline() ? replace(found->state())
+                                                                          : replace(value_register());
     const crdt::timestamp time = kind.store.stamp();
     kind.store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
         target.change(kind.now, kind.deadline, [&](value_register& state, value_register& delta) {
@@ -117,7 +118,7 @@ void any_value_slot::any_operation::apply_to_cell(const cell_change& kind) {
 }
 
 encoded_state any_value_slot::any_operation::apply_to_raft(encoded_view bytes,
-                                                             const crdt::replica_id& writer) {
+                                                           const crdt::replica_id& writer) {
     auto stored = decode_state<value_register>(bytes);
     (void)stored.set(writer, replace(stored), slot_.stamp());
     crdt::byte_writer& out = slot_.buffer();
@@ -221,12 +222,14 @@ private:
 
 net::task<update_result> any_value_slot::keep(std::uint64_t ticket, std::size_t write,
                                               net::nanoseconds timeout) {
-    return update(std::make_unique<decision>(*this, ticket, std::nullopt, write), consistency_level::local, timeout);
+    return update(std::make_unique<decision>(*this, ticket, std::nullopt, write), consistency_level::local,
+                  timeout);
 }
 
 net::task<update_result> any_value_slot::decide(std::uint64_t ticket, encoded_value chosen,
                                                 net::nanoseconds timeout) {
-    return update(std::make_unique<decision>(*this, ticket, std::move(chosen), 0), consistency_level::local, timeout);
+    return update(std::make_unique<decision>(*this, ticket, std::move(chosen), 0), consistency_level::local,
+                  timeout);
 }
 
 // --- The tier `local`.

@@ -51,7 +51,7 @@ raft::log_index commit_exchange::applied_here() const noexcept {
     return group_ ? group_->applied() : raft::log_index();
 }
 
-const commit_exchange::peer_progress* commit_exchange::find_latest(std::uint64_t node) const noexcept {
+const commit_exchange::peer_progress* commit_exchange::find_latest(node_id node) const noexcept {
     const peer_progress* latest = nullptr;
     for (const auto& [link, peer] : peers_) {
         if (peer.replica.node == node && (latest == nullptr || latest->replica < peer.replica)) {
@@ -68,7 +68,7 @@ acknowledgements commit_exchange::count(raft::log_index index, consistency_level
         return peer != nullptr && peer->applied >= index && (peer->is_durable || !wanted.is_durable());
     };
     acknowledgements found;
-    for (const std::uint64_t node : members_.all()) {
+    for (const node_id node : members_.all()) {
         const bool counts = node == members_.self() ? has_self : has_applied(find_latest(node));
         (counts ? found.nodes : found.missing).push_back(node);
     }

@@ -10,16 +10,17 @@
 // share one question to each peer. Use the exchange only on the loop's thread.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/agents/exchange/member_view.hpp>
 #include <phoenix/replication/cluster/membership_client.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
-#include <phoenix/replication/agents/exchange/member_view.hpp>
 
 #include <cstdint>
 #include <map>
@@ -66,7 +67,7 @@ private:
 
     [[nodiscard]] raft::log_index applied_here() const noexcept;
     /// Returns the link to the node's latest incarnation; null if the node is not linked.
-    [[nodiscard]] const peer_progress* find_latest(std::uint64_t node) const noexcept;
+    [[nodiscard]] const peer_progress* find_latest(node_id node) const noexcept;
     [[nodiscard]] acknowledgements count(raft::log_index index, consistency_level wanted) const;
     /// Waits for the next wake_writers(), but not beyond the deadline.
     [[nodiscard]] net::task<> until_changed(net::monotonic_time deadline);

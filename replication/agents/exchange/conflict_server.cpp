@@ -2,8 +2,8 @@
 
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
+#include <phoenix/replication/core/error.hpp>
 
 #include <array>
 #include <exception>

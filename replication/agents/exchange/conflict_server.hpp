@@ -13,9 +13,9 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/agents/conflict.hpp>
 #include <phoenix/replication/agents/update_result.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 
 #include <chrono>
 #include <cstddef>

@@ -1,8 +1,8 @@
 #include <phoenix/replication/agents/exchange/member_view.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/shard/progress/progress_queries.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
 
 #include <algorithm>
 
@@ -29,7 +29,7 @@ bool member_view::refresh() {
     return true;
 }
 
-bool member_view::contains(std::uint64_t node) const noexcept {
+bool member_view::contains(node_id node) const noexcept {
     return std::ranges::binary_search(all_, node);
 }
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -25,12 +26,12 @@ public:
     bool refresh();
 
     /// The id of this node; 0 before attach().
-    [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
+    [[nodiscard]] node_id self() const noexcept { return self_; }
 
     /// The ids of the members and of this node, ascending.
-    [[nodiscard]] const std::vector<std::uint64_t>& all() const noexcept { return all_; }
+    [[nodiscard]] const std::vector<node_id>& all() const noexcept { return all_; }
 
-    [[nodiscard]] bool contains(std::uint64_t node) const noexcept;
+    [[nodiscard]] bool contains(node_id node) const noexcept;
 
     /// See membership::knows_members().
     [[nodiscard]] bool is_complete() const noexcept { return copied_.is_complete; }
@@ -49,9 +50,9 @@ private:
 
     const membership* others_ = nullptr;
     version copied_;
-    std::uint64_t self_ = 0;
+    node_id self_ = 0;
     /// Empty until the list is copied for the first time.
-    std::vector<std::uint64_t> all_;
+    std::vector<node_id> all_;
 };
 
 } // namespace phoenix::replication::agents

@@ -3,11 +3,12 @@
 #include <phoenix/codec/state_messages.hpp>
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::agents {
 
@@ -49,15 +50,16 @@ struct declaration_pair {
 };
 
 template <class Field>
-[[nodiscard]] std::string describe_declaration(std::uint64_t node, const Field* field) {
-    return fmt::format("node {}{}", node, field != nullptr ? fmt::format(" declares it as {} ({})", field->type, field->policy)
-                             : " does not declare it");
+[[nodiscard]] std::string describe_declaration(node_id node, const Field* field) {
+    return fmt::format("node {}{}", node,
+                       field != nullptr ? fmt::format(" declares it as {} ({})", field->type, field->policy)
+                                        : " does not declare it");
 }
 
 /// Returns the reason of each difference between two nodes, by the name of the field. Compares either the fields that
 /// are local wherever they exist, or all others.
 [[nodiscard]] std::map<std::string, std::string>
-compare_schemas(std::uint64_t self, std::span<const field_description> own, std::uint64_t peer,
+compare_schemas(node_id self, std::span<const field_description> own, node_id peer,
                 std::span<const codec::declared_field> other, bool are_local) {
     std::map<std::string_view, declaration_pair> pairs;
     for (const field_description& each : own) {
@@ -69,7 +71,12 @@ compare_schemas(std::uint64_t self, std::span<const field_description> own, std:
     std::map<std::string, std::string> reasons;
     for (const auto& [name, pair] : pairs) {
         if (pair.is_local() == are_local && pair.differs()) {
-            reasons.emplace(name, fmt::format("field {} is disputed: {}, but {}. Give both nodes the same declaration and restart the one that you change, or remove one of them from the members", name, describe_declaration(self, pair.own), describe_declaration(peer, pair.other)));
+            reasons.emplace(
+                name,
+                fmt::format("field {} is disputed: {}, but {}. Give both nodes the same declaration and "
+                            "restart the one that you change, or remove one of them from the members",
+                            name, describe_declaration(self, pair.own),
+                            describe_declaration(peer, pair.other)));
         }
     }
     return reasons;
@@ -214,7 +221,7 @@ void schema_exchange::log_changes(announcement& peer, protocol_output& out) cons
     if (present == peer.logged) {
         return;
     }
-    const std::uint64_t node = peer.from.node;
+    const node_id node = peer.from.node;
     const std::string with_node = fmt::format(" with node {}", node);
     std::size_t begun = 0;
     for (const auto& [field, reason] : present) {

@@ -10,9 +10,10 @@
 // are not relayed, and a node without this protocol makes none. Use the exchange only on the loop's thread.
 #pragma once
 
-#include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/agents/exchange/member_view.hpp>
+#include <phoenix/replication/cluster/membership_client.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
 #include <cstddef>
@@ -37,7 +38,7 @@ struct field_description {
 struct dispute {
     std::string field;
     /// The member that disagrees with this node.
-    std::uint64_t node = 0;
+    node_id node = 0;
     /// A text that names the field, both nodes, both declarations and the remedy.
     std::string reason;
 };
@@ -45,7 +46,7 @@ struct dispute {
 class schema_exchange final : public protocol, public membership_client, public telemetry::metric_source {
 public:
     struct participant {
-        std::uint64_t node = 0;
+        node_id node = 0;
         bool has_group = false;
         bool has_disk = false;
 
@@ -77,7 +78,7 @@ public:
     [[nodiscard]] std::vector<participant> linked() const;
 
     /// Returns the ids of the members and of this node, ascending.
-    [[nodiscard]] std::vector<std::uint64_t> members() const { return members_.all(); }
+    [[nodiscard]] std::vector<node_id> members() const { return members_.all(); }
 
     /// See member_view::is_complete().
     [[nodiscard]] bool knows_members() const noexcept { return members_.is_complete(); }

@@ -1,9 +1,10 @@
 #include <phoenix/replication/causal/detail/operation_fetcher.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <exception>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::causal::detail {
 
@@ -28,7 +29,9 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, codec::ca
     const std::uint64_t before = shared_.counters.delivered;
     for (codec::causal_operation& each : message.operations) {
         if (!message.is_reply && from_wire(each.origin) != peer) {
-            throw_error(errc::protocol_violation, fmt::format("expected {} to push only its own operations, found one of {}", to_string(peer), to_string(from_wire(each.origin))));
+            throw_error(errc::protocol_violation,
+                        fmt::format("expected {} to push only its own operations, found one of {}",
+                                    to_string(peer), to_string(from_wire(each.origin))));
         }
         operation received{from_wire(each.origin), checked_vector(each.past), std::move(each.payload)};
         // An operation that this process has never published is dropped. Its sender may only have relayed it.
@@ -54,7 +57,8 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, const cod
     }
     if (part.total_bytes > shared_.options.state_bytes_max) {
         fail(now, from,
-             fmt::format("the state has {} bytes, expected at most {}: raise causal_options::state_bytes_max", part.total_bytes, shared_.options.state_bytes_max));
+             fmt::format("the state has {} bytes, expected at most {}: raise causal_options::state_bytes_max",
+                         part.total_bytes, shared_.options.state_bytes_max));
         return;
     }
     if (part.offset == 0) {
@@ -63,7 +67,9 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, const cod
     } else if (!state) {
         return; // a late answer: this node has abandoned the transfer
     } else if (part.offset != state->bytes.size() || part.total_bytes != state->total_bytes) {
-        throw_error(errc::protocol_violation, fmt::format("expected the part at {} of {} bytes, found the one at {} of {}", state->bytes.size(), state->total_bytes, part.offset, part.total_bytes));
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected the part at {} of {} bytes, found the one at {} of {}",
+                                state->bytes.size(), state->total_bytes, part.offset, part.total_bytes));
     }
     state->bytes.insert(state->bytes.end(), part.data.begin(), part.data.end());
     if (state->bytes.size() == state->total_bytes) {
@@ -88,7 +94,9 @@ void operation_fetcher::merge(net::monotonic_time now, const incoming_state& com
 }
 
 void operation_fetcher::fail(net::monotonic_time now, link_id from, const std::string& reason) {
-    failure_ = fmt::format("this node lacks operations that node {} no longer keeps, and cannot use that node's state: {}", shared_.links.at(from).peer.node, reason);
+    failure_ = fmt::format(
+        "this node lacks operations that node {} no longer keeps, and cannot use that node's state: {}",
+        shared_.links.at(from).peer.node, reason);
     ++shared_.counters.states_failed;
     shared_.log(net::log_level::error, "causal_state_failed", failure_);
     links_[from].due = net::later(now, shared_.options.state_timeout);

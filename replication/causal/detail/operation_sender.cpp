@@ -1,10 +1,11 @@
 #include <phoenix/replication/causal/detail/operation_sender.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <exception>
 #include <span>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::causal::detail {
 
@@ -133,7 +134,9 @@ std::string operation_sender::save_state() {
     try {
         std::vector<std::byte> bytes = shared_.receiver.save_state();
         if (bytes.size() > shared_.options.state_bytes_max) {
-            return fmt::format("the state has {} bytes, expected at most {}: raise causal_options::state_bytes_max", bytes.size(), shared_.options.state_bytes_max);
+            return fmt::format(
+                "the state has {} bytes, expected at most {}: raise causal_options::state_bytes_max",
+                bytes.size(), shared_.options.state_bytes_max);
         }
         state_ = {order_.delivered(), std::move(bytes)};
         return {};

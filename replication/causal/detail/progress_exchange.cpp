@@ -1,8 +1,9 @@
 #include <phoenix/replication/causal/detail/progress_exchange.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <tuple>
-#include <fmt/format.h>
 
 namespace phoenix::replication::causal::detail {
 
@@ -15,11 +16,17 @@ constexpr std::size_t backlog_bytes_max = 64UL * 1024;
 
 void progress_exchange::receive(link_id from, const codec::causal_report& message) {
     causal_link& link = shared_.links.at(from);
-    progress report{from_wire(message.about),          message.serial,    message.view, message.is_open,
-                    checked_vector(message.delivered), message.neighbours};
+    progress report{from_wire(message.about),
+                    message.serial,
+                    message.view,
+                    message.is_open,
+                    checked_vector(message.delivered),
+                    from_wire(message.neighbours)};
     const bool is_direct = report.replica == link.peer;
     if (!is_direct && !link.report) {
-        throw_error(errc::protocol_violation, fmt::format("expected a first report about {}, found one about {}", to_string(link.peer), to_string(report.replica)));
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected a first report about {}, found one about {}", to_string(link.peer),
+                                to_string(report.replica)));
     }
     if (is_direct && link.report && !link.report->delivered.leq(report.delivered)) {
         throw_error(errc::protocol_violation,
@@ -42,7 +49,7 @@ void progress_exchange::receive(link_id from, const codec::causal_report& messag
 }
 
 void progress_exchange::update_own(const crdt::version_vector& delivered, bool is_open) {
-    std::vector<std::uint64_t> neighbours;
+    std::vector<node_id> neighbours;
     for (const auto& [id, link] : shared_.links) {
         if (link.report) {
             neighbours.push_back(link.peer.node);
@@ -87,9 +94,9 @@ void progress_exchange::send_news(link_id id, const causal_link& link, protocol_
     const auto send = [&](const progress& report) {
         const std::pair version(report.replica, report.serial);
         if (auto& latest = sent.latest[report.replica.node]; latest != version) {
-            out.send(id, codec::encode(codec::causal_report{to_wire(report.replica), report.serial,
-                                                            report.view, report.is_open,
-                                                            to_wire(report.delivered), report.neighbours}));
+            out.send(id, codec::encode(codec::causal_report{
+                             to_wire(report.replica), report.serial, report.view, report.is_open,
+                             to_wire(report.delivered), to_wire(report.neighbours)}));
             latest = version;
         }
     };

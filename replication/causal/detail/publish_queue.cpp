@@ -1,15 +1,19 @@
 #include <phoenix/replication/causal/detail/publish_queue.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::causal::detail {
 
 void publish_queue::push(std::vector<std::byte> payload, const crdt::version_vector& after) {
     const std::size_t bytes = memory_bytes(after, payload.size());
     if (bytes > shared_.options.queue_bytes_max - bytes_) {
-        throw_error(errc::limit_exceeded, fmt::format("queueing an operation: expected at most {} bytes in the queue, found {}: try again later, or raise causal_options::queue_bytes_max", shared_.options.queue_bytes_max, bytes_ + bytes));
+        throw_error(errc::limit_exceeded,
+                    fmt::format("queueing an operation: expected at most {} bytes in the queue, found {}: "
+                                "try again later, or raise causal_options::queue_bytes_max",
+                                shared_.options.queue_bytes_max, bytes_ + bytes));
     }
     operations_.push_back({std::move(payload), after});
     bytes_ += bytes;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/codec/causal_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/causal/causal_options.hpp>
 #include <phoenix/replication/causal/causal_status.hpp>
 #include <phoenix/replication/causal/handler.hpp>
@@ -29,7 +30,7 @@ struct progress {
     std::uint64_t view = 0;
     bool is_open = false;
     crdt::version_vector delivered;
-    std::vector<std::uint64_t> neighbours;
+    std::vector<node_id> neighbours;
     bool is_relayed = false;
 };
 

@@ -51,7 +51,7 @@ void stability_tracker::observe(const member_list& listed) {
 void stability_tracker::adopt(const member_list& listed) {
     // Each member with its incarnation and its listing counter. A configured member may have no row yet.
     std::map<std::uint64_t, std::pair<std::uint64_t, std::uint64_t>> all;
-    for (const std::uint64_t node : listed.configured()) {
+    for (const node_id node : listed.configured()) {
         all[node] = {};
     }
     for (const auto& [node, row] : listed.rows()) {
@@ -119,12 +119,12 @@ std::optional<crdt::version_vector> stability_tracker::find_stable(const crdt::v
     return is_complete ? std::optional(std::move(stable)) : std::nullopt;
 }
 
-std::uint64_t stability_tracker::find_blocker(const crdt::version_vector& delivered) const noexcept {
+node_id stability_tracker::find_blocker(const crdt::version_vector& delivered) const noexcept {
     if (former_ != 0) {
         return former_;
     }
     // A member that is absent or far behind matters more than one whose latest report is on its way.
-    std::uint64_t blocker = 0;
+    node_id blocker = 0;
     std::uint64_t missing_max = 0;
     for (const auto& [node, member] : members_) {
         if (!member.covered) {

@@ -12,6 +12,7 @@
 // Source: C. Baquero, P. S. Almeida, A. Shoker, Pure Operation-Based Replicated Data Types (2017), section 5.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/causal/detail/shared_state.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
 
@@ -46,21 +47,19 @@ public:
     [[nodiscard]] std::optional<crdt::version_vector> find_stable(const crdt::version_vector& delivered);
 
     /// Returns a member whose progress is needed for all of `delivered` to become stable; 0 if there is none.
-    [[nodiscard]] std::uint64_t find_blocker(const crdt::version_vector& delivered) const noexcept;
+    [[nodiscard]] node_id find_blocker(const crdt::version_vector& delivered) const noexcept;
 
     /// 0 while this node is a former incarnation, or is linked with one.
     [[nodiscard]] std::uint64_t view() const noexcept { return former_ != 0 ? 0 : view_; }
 
     /// All members except this node.
-    [[nodiscard]] const std::map<std::uint64_t, member_progress>& members() const noexcept {
-        return members_;
-    }
+    [[nodiscard]] const std::map<node_id, member_progress>& members() const noexcept { return members_; }
 
 private:
     void adopt(const member_list& listed);
 
     const shared_state& shared_;
-    std::map<std::uint64_t, member_progress> members_;
+    std::map<node_id, member_progress> members_;
     /// The value of member_list::arrivals() that `members_` and `view_` reflect.
     std::optional<std::uint64_t> arrivals_;
     std::uint64_t view_ = 0;

@@ -2,9 +2,10 @@
 
 #include <phoenix/replication/cluster/member_list.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication::placement::detail {
 
@@ -89,7 +90,7 @@ const crdt::version_vector* vector_probe::find(group_domain& domain, link_id lin
     }
     question& asked = found->second;
     const peer_link& reported = reports.link(link);
-    if (!asked.answer && reported.has_reported && reported.questions.is_answered(asked.number)) {
+    if (!asked.answer && reported.has_reported && reported.probes.is_answered(asked.number)) {
         asked.answer = reported.has;
     }
     return asked.answer ? &*asked.answer : nullptr;

@@ -5,6 +5,7 @@
 // skipped. A domain therefore sees each channel as a new link that loses and reorders nothing. Not thread-safe.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/keyspace/detail/group_domain.hpp>
 #include <phoenix/replication/keyspace/detail/service_state.hpp>
 
@@ -15,7 +16,7 @@
 namespace phoenix::replication::placement::detail {
 
 struct group_peer {
-    std::uint64_t node = 0;
+    node_id node = 0;
     /// The last announcement in each direction.
     codec::placement_copy theirs = {};
     codec::placement_copy told = {};

@@ -1,8 +1,9 @@
 #include <phoenix/replication/keyspace/detail/group_domain.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
-#include <fmt/format.h>
 
 namespace phoenix::replication::placement::detail {
 
@@ -35,8 +36,7 @@ delta_options group_domain::options_for(delta_options node, const placement_opti
 group_domain::group_domain(const service_state& shared, const crdt::replica_id& self)
     : shared_(shared), objects_(shared.node.types, self, shared.node.store),
       delta_(objects_, options_for(shared.node.delta, shared.options), {self.node}),
-      repair_(objects_, delta_.acks(), shared.node.repair, delta_.options().frames,
-              shared.node.repair_key) {
+      repair_(objects_, delta_.acks(), shared.node.repair, delta_.options().frames, shared.node.repair_key) {
     objects_.set_wall_clock(shared.node.cluster_time);
     delta_.set_corruption_check(
         [this](const stored_object& object) { return repair_.is_corrupt(object.index()); });
@@ -80,7 +80,9 @@ void group_domain::receive(net::monotonic_time now, link_id link, std::span<cons
         } else if (handles(repair_, frame.kind())) {
             repair_.receive(now, link, frame);
         } else if (!codec::is_optional(frame.kind())) {
-            throw_error(errc::protocol_violation, fmt::format("expected a frame of a key group, found kind {}", static_cast<int>(frame.kind())));
+            throw_error(errc::protocol_violation,
+                        fmt::format("expected a frame of a key group, found kind {}",
+                                    static_cast<int>(frame.kind())));
         }
     });
     if (reader.buffered() > 0) {

@@ -4,9 +4,9 @@
 // Not thread-safe.
 #pragma once
 
-#include <phoenix/replication/shard/repair/anti_entropy.hpp>
-#include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/keyspace/detail/service_state.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/shard/repair/anti_entropy.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -20,7 +20,8 @@ public:
     group_domain(const service_state& shared, const crdt::replica_id& self);
 
     /// Returns the options of a group's delta machine, given those of the node.
-    [[nodiscard]] static delta_options options_for(delta_options node, const placement_options& options) noexcept;
+    [[nodiscard]] static delta_options options_for(delta_options node,
+                                                   const placement_options& options) noexcept;
 
     /// Restricts writes to the types and keys that all members accept.
     void apply_members();

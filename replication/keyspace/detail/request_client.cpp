@@ -3,10 +3,12 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/cluster/failure_detector.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -15,7 +17,6 @@
 #include <tuple>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication::placement::detail {
 
@@ -105,7 +106,7 @@ net::task<codec::placement_reply> request_client::attempt(space_machine& space, 
     request.id = ++last_id_;
     request.space = space.id();
     request.wait_us = holder_wait_us(deadline - now);
-    std::uint64_t node = shared_.self.node;
+    node_id node = shared_.self.node;
     if (link == local_link) {
         space.accept(now, link, request);
     } else {
@@ -133,7 +134,8 @@ net::task<codec::placement_reply> request_client::attempt(space_machine& space, 
     }
     if (!own.reply) {
         own.reply = own_reply(reply_status::failed,
-                              fmt::format("node {} did not answer {}", node, own.is_over.is_set() ? "before its link closed" : "in time"));
+                              fmt::format("node {} did not answer {}", node,
+                                          own.is_over.is_set() ? "before its link closed" : "in time"));
     }
     co_return *std::move(own.reply);
 }

@@ -2,13 +2,14 @@
 
 #include <phoenix/replication/cluster/member_list.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <exception>
 #include <limits>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::placement::detail {
 
@@ -100,7 +101,8 @@ bool request_server::write(const codec::placement_request& request) {
     const auto found = shared_.operations.find(request.target);
     if (found == shared_.operations.end()) {
         throw_error(errc::unknown_type,
-                    fmt::format("node {} does not know the operation: expected define() on every member", shared_.self.node));
+                    fmt::format("node {} does not know the operation: expected define() on every member",
+                                shared_.self.node));
     }
     return found->second(objects, request.key, request.argument);
 }
@@ -108,8 +110,10 @@ bool request_server::write(const codec::placement_request& request) {
 const object_type& request_server::type_of(const codec::placement_request& request) const {
     const object_type* const type = shared_.node.types.find(request.target);
     if (type == nullptr) {
-        throw_error(errc::unknown_type,
-                    fmt::format("node {} does not know the type: expected it to be registered on every member", shared_.self.node));
+        throw_error(
+            errc::unknown_type,
+            fmt::format("node {} does not know the type: expected it to be registered on every member",
+                        shared_.self.node));
     }
     return *type;
 }
@@ -136,7 +140,7 @@ codec::placement_reply request_server::count(net::monotonic_time now, open_reque
                        : open.batches && open.batches->leq(delta.acks().link(link).has);
     };
     codec::placement_reply reply;
-    for (const std::uint64_t node : group_.holders()) {
+    for (const node_id node : group_.holders()) {
         const bool counts =
             node == shared_.self.node
                 ? group_.counts_here()
@@ -174,7 +178,9 @@ void request_server::send(link_id to, std::uint64_t id, codec::placement_reply r
     if (bytes > bounds.frame_bytes_max) {
         reply = {.id = id,
                  .status = reply_status::refused,
-                 .error = fmt::format("forwarding an object: expected a reply of at most {} bytes (frames.frame_bytes_max), found {}", bounds.frame_bytes_max, bytes)};
+                 .error = fmt::format("forwarding an object: expected a reply of at most {} bytes "
+                                      "(frames.frame_bytes_max), found {}",
+                                      bounds.frame_bytes_max, bytes)};
     }
     reply.error.resize(std::min({reply.error.size(), error_bytes_max, std::size_t{bounds.text_bytes_max}}));
     shared_.out.send(to, codec::encode(reply, bounds));

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/codec/placement_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/keyspace/domain_settings.hpp>
 #include <phoenix/replication/keyspace/placement_options.hpp>
@@ -32,7 +33,7 @@ struct service_link {
 
 struct service_state {
     /// Returns a member that does not know this version of a type; 0 if there is none.
-    [[nodiscard]] std::uint64_t find_without(std::uint64_t type) const noexcept {
+    [[nodiscard]] node_id find_without(std::uint64_t type) const noexcept {
         const auto found = members_without.find(type);
         return found != members_without.end() ? found->second : 0;
     }
@@ -54,8 +55,8 @@ struct service_state {
 
     crdt::replica_id self;
     /// Ascending. This node is missing if it is not a member.
-    std::vector<std::uint64_t> members;
-    std::map<std::uint64_t, std::uint64_t> members_without;
+    std::vector<node_id> members;
+    std::map<node_id, std::uint64_t> members_without;
     /// The versions of types that at least one member knows.
     std::set<std::uint64_t> member_types;
     /// The longest key that all members accept.
@@ -82,12 +83,12 @@ struct space_state {
     const space_options options;
     const std::uint64_t id;
     /// The nodes among which the holders are chosen, ascending: the members, except those known to be leaving.
-    std::vector<std::uint64_t> candidates = {};
+    std::vector<node_id> candidates = {};
     /// A hash of `candidates`; 0 before the first tick.
     std::uint64_t view = 0;
     /// The other members that have not announced the same view as this node, ascending; and the number of them that
     /// have announced no view at all.
-    std::vector<std::uint64_t> awaited = {};
+    std::vector<node_id> awaited = {};
     std::size_t unreachable = 0;
     /// The number of groups that are receiving their first data; at most placement_options::moves_max.
     std::size_t moves = 0;

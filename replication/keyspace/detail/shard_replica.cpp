@@ -4,12 +4,13 @@
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <iterator>
 #include <set>
 #include <tuple>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::placement::detail {
 
@@ -27,7 +28,7 @@ constexpr std::uint64_t copies_max = 1024;
 
 void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
     const service_state& shared = space_.shared;
-    const std::vector<std::uint64_t> before =
+    const std::vector<node_id> before =
         std::exchange(holders_, holders_of(space_.id, number_, space_.candidates, space_.options.factor));
     const bool was_holder =
         std::exchange(is_holder_, shared.has_started && !shared.is_retiring &&
@@ -67,7 +68,8 @@ void shard_replica::receive(net::monotonic_time now, link_id link, const codec::
     }
 }
 
-void shard_replica::receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope) {
+void shard_replica::receive(net::monotonic_time now, link_id link,
+                            const codec::placement_envelope& envelope) {
     const std::optional<codec::channel_address>& channel = peers_.at(link).channel;
     if (!channel || channel->sender_offer != envelope.address.receiver_offer ||
         channel->receiver_offer != envelope.address.sender_offer) {
@@ -121,7 +123,9 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
 void shard_replica::create_copy(net::monotonic_time now) {
     const crdt::replica_id& self = space_.shared.self;
     if (self.incarnation >= number_max / copies_max) {
-        throw_error(errc::limit_exceeded, fmt::format("expected an incarnation of this node below {}, found {}", number_max / copies_max, self.incarnation));
+        throw_error(errc::limit_exceeded,
+                    fmt::format("expected an incarnation of this node below {}, found {}",
+                                number_max / copies_max, self.incarnation));
     }
     domain_ = std::make_unique<group_domain>(
         space_.shared, crdt::replica_id{self.node, self.incarnation * copies_max + copies_});
@@ -130,7 +134,7 @@ void shard_replica::create_copy(net::monotonic_time now) {
 }
 
 void shard_replica::renew_if_disputed(net::monotonic_time now) {
-    if (const std::uint64_t peer = domain_->delta().acks().guard().take_disputer()) {
+    if (const node_id peer = domain_->delta().acks().guard().take_disputer()) {
         identity_.dispute(now, peer);
     }
     identity_.set_linked(now, !domain_->delta().links().empty());
@@ -222,7 +226,7 @@ void shard_replica::advance_loading(net::monotonic_time now) {
         return;
     }
     bool has_all = true;
-    std::set<std::uint64_t> loaded;
+    std::set<node_id> loaded;
     for (const auto& [link, peer] : peers_) {
         has_all = (!peer.has_data() || load_probe_.has_caught_up(*domain_, link, peer)) && has_all;
         // Levels do not wait for former holders, so their copies may lack an acknowledged write.
@@ -257,7 +261,7 @@ bool shard_replica::is_handed_over(net::monotonic_time now) {
         delta.request_acks();
         handover_ = handover{delta.joined()};
     }
-    std::set<std::uint64_t> confirmed;
+    std::set<node_id> confirmed;
     for (const auto& [link, peer] : peers_) {
         // The answer to the probe shows that the peer's last announcement is later than the start of the handover.
         if (peer.is_loaded_holder() && handover_->probe.find(*domain_, link, peer) != nullptr &&

@@ -9,6 +9,7 @@
 // gave up the group. So two nodes never both drop a group, each relying on the other's copy. Not thread-safe.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/cluster/identity_watch.hpp>
 #include <phoenix/replication/keyspace/detail/group_channels.hpp>
 #include <phoenix/replication/keyspace/detail/group_domain.hpp>
@@ -54,7 +55,7 @@ public:
     [[nodiscard]] const group_peers& peers() const noexcept { return peers_; }
 
     /// Ascending.
-    [[nodiscard]] const std::vector<std::uint64_t>& holders() const noexcept { return holders_; }
+    [[nodiscard]] const std::vector<node_id>& holders() const noexcept { return holders_; }
 
     /// True if this node's copy counts towards a level.
     [[nodiscard]] bool counts_here() const noexcept {
@@ -112,7 +113,7 @@ private:
 
     space_state& space_;
     const std::uint32_t number_;
-    std::vector<std::uint64_t> holders_;
+    std::vector<node_id> holders_;
     /// True if this node is among `holders_`, has started, and is not retiring.
     bool is_holder_ = false;
     group_peers peers_;

@@ -3,13 +3,14 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <exception>
 #include <span>
 #include <string>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication::placement::detail {
 
@@ -41,7 +42,7 @@ void space_machine::reassign(net::monotonic_time now, bool was_alone) {
     }
 }
 
-std::vector<std::uint64_t> space_machine::find_candidates() const {
+std::vector<node_id> space_machine::find_candidates() const {
     // A leaving node with copies is left out only while it is linked. So a new holder knows these copies, and loads them.
     std::map<std::uint64_t, bool> is_leaving;
     for (const auto& [node, until] : departed_) {
@@ -51,8 +52,8 @@ std::vector<std::uint64_t> space_machine::find_candidates() const {
         is_leaving[shared().links.at(link).process.replica.node] = peer.is_leaving;
     }
     is_leaving[shared().self.node] = shared().is_leaving;
-    std::vector<std::uint64_t> found = shared().members;
-    std::erase_if(found, [&](std::uint64_t node) { return is_leaving[node]; });
+    std::vector<node_id> found = shared().members;
+    std::erase_if(found, [&](node_id node) { return is_leaving[node]; });
     // If all members want to leave, one of them must wait until the others are gone.
     if (found.empty() && !shared().members.empty()) {
         found.push_back(shared().members.front());
@@ -91,9 +92,13 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
     space_link& from = links_.at(link);
     if (message.groups != options().groups || message.factor != options().factor) {
         if (!std::exchange(from.is_mismatched, true)) {
-            const std::uint64_t peer = shared().links.at(link).process.replica.node;
+            const node_id peer = shared().links.at(link).process.replica.node;
             space_.shared.out.log(net::log_level::error, "space_mismatch",
-                                  fmt::format("key space '{}' is not shared with node {}: expected {}, found {}; use the same space_options on all members", options().name, peer, describe_layout(options().groups, options().factor), describe_layout(message.groups, message.factor)),
+                                  fmt::format("key space '{}' is not shared with node {}: expected {}, found "
+                                              "{}; use the same space_options on all members",
+                                              options().name, peer,
+                                              describe_layout(options().groups, options().factor),
+                                              describe_layout(message.groups, message.factor)),
                                   {{"space", options().name}, {"peer", peer}});
         }
         return;
@@ -112,7 +117,8 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
 void space_machine::receive(net::monotonic_time now, link_id link,
                             const codec::placement_envelope& envelope) {
     if (envelope.address.group >= slots_.size()) {
-        throw_error(errc::protocol_violation, fmt::format("expected a group below {}, found {}", slots_.size(), envelope.address.group));
+        throw_error(errc::protocol_violation, fmt::format("expected a group below {}, found {}",
+                                                          slots_.size(), envelope.address.group));
     }
     const auto group = static_cast<std::uint32_t>(envelope.address.group);
     schedule(group, at_once);
@@ -148,7 +154,7 @@ void space_machine::take_census() {
             views[shared().links.at(link).process.replica.node] = peer.view;
         }
     }
-    for (const std::uint64_t node : shared().members) {
+    for (const node_id node : shared().members) {
         if (node != shared().self.node && views[node] != space_.view) {
             space_.awaited.push_back(node);
             space_.unreachable += views[node] == 0 ? 1 : 0;
@@ -200,7 +206,8 @@ void space_machine::tick_group(net::monotonic_time now, std::uint32_t group) {
     } catch (const std::exception& e) {
         schedule(group, net::later(now, std::chrono::seconds(1)));
         space_.shared.out.log(net::log_level::error, "group_failed",
-                              fmt::format("group {} of '{}' failed, and is tried again within a second: {}", group, options().name, e.what()),
+                              fmt::format("group {} of '{}' failed, and is tried again within a second: {}",
+                                          group, options().name, e.what()),
                               {{"space", options().name}, {"group", std::uint64_t{group}}});
     }
 }
@@ -245,7 +252,8 @@ bool space_machine::delays_stop() const noexcept {
 std::string space_machine::leaving_obstacle() const {
     for (std::uint32_t number = 0; number < slots_.size(); ++number) {
         if (group(number).is_needed()) {
-            return fmt::format("group {} of '{}' has not moved to other members{}", number, options().name, describe_holders(number));
+            return fmt::format("group {} of '{}' has not moved to other members{}", number, options().name,
+                               describe_holders(number));
         }
     }
     return {};
@@ -259,13 +267,14 @@ void space_machine::expect_node() const {
 }
 
 std::string space_machine::describe_unserved(std::uint32_t number) const {
-    return fmt::format("no holder of group {} was linked, loaded and ready for a request in time{}", number, describe_holders(number));
+    return fmt::format("no holder of group {} was linked, loaded and ready for a request in time{}", number,
+                       describe_holders(number));
 }
 
 std::string space_machine::describe_holders(std::uint32_t number) const {
     std::string text;
-    const auto add_nodes = [&text](const char* label, const std::vector<std::uint64_t>& nodes) {
-        for (const std::uint64_t node : nodes) {
+    const auto add_nodes = [&text](const char* label, const std::vector<node_id>& nodes) {
+        for (const node_id node : nodes) {
             text += (node == nodes.front() ? label : ", ") + std::to_string(node);
         }
     };

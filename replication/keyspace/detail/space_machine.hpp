@@ -2,9 +2,10 @@
 // announces this node's copies to the peers. Not thread-safe.
 #pragma once
 
-#include <phoenix/replication/keyspace/detail/shard_replica.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/keyspace/detail/request_server.hpp>
 #include <phoenix/replication/keyspace/detail/service_state.hpp>
+#include <phoenix/replication/keyspace/detail/shard_replica.hpp>
 
 #include <cstdint>
 #include <deque>
@@ -88,7 +89,7 @@ private:
     };
 
     void schedule(std::uint32_t group, net::monotonic_time due);
-    [[nodiscard]] std::vector<std::uint64_t> find_candidates() const;
+    [[nodiscard]] std::vector<node_id> find_candidates() const;
     /// Returns the holders of a group and the awaited members, as the end of an error message.
     [[nodiscard]] std::string describe_holders(std::uint32_t number) const;
     /// Recounts the awaited members, and makes all groups due.
@@ -103,7 +104,7 @@ private:
     std::map<link_id, space_link> links_;
     /// Leaving members whose link has closed after they had freed all copies, and the time until which they do not count
     /// as candidates. Such a node closes its links a moment before this node adopts the list without it.
-    std::map<std::uint64_t, net::monotonic_time> departed_;
+    std::map<node_id, net::monotonic_time> departed_;
     announcements delta_;
     /// True if a link, a view or the member list has changed since the last tick.
     bool is_census_due_ = false;

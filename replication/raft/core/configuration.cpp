@@ -2,9 +2,10 @@
 
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <array>
 #include <string>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -45,7 +46,8 @@ void check_list(const std::vector<member>& members, const std::string& name) {
     for (std::size_t at = 0; at < members.size(); ++at) {
         expect(static_cast<bool>(members[at].id), "the ids of all " + name + " to be set");
         expect(at == 0 || members[at - 1].id < members[at].id,
-               fmt::format("the {} to be sorted by id, each once; found node {} out of order", name, members[at].id.node));
+               fmt::format("the {} to be sorted by id, each once; found node {} out of order", name,
+                           members[at].id.node));
     }
 }
 
@@ -56,11 +58,11 @@ void place_member(std::vector<member>& in, const member& added) {
     in.insert(std::ranges::upper_bound(in, added.id, {}, &member::id), added);
 }
 
-void remove_node(std::vector<member>& from, std::uint64_t node) {
+void remove_node(std::vector<member>& from, node_id node) {
     std::erase_if(from, [node](const member& each) { return each.id.node == node; });
 }
 
-const member* find_node(const std::vector<member>& in, std::uint64_t node) noexcept {
+const member* find_node(const std::vector<member>& in, node_id node) noexcept {
     const auto found = std::ranges::find(in, node, [](const member& each) { return each.id.node; });
     return found != in.end() ? &*found : nullptr;
 }

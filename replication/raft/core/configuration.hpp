@@ -5,6 +5,7 @@
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/core/entry.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 
@@ -32,10 +33,10 @@ struct member {
 void place_member(std::vector<member>& in, const member& added);
 
 /// Removes all members on a node from a list.
-void remove_node(std::vector<member>& from, std::uint64_t node);
+void remove_node(std::vector<member>& from, node_id node);
 
 /// Returns the first member on a node; null if there is none.
-[[nodiscard]] const member* find_node(const std::vector<member>& in, std::uint64_t node) noexcept;
+[[nodiscard]] const member* find_node(const std::vector<member>& in, node_id node) noexcept;
 
 struct configuration {
     static constexpr std::size_t members_max = 32;
@@ -110,7 +111,7 @@ private:
             return 0;
         }
         const auto quorum = numbers.begin() + among.size() / 2;
-            std::ranges::nth_element(numbers.begin(), quorum, end, std::greater<>());
+        std::ranges::nth_element(numbers.begin(), quorum, end, std::greater<>());
         return *quorum;
     }
 };

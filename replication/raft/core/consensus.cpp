@@ -4,19 +4,20 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/raft/core/input_checks.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <iterator>
 #include <string>
 #include <system_error>
+#include <tuple>
 #include <utility>
 #include <variant>
-#include <tuple>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
-consensus::consensus(const member_id& self, saved_state before, const raft_options& options, std::uint64_t seed,
-                     net::monotonic_time now)
+consensus::consensus(const member_id& self, saved_state before, const raft_options& options,
+                     std::uint64_t seed, net::monotonic_time now)
     : options_(options), log_(std::move(before.snapshot), std::move(before.entries), before.committed),
       out_(self, before.vote), timer_(options_.election_timeout, seed, now) {
     options_.validate();
@@ -57,7 +58,9 @@ void consensus::step(net::monotonic_time now, const message& received) {
 
 void consensus::check_as_leader(const message& received) const {
     if (std::holds_alternative<append_request>(received.body)) {
-        throw_error(errc::protocol_violation, fmt::format("expected no append request in term {}, which node {} leads", received.term.value, self().node));
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected no append request in term {}, which node {} leads",
+                                received.term.value, self().node));
     }
     if (const auto* const reply = std::get_if<append_reply>(&received.body)) {
         expect_between("a reply to a round", 0, leading_->round(), reply->round);
@@ -305,7 +308,7 @@ void consensus::change(net::monotonic_time now, std::uint64_t id, configuration 
     }
 }
 
-void consensus::transfer(net::monotonic_time now, std::uint64_t node) {
+void consensus::transfer(net::monotonic_time now, node_id node) {
     if (leading_) {
         leading_->transfer(now, node, election_cause::requested);
     } else if (leader_) {
@@ -482,7 +485,6 @@ void consensus::check() const noexcept {
     PHOENIX_ASSERT(log_.last_term() <= vote().term || log_.last() == log_.base(),
                    "the log has no entries of later terms", log_.last_term().value, vote().term.value);
 }
-
 
 bool consensus::is_bound(net::monotonic_time now) const noexcept {
     return leading_ || is_quiet_ || timer_.has_promised(now);

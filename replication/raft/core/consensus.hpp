@@ -14,6 +14,7 @@
 // Sources: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014; H. Howard et al., "Raft Refloated", 2015.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/election_timer.hpp>
 #include <phoenix/replication/raft/core/entry_log.hpp>
@@ -83,7 +84,7 @@ public:
     void change(net::monotonic_time now, std::uint64_t id, configuration wanted);
 
     /// Transfers leadership to the voter on `node`. The leader gives up if this takes more than two election timeouts.
-    void transfer(net::monotonic_time now, std::uint64_t node);
+    void transfer(net::monotonic_time now, node_id node);
 
     /// Hands leadership to another voter before the process exits. Call it repeatedly until this member no longer
     /// leads.

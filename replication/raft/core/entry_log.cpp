@@ -156,8 +156,7 @@ snapshot_point entry_log::point_at(log_index index) const {
 }
 
 index_range entry_log::take_applicable(std::size_t bytes_max) noexcept {
-    const log_index end =
-        std::min(committed_, durable_);
+    const log_index end = std::min(committed_, durable_);
     const index_range taken = prefix({applied_.next(), std::max(applied_, end)}, bytes_max);
     applied_ = taken.last;
     return taken;

@@ -1,6 +1,8 @@
 // The identifiers of Raft: terms, log indexes and member ids.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
+
 #include <compare>
 #include <cstdint>
 
@@ -40,15 +42,14 @@ struct log_index {
 struct member_id {
     constexpr member_id() noexcept = default;
 
-    constexpr member_id(std::uint64_t its_node, std::uint64_t its_disk) noexcept
-        : node(its_node), disk(its_disk) {}
+    constexpr member_id(node_id its_node, std::uint64_t its_disk) noexcept : node(its_node), disk(its_disk) {}
 
     /// False for the default value, which stands for "nobody".
     constexpr explicit operator bool() const noexcept { return node != 0; }
 
     friend constexpr auto operator<=>(const member_id&, const member_id&) noexcept = default;
 
-    std::uint64_t node = 0;
+    node_id node = 0;
     std::uint64_t disk = 0;
 };
 

@@ -3,10 +3,11 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <variant>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -37,7 +38,8 @@ void check_append(const append_request& request, term leader_term) {
 void expect_between(std::string_view name, std::uint64_t least, std::uint64_t most, std::uint64_t found) {
     if (found < least || found > most) [[unlikely]] {
         const std::string range = least == most ? " of " : fmt::format(" from {} to ", least);
-        throw_error(errc::protocol_violation, fmt::format("expected {}{}{}, found {}", name, range, most, found));
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected {}{}{}, found {}", name, range, most, found));
     }
 }
 

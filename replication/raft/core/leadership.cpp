@@ -1,6 +1,5 @@
 #include <phoenix/replication/raft/core/leadership.hpp>
 
-
 #include <algorithm>
 #include <utility>
 
@@ -8,11 +7,10 @@ namespace phoenix::replication::raft {
 
 leadership::leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
                        net::monotonic_time now)
-    : log_(log), options_(options), out_(out), began_(now),
-      time_before_(log.last_time() ),
-      first_(log.last().next()), rounds_(options.election_timeout / 100 * (100 - options.clock_drift_percent)),
-      heartbeat_due_(now), worked_at_(now), awake_since_(now),
-      preference_due_(net::later(now, 10 * options.election_timeout)) {
+    : log_(log), options_(options), out_(out), began_(now), time_before_(log.last_time()),
+      first_(log.last().next()),
+      rounds_(options.election_timeout / 100 * (100 - options.clock_drift_percent)), heartbeat_due_(now),
+      worked_at_(now), awake_since_(now), preference_due_(net::later(now, 10 * options.election_timeout)) {
     add_peers(first_);
     crdt::byte_writer data;
     data.write_byte(static_cast<std::uint8_t>(cause));
@@ -303,7 +301,6 @@ append_request leadership::request_after(const replica_progress& to, log_index p
     return made;
 }
 
-
 // --- Members.
 
 void leadership::add_peers(log_index next) {
@@ -423,7 +420,7 @@ const replica_progress* leadership::successor(net::monotonic_time now) const noe
     return best;
 }
 
-void leadership::transfer(net::monotonic_time now, std::uint64_t node, election_cause cause) {
+void leadership::transfer(net::monotonic_time now, node_id node, election_cause cause) {
     wake(now);
     const member* const to = find_node(log_.members().voters, node);
     if (!transfer_ && to != nullptr && to->id != out_.self()) {

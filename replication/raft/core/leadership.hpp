@@ -4,6 +4,7 @@
 // all proposals of one event loop turn travel in one message to each follower.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/configuration.hpp>
 #include <phoenix/replication/raft/core/entry_log.hpp>
@@ -32,7 +33,7 @@ public:
     void read(net::monotonic_time now, const member_id& from, std::uint64_t id);
     void change(net::monotonic_time now, const member_id& from, const change_request& request);
     /// Hands over to the voter on a node. Does nothing while another transfer is in progress.
-    void transfer(net::monotonic_time now, std::uint64_t node, election_cause cause);
+    void transfer(net::monotonic_time now, node_id node, election_cause cause);
     /// Hands over to the voter with the longest log, among those that have answered recently. Does nothing if there is
     /// no such voter; try again later.
     void resign(net::monotonic_time now, election_cause cause);

@@ -1,6 +1,7 @@
 // The messages between the members of a group.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/core/election_cause.hpp>
 #include <phoenix/replication/raft/core/entry.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
@@ -76,7 +77,7 @@ struct campaign_request {
 
 /// Asks the leader to hand over to the voter on the given node.
 struct transfer_request {
-    std::uint64_t node = 0;
+    node_id node = 0;
 };
 
 /// Asks the leader to change the members. `id` is chosen by the sender.

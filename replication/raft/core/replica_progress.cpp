@@ -25,7 +25,8 @@ bool replica_progress::can_send(const raft_options& options) const noexcept {
     case replication_state::probing:
         return !is_waiting_;
     case replication_state::replicating:
-        return in_flight_.size() < options.in_flight_messages_max && bytes_in_flight_ < options.in_flight_bytes_max;
+        return in_flight_.size() < options.in_flight_messages_max &&
+               bytes_in_flight_ < options.in_flight_bytes_max;
     case replication_state::restoring:
     case replication_state::unreliable:
         break;

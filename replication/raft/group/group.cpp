@@ -4,10 +4,11 @@
 #include <phoenix/replication/raft/group/detail/member_changes.hpp>
 #include <phoenix/replication/raft/group/detail/snapshot_store.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -100,16 +101,16 @@ bool group::follows_members() const noexcept {
     return hosted_->voters_wanted != 0;
 }
 
-net::task<> group::add_member(std::uint64_t node, member_kind kind, std::uint32_t priority,
+net::task<> group::add_member(node_id node, member_kind kind, std::uint32_t priority,
                               net::nanoseconds timeout) {
     return add_to_group(hosted_, node, kind == member_kind::voter, priority, timeout);
 }
 
-net::task<> group::remove_member(std::uint64_t node, net::nanoseconds timeout) {
+net::task<> group::remove_member(node_id node, net::nanoseconds timeout) {
     return remove_from_group(hosted_, node, timeout);
 }
 
-net::task<> group::transfer(std::uint64_t node, net::nanoseconds timeout) {
+net::task<> group::transfer(node_id node, net::nanoseconds timeout) {
     return transfer_leadership(hosted_, node, timeout);
 }
 

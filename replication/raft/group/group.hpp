@@ -12,6 +12,7 @@
 // A group is a handle that can be copied. Use it only on the loop's thread, and only while its raft_service exists.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
@@ -107,15 +108,15 @@ public:
 
     /// Adds a node, or changes its kind or priority. A new voter first receives the state as a learner. Among the
     /// voters with an up-to-date log, one with the highest priority becomes the leader.
-    [[nodiscard]] net::task<> add_member(std::uint64_t node, member_kind kind = member_kind::voter,
+    [[nodiscard]] net::task<> add_member(node_id node, member_kind kind = member_kind::voter,
                                          std::uint32_t priority = 0,
                                          net::nanoseconds timeout = default_timeout);
 
     /// Removes a node. Refused if the node is the last voter, or if too few of the remaining voters answer.
-    [[nodiscard]] net::task<> remove_member(std::uint64_t node, net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<> remove_member(node_id node, net::nanoseconds timeout = default_timeout);
 
     /// Makes a voter the leader.
-    [[nodiscard]] net::task<> transfer(std::uint64_t node, net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<> transfer(node_id node, net::nanoseconds timeout = default_timeout);
 
     /// Replaces the file `to` with a backup of all commands that were committed before the call. Also throws the
     /// errors of net::file. A call that fails or is cancelled leaves no unfinished file.

@@ -1,6 +1,7 @@
 // The state of a Raft group as one node sees it, for operators and for monitoring.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/core/configuration.hpp>
 #include <phoenix/replication/raft/core/election_cause.hpp>
 #include <phoenix/replication/raft/core/message.hpp>
@@ -41,7 +42,7 @@ struct group_event {
     /// A sentence such as "node 2 leads term 7, because the previous leader stopped answering".
     std::string text;
     /// The id of the new leader; 0 for other events.
-    std::uint64_t leader = 0;
+    node_id leader = 0;
 };
 
 struct group_status {
@@ -77,7 +78,7 @@ struct group_status {
     std::vector<follower> followers;
     /// On the leader: linked nodes that have the data directory of another member. Only an operator can add them, since
     /// that member may have sent a wrong node id, and would get a second vote.
-    std::vector<std::uint64_t> aliases;
+    std::vector<node_id> aliases;
 
     /// The reason why this node applies no further entries; empty if all is well.
     std::string failure;

@@ -58,7 +58,7 @@ private:
         const bool can_spare_disk = 2 * staying_without_disk_ <= staying_;
         std::size_t voters = staying_;
         for (const member& each : members_.all()) {
-            const std::uint64_t node = each.id.node;
+            const node_id node = each.id.node;
             const bool is_voter = members_.is_voter(each.id);
             if (wanted_.is_former(node)) {
                 changes_.push_back({node});
@@ -88,21 +88,21 @@ private:
                members_.learners.size() + added_learners_ + 1 < configuration::members_max;
     }
 
-    [[nodiscard]] bool votes(std::uint64_t node) const noexcept {
+    [[nodiscard]] bool votes(node_id node) const noexcept {
         return find_node(members_.voters, node) != nullptr;
     }
 
-    [[nodiscard]] bool stays(std::uint64_t node) const {
+    [[nodiscard]] bool stays(node_id node) const {
         const auto found = std::ranges::find(wanted_.linked, node, &candidate::node);
         return !wanted_.is_former(node) && (found == wanted_.linked.end() || !found->is_leaving);
     }
 
-    [[nodiscard]] bool may_have_disk(std::uint64_t node) const noexcept {
+    [[nodiscard]] bool may_have_disk(node_id node) const noexcept {
         const auto found = std::ranges::find(wanted_.linked, node, &candidate::node);
         return found == wanted_.linked.end() || found->has_disk;
     }
 
-    [[nodiscard]] bool follows_log(std::uint64_t node) const noexcept {
+    [[nodiscard]] bool follows_log(node_id node) const noexcept {
         return std::ranges::any_of(group_.followers, [node](const group_status::follower& each) {
             return each.id.node == node && each.state == replication_state::replicating;
         });

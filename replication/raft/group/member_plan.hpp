@@ -6,6 +6,7 @@
 // removed; being down is not enough. A node without a disk gets a vote only if no node with a disk is in sight.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/raft/group/group_status.hpp>
 
@@ -19,7 +20,7 @@ namespace phoenix::replication::raft {
 
 struct wanted_members {
     struct candidate {
-        std::uint64_t node = 0;
+        node_id node = 0;
         bool has_disk = true;
         bool is_leaving = false;
     };
@@ -34,7 +35,7 @@ struct wanted_members {
 };
 
 struct member_change {
-    std::uint64_t node = 0;
+    node_id node = 0;
     /// Empty to remove the node from the group.
     std::optional<member_kind> kind = {};
     std::uint32_t priority = 0;

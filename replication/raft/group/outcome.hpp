@@ -1,6 +1,7 @@
 // The result of a proposal.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 
 #include <cstddef>
@@ -39,7 +40,7 @@ struct [[nodiscard]] outcome {
     std::string reason = {};
     operation_id id = {};
     /// The node that leads the group, if group::propose_if_leading() has rejected the command. 0 if no leader is known.
-    std::uint64_t leader = 0;
+    node_id leader = 0;
 
     [[nodiscard]] bool is_committed() const noexcept { return kind == outcome_kind::committed; }
 };

@@ -6,11 +6,13 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/raft/group/detail/group_metrics.hpp>
 #include <phoenix/replication/raft/group/detail/group_runner.hpp>
 #include <phoenix/replication/raft/group/detail/member_changes.hpp>
 #include <phoenix/replication/raft/log/disk_id.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -18,7 +20,6 @@
 #include <optional>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -52,9 +53,12 @@ namespace {
         co_await write_disk_id(folder, *disk);
     }
     if (!doubt.empty()) {
-        with->loop.log(net::log_level::error, raft_component, "raft_data_damaged",
-                       fmt::format("the Raft data of this node cannot be trusted, so the groups get their data from the other members. The files in {} are renamed to {}*. The reason: {}", folder, aside, doubt),
-                       {{"reason", doubt}});
+        with->loop.log(
+            net::log_level::error, raft_component, "raft_data_damaged",
+            fmt::format("the Raft data of this node cannot be trusted, so the groups get their data from the "
+                        "other members. The files in {} are renamed to {}*. The reason: {}",
+                        folder, aside, doubt),
+            {{"reason", doubt}});
         co_await set_aside(folder, aside, *disk % 1'000'000);
         content = co_await read_directory(folder);
     }
@@ -67,7 +71,7 @@ namespace {
 
 } // namespace
 
-raft_service::raft_service(net::loop& owner, std::uint64_t node, const service_options& options)
+raft_service::raft_service(net::loop& owner, node_id node, const service_options& options)
     : context_(std::make_unique<service_context>(owner, node, options, [this] { request_tick(); })) {
     options.validate();
 }
@@ -222,15 +226,18 @@ std::span<const codec::frame_kind> raft_service::kinds() const noexcept {
 }
 
 void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    const std::uint64_t node = peer.replica.node;
+    const node_id node = peer.replica.node;
     const codec::limits needed;
     const bool has_small_frames = peer.capabilities.frame_bytes_max < needed.frame_bytes_max;
     context_->cluster.link_up(link, node,
                               !has_small_frames && (peer.features & codec::feature::raft_survey) != 0);
     if (has_small_frames) {
-        context_->loop.log(net::log_level::error, raft_component, "raft_frames_too_small",
-                           fmt::format("node {} cannot take part in Raft groups: expected it to accept frames of {} bytes, found {}", node, needed.frame_bytes_max, peer.capabilities.frame_bytes_max),
-                           {{"peer", node}});
+        context_->loop.log(
+            net::log_level::error, raft_component, "raft_frames_too_small",
+            fmt::format(
+                "node {} cannot take part in Raft groups: expected it to accept frames of {} bytes, found {}",
+                node, needed.frame_bytes_max, peer.capabilities.frame_bytes_max),
+            {{"peer", node}});
         return;
     }
     context_->links.add(link, peer);
@@ -241,14 +248,14 @@ void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link
 
 void raft_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     context_->cluster.link_down(link);
-    const std::optional<std::uint64_t> node = context_->links.remove(link);
+    const std::optional<node_id> node = context_->links.remove(link);
     if (node && is_running()) {
         runner_->reset_peer(*node);
     }
 }
 
 void raft_service::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
-    const std::optional<std::uint64_t> node = context_->links.node_of(link);
+    const std::optional<node_id> node = context_->links.node_of(link);
     const codec::limits bounds;
     if (!node) {
         return;

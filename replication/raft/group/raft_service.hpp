@@ -16,10 +16,11 @@
 // automatically rejoins as a new member. A node without a directory does so at every start.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/cluster/membership_client.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/raft/group/service_options.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
@@ -43,7 +44,7 @@ class raft_service final : public protocol, public membership_client, public tel
 public:
     /// `node` is the id of the node that will carry the messages. `owner` must outlive the service. Throws
     /// errc::invalid_options.
-    raft_service(net::loop& owner, std::uint64_t node, const service_options& options);
+    raft_service(net::loop& owner, node_id node, const service_options& options);
     ~raft_service() override;
 
     /// Opens a group. Call this before run(). `machine` must outlive the service, and be in the same initial state on

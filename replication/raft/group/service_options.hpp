@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/codec/compression.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/core/raft_options.hpp>
 #include <phoenix/replication/raft/log/log_options.hpp>
 
@@ -44,7 +45,7 @@ struct service_options {
     /// Use the same value on all nodes.
     std::size_t voters_max = 5;
 
-    [[nodiscard]] bool is_initial_member(std::uint64_t node) const noexcept {
+    [[nodiscard]] bool is_initial_member(node_id node) const noexcept {
         return node != 0 && node <= bootstrap_expect;
     }
 

@@ -3,9 +3,10 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
 
+#include <fmt/format.h>
+
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -14,7 +15,9 @@ net::task<change> watch::next() {
         co_await group_->until_applied(next_);
         const entry_log& log = group_->core().log();
         if (next_ <= log.base()) {
-            throw_error(errc::compacted, fmt::format("watching group {} from entry {}: the log begins with entry {}: read the state, and watch from there on", group_->name(), next_.value, log.base().next().value));
+            throw_error(errc::compacted, fmt::format("watching group {} from entry {}: the log begins with "
+                                                     "entry {}: read the state, and watch from there on",
+                                                     group_->name(), next_.value, log.base().next().value));
         }
         const log_index index = std::exchange(next_, next_.next());
         if (group_->has_executed(index)) {

@@ -7,11 +7,12 @@
 #include <phoenix/replication/raft/log/record_file.hpp>
 #include <phoenix/replication/raft/log/snapshot_stream.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <set>
 #include <tuple>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 

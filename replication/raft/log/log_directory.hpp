@@ -11,9 +11,9 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/storage/journal_reader.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/log/group_file.hpp>
+#include <phoenix/replication/storage/journal_reader.hpp>
 
 #include <cstdint>
 #include <map>

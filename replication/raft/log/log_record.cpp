@@ -4,11 +4,12 @@
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/raft/core/input_checks.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <string>
 #include <system_error>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -52,12 +53,13 @@ constexpr std::uint8_t has_commit = 4;
 [[nodiscard]] bool has_entry(const saved_state& log, log_index index, term in) noexcept {
     const std::uint64_t position = index.value - log.snapshot.index.value;
     return position == 0 ? log.snapshot.term == in
-                      : position <= log.entries.size() && log.entries[position - 1].term == in;
+                         : position <= log.entries.size() && log.entries[position - 1].term == in;
 }
 
 void take_checkpoint(saved_state& log, const log_record& head) {
     if (head.snapshot->index > log.snapshot.index) {
-        throw_error(errc::unreadable_data, fmt::format("the snapshot of a Raft group at entry {} is missing", head.snapshot->index.value));
+        throw_error(errc::unreadable_data, fmt::format("the snapshot of a Raft group at entry {} is missing",
+                                                       head.snapshot->index.value));
     }
     if (head.previous > log.snapshot.index && !has_entry(log, head.previous, head.previous_term)) {
         throw_error(errc::unreadable_data,

@@ -7,9 +7,10 @@
 #include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/storage/read_with_retry.hpp>
 
+#include <fmt/format.h>
+
 #include <array>
 #include <optional>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -63,8 +64,7 @@ net::task<std::span<const std::byte>> file_records::next() {
         stored = read_record(record_, 0);
     }
     if (!stored) {
-        throw_error(errc::unreadable_data,
-                    fmt::format("reading {} at byte {}", file_.path(), position_));
+        throw_error(errc::unreadable_data, fmt::format("reading {} at byte {}", file_.path(), position_));
     }
     position_ += stored_bytes;
     co_return std::span<const std::byte>(record_);

@@ -8,20 +8,23 @@
 #include <phoenix/replication/raft/log/log_record.hpp>
 #include <phoenix/replication/raft/log/record_file.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <chrono>
 #include <system_error>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
-shared_log::shared_log(net::loop& owner, std::string folder, const log_options& options, std::uint64_t node,
+shared_log::shared_log(net::loop& owner, std::string folder, const log_options& options, node_id node,
                        directory_content before, std::function<void()> progressed)
-    : loop_(owner), folder_(std::move(folder)), options_(options), bytes_since_checkpoint_(before.journal_bytes),
-      journal_(owner, folder_, options.journal, {0, node, 0}, std::move(before.journal), std::move(progressed)) {
+    : loop_(owner), folder_(std::move(folder)), options_(options),
+      bytes_since_checkpoint_(before.journal_bytes),
+      journal_(owner, folder_, options.journal, {0, node, 0}, std::move(before.journal),
+               std::move(progressed)) {
     for (auto& [group, saved] : before.groups) {
         groups_[group].recovered.emplace(std::move(saved.snapshot), std::move(saved.entries),
                                          saved.committed);

@@ -12,14 +12,15 @@
 // a busy one. A segment is removed once a snapshot covers it.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/storage/journal.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/log/log_directory.hpp>
 #include <phoenix/replication/raft/log/log_options.hpp>
+#include <phoenix/replication/storage/journal.hpp>
 
 #include <cstdint>
 #include <deque>
@@ -35,7 +36,7 @@ namespace phoenix::replication::raft {
 class shared_log {
 public:
     /// `progressed` is called when durable() or has_failed() may have changed.
-    shared_log(net::loop& owner, std::string folder, const log_options& options, std::uint64_t node,
+    shared_log(net::loop& owner, std::string folder, const log_options& options, node_id node,
                directory_content before, std::function<void()> progressed);
 
     /// Writes records and checkpoints until the task is cancelled.

@@ -4,8 +4,9 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/raft/log/log_record.hpp>
 
-#include <algorithm>
 #include <fmt/format.h>
+
+#include <algorithm>
 
 namespace phoenix::replication::raft {
 
@@ -92,7 +93,9 @@ std::optional<std::span<const std::byte>> snapshot_decoder::take(std::span<const
     const bool begins_state = number_ == 2;
     if (begins_state && (log_index(in.read_varint()) != point_.index ||
                          std::chrono::microseconds(in.read_varint()) != point_.time)) {
-        throw_error(errc::unreadable_data, fmt::format("expected a snapshot with the state at entry {}, found another state", point_.index.value));
+        throw_error(errc::unreadable_data,
+                    fmt::format("expected a snapshot with the state at entry {}, found another state",
+                                point_.index.value));
     }
     if (has_whole_part_) {
         part_.clear();

@@ -13,15 +13,15 @@ namespace phoenix::replication::detail {
 acknowledgements quorum::count(consistency_level wanted, bool has_self,
                                const std::function<bool(const known_peer&)>& has_acknowledged) const {
     acknowledgements found;
-    for (const std::uint64_t node : other_members(acks_.peers(), acks_.members())) {
+    for (const node_id node : other_members(acks_.peers(), acks_.members())) {
         const known_peer* const known = find_latest(node);
         (known != nullptr && has_acknowledged(*known) ? found.nodes : found.missing).push_back(node);
     }
     found.others = found.nodes.size();
 
     has_self = has_self && counts_self_;
-    const std::uint64_t self = acks_.members().self();
-    std::vector<std::uint64_t>& list = has_self ? found.nodes : found.missing;
+    const node_id self = acks_.members().self();
+    std::vector<node_id>& list = has_self ? found.nodes : found.missing;
     list.insert(std::ranges::lower_bound(list, self), self);
 
     found.knows_members = acks_.knows_members();
@@ -30,7 +30,7 @@ acknowledgements quorum::count(consistency_level wanted, bool has_self,
     return found;
 }
 
-const known_peer* quorum::find_latest(std::uint64_t node) const {
+const known_peer* quorum::find_latest(node_id node) const {
     // The member list is relayed at once, and reports only at intervals. So the list may be the first to show a restart.
     const known_peer* const known = acks_.peers().find(node);
     const auto& rows = acks_.members().rows();

@@ -5,6 +5,7 @@
 // Use it only on the loop's thread.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
@@ -27,11 +28,12 @@ public:
     /// Counts this node if `has_self` is true. Counts another member if `has_acknowledged` returns true for the
     /// member's latest incarnation.
     [[nodiscard]] acknowledgements
-    count(consistency_level wanted, bool has_self, const std::function<bool(const known_peer&)>& has_acknowledged) const;
+    count(consistency_level wanted, bool has_self,
+          const std::function<bool(const known_peer&)>& has_acknowledged) const;
 
 private:
     /// Returns null unless this node has a report of the latest incarnation of `node`.
-    [[nodiscard]] const known_peer* find_latest(std::uint64_t node) const;
+    [[nodiscard]] const known_peer* find_latest(node_id node) const;
 
     const ack_exchange& acks_;
     bool counts_self_ = true;

@@ -36,12 +36,11 @@ net::task<acknowledgements> read_tracker::read_barrier(consistency_level wanted,
 
 void read_tracker::collect_answers(poll& read) const {
     const auto& links = delta_.acks().links();
-    for (auto& [id, question] : read.questions) {
+    for (auto& [id, probe] : read.probes) {
         const auto found = links.find(id);
-        if (question != 0 && found != links.end() &&
-            found->second.questions.is_answered(question)) {
+        if (probe != 0 && found != links.end() && found->second.probes.is_answered(probe)) {
             read.answers.try_emplace(found->second.peer, found->second.has);
-            question = 0;
+            probe = 0;
         }
     }
 }
@@ -59,8 +58,8 @@ bool read_tracker::has_acknowledged(const poll& read, const known_peer& peer) co
 void read_tracker::ask(poll& read, consistency_level wanted) {
     ack_exchange& acks = delta_.acks();
     for (const auto& [id, link] : acks.links()) {
-        if (link.phase == codec::node_phase::open && !read.questions.contains(id)) {
-            read.questions.emplace(id, acks.ask(id));
+        if (link.phase == codec::node_phase::open && !read.probes.contains(id)) {
+            read.probes.emplace(id, acks.ask(id));
             work_.set();
         }
     }
@@ -70,7 +69,7 @@ void read_tracker::ask(poll& read, consistency_level wanted) {
     // A barrier involves all nodes and their disks, so it is used only if the linked members are too few.
     const auto is_asked = [&](const known_peer& peer) {
         return std::ranges::any_of(acks.links(), [&](const auto& each) {
-            return each.second.peer == peer.replica && read.questions.contains(each.first);
+            return each.second.peer == peer.replica && read.probes.contains(each.first);
         });
     };
     const auto is_present = [](const known_peer& peer) {

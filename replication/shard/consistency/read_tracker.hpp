@@ -16,9 +16,9 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/shard/delta/replicator.hpp>
-#include <phoenix/replication/shard/consistency/quorum.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/shard/consistency/quorum.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/shard/progress/barriers.hpp>
 
 #include <cstdint>
@@ -33,7 +33,8 @@ public:
                  net::event& work) noexcept
         : loop_(owner), delta_(sync), barriers_(relayed), members_(members), work_(work) {}
 
-    [[nodiscard]] net::task<acknowledgements> read_barrier(consistency_level wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<acknowledgements> read_barrier(consistency_level wanted,
+                                                           net::nanoseconds timeout);
 
     [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
 
@@ -46,7 +47,7 @@ private:
         /// The incarnation that asked. A reload starts another one, and drops the state that the answers refer to.
         crdt::replica_id self;
         /// The number of the question on each link; 0 once it is answered.
-        std::map<link_id, std::uint64_t> questions;
+        std::map<link_id, std::uint64_t> probes;
         /// The vector that each process had when it answered.
         std::map<crdt::replica_id, crdt::version_vector> answers;
         /// The number of the barrier; 0 if none was needed so far.

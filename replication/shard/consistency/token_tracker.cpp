@@ -6,19 +6,19 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <system_error>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication::detail {
 
 namespace {
 
 /// Returns the hash of the entries for the incarnations of `node` below `below`.
-[[nodiscard]] std::uint64_t hash_former(const crdt::version_vector& has, std::uint64_t node,
-                                        std::uint64_t below) {
+[[nodiscard]] std::uint64_t hash_former(const crdt::version_vector& has, node_id node, std::uint64_t below) {
     crdt::byte_writer out;
     for (const auto& [origin, number] : has) {
         if (origin.node == node && origin.incarnation < below) {
@@ -68,7 +68,7 @@ causal_token token_tracker::issue() {
 
 void token_tracker::raise_agreed(const crdt::version_vector& seen) {
     // A node's last two incarnations keep their entries: batches of a process can still arrive after its successor's.
-    std::map<std::uint64_t, std::uint64_t> candidates;
+    std::map<node_id, std::uint64_t> candidates;
     crdt::replica_id last;
     crdt::replica_id before_last;
     for (const auto& [origin, number] : seen) {
@@ -86,10 +86,10 @@ void token_tracker::raise_agreed(const crdt::version_vector& seen) {
         return;
     }
     // A hash matches only equal entries. A member with more batches than this node would never reach the token.
-    const std::vector<std::uint64_t> members = other_members(acks.peers(), acks.members());
+    const std::vector<node_id> members = other_members(acks.peers(), acks.members());
     for (const auto& each : candidates) {
         const std::uint64_t own = hash_former(seen, each.first, each.second);
-        const auto agrees = [&](std::uint64_t member) {
+        const auto agrees = [&](node_id member) {
             const known_peer* const known = acks.peers().find(member);
             return known != nullptr && hash_former(known->has.entries(), each.first, each.second) == own;
         };
@@ -109,12 +109,14 @@ std::string token_tracker::find_missing(const causal_token& token) const {
     const crdt::version_vector& joined = delta_.joined();
     for (const auto& [origin, number] : token.batches_) {
         if (joined.at(origin) < number) {
-            return fmt::format("expected the writes of node {} up to batch {}, found them up to batch {}", to_string(origin), number, joined.at(origin));
+            return fmt::format("expected the writes of node {} up to batch {}, found them up to batch {}",
+                               to_string(origin), number, joined.at(origin));
         }
     }
     for (const auto& each : token.former_) {
         if (hash_former(joined, each.node, each.below) != each.hash) {
-            return fmt::format("expected the token's batches of former incarnations of node {}, found others", each.node);
+            return fmt::format("expected the token's batches of former incarnations of node {}, found others",
+                               each.node);
         }
     }
     return delta_.has_skipped_changes() ? "expected all objects, but a state transfer has left some out" : "";

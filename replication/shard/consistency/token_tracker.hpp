@@ -11,8 +11,8 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/causal_token.hpp>
-#include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/shard/consistency/quorum.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
 
 #include <cstdint>
 #include <map>

@@ -9,11 +9,11 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/shard/delta/replicator.hpp>
-#include <phoenix/replication/shard/consistency/quorum.hpp>
-#include <phoenix/replication/shard/persistence/durable_vectors.hpp>
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/shard/consistency/quorum.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/shard/persistence/durable_vectors.hpp>
 
 #include <cstdint>
 

@@ -5,10 +5,11 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -25,7 +26,8 @@ constexpr int collected_changes_min = 4;
 
 } // namespace
 
-batch_builder::batch_builder(delta_context& context) : context_(context), writer_(context.options.filled(context.lowest)) {}
+batch_builder::batch_builder(delta_context& context)
+    : context_(context), writer_(context.options.filled(context.lowest)) {}
 
 void batch_builder::update_limits() {
     writer_ = codec::entries_writer(context_.options.filled(context_.lowest));
@@ -98,8 +100,9 @@ void batch_builder::add(net::monotonic_time now, closing& run, std::size_t index
     if (!is_accepted(key.size(), delta_.size(), writer_.bounds())) {
         // Another node would refuse the change. The change is held back, so that it does not block other changes.
         context_.out.log(net::log_level::error, "too_large",
-                      "a change is not sent: " + describe_too_large(object, delta_.size(), context_.lowest),
-                      {{"key", std::string(key)}, {"bytes", delta_.size()}});
+                         "a change is not sent: " +
+                             describe_too_large(object, delta_.size(), context_.lowest),
+                         {{"key", std::string(key)}, {"bytes", delta_.size()}});
         run.too_large.push_back(index);
         delta_.clear();
         return;
@@ -131,10 +134,11 @@ void batch_builder::check_truncation(const stored_object& object) {
     delta->join(encoded.bytes(), nullptr);
     if (!type.fits_previous(*delta)) {
         truncated_.push_back(&type);
-        context_.out.log(
-            net::log_level::warning, "change_truncated",
-            fmt::format("a change needs version {} of the type \"{}\", which a member lacks: this node confirms no writes until all members are upgraded", type.version(), type.name()),
-            {{"key", std::string(object.key())}, {"type", type.name()}});
+        context_.out.log(net::log_level::warning, "change_truncated",
+                         fmt::format("a change needs version {} of the type \"{}\", which a member lacks: "
+                                     "this node confirms no writes until all members are upgraded",
+                                     type.version(), type.name()),
+                         {{"key", std::string(object.key())}, {"type", type.name()}});
     }
 }
 
@@ -147,7 +151,8 @@ void batch_builder::end_batch(net::monotonic_time now, closing& run, std::size_t
     if (run.is_to_group) {
         const std::size_t bytes = writer_.bytes() + frame_overhead;
         group_member added;
-        added.entries = std::exchange(writer_, codec::entries_writer(context_.options.filled(context_.lowest)));
+        added.entries =
+            std::exchange(writer_, codec::entries_writer(context_.options.filled(context_.lowest)));
         return add_to_group(now, run, std::move(added), bytes);
     }
     const codec::batch_head head = next_head();
@@ -169,7 +174,7 @@ void batch_builder::add_large(net::monotonic_time now, closing& run, std::uint64
 }
 
 void batch_builder::log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key,
-                            crdt::byte_rope delta) {
+                              crdt::byte_rope delta) {
     const codec::batch_head head = next_head();
     std::vector<batch_piece> pieces;
     add_parts(pieces, head, type, key, std::move(delta));
@@ -177,7 +182,7 @@ void batch_builder::log_parts(net::monotonic_time now, std::uint64_t type, std::
 }
 
 void batch_builder::log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last,
-                             std::size_t changes, std::vector<batch_piece> pieces) {
+                               std::size_t changes, std::vector<batch_piece> pieces) {
     std::vector<codec::frame> frames;
     std::shared_ptr<large_batch> large = to_large_batch(std::move(pieces), frames);
     if (large != nullptr) {
@@ -194,7 +199,8 @@ bool batch_builder::checksum_first() {
     return !unchecked_.empty();
 }
 
-void batch_builder::add_to_group(net::monotonic_time now, closing& run, group_member added, std::size_t bytes) {
+void batch_builder::add_to_group(net::monotonic_time now, closing& run, group_member added,
+                                 std::size_t bytes) {
     run.group.push_back(std::move(added));
     run.group_bytes += bytes;
     // Receivers keep a whole group in memory until its last frame has arrived, so a group's size is limited.
@@ -255,7 +261,7 @@ codec::batch_head batch_builder::next_head(std::uint64_t batches) const {
 }
 
 void batch_builder::add_parts(std::vector<batch_piece>& to, const codec::batch_head& head, std::uint64_t type,
-                            std::string_view key, crdt::byte_rope delta) const {
+                              std::string_view key, crdt::byte_rope delta) const {
     const std::size_t part_max = codec::part_bytes_max(key.size(), context_.options.filled(context_.lowest));
     if (delta.size() > context_.options.step_bytes) {
         to.emplace_back(large_delta(head, type, key, std::move(delta), part_max));
@@ -272,9 +278,10 @@ void batch_builder::add_parts(std::vector<batch_piece>& to, const codec::batch_h
 }
 
 void batch_builder::log(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
-                      std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
+                        std::vector<codec::frame> frames, std::shared_ptr<large_batch> large) {
     const crdt::replica_id& self = context_.objects.self();
-    context_.joined.append(self, {first, last, std::move(frames), 0, now, self.node, std::move(large), changes});
+    context_.joined.append(self,
+                           {first, last, std::move(frames), 0, now, self.node, std::move(large), changes});
     last_made_ = now;
     last_number_ = last;
     ++context_.counters.batches_made;
@@ -285,7 +292,8 @@ void batch_builder::log(net::monotonic_time now, std::uint64_t first, std::uint6
 
 void batch_builder::check() const noexcept {
     PHOENIX_ASSERT(is_open() == (open_since_ != net::no_deadline),
-                   "changes are pending exactly while a batch is open", context_.objects.pending(), open_since_);
+                   "changes are pending exactly while a batch is open", context_.objects.pending(),
+                   open_since_);
 }
 
 } // namespace phoenix::replication

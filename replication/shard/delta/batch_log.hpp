@@ -28,7 +28,7 @@ struct logged_batch {
     std::size_t bytes = 0;
     net::monotonic_time arrived{};
     /// Id of the peer that delivered the batch; this node's own id if the batch was made here or restored from disk.
-    std::uint64_t from_node = 0;
+    node_id from_node = 0;
     /// If not null, the batch makes its frames on demand, and `frames` is empty.
     std::shared_ptr<large_batch> large = {};
     /// Number of deltas: one for each object that the batch changes.

@@ -7,11 +7,12 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/delta/batch_frames.hpp>
 
+#include <fmt/format.h>
+
 #include <string>
 #include <system_error>
 #include <utility>
 #include <variant>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -30,7 +31,8 @@ std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const c
         return origin != from_.peer && context_.acks.members().lacks_type(from_.peer.node, type);
     });
     const auto describe = [&](const std::string& fault) {
-        return fmt::format("node {} sent batch {} of node {} with an invalid entry: {}", to_string(from_.peer), head.first, to_string(origin), fault);
+        return fmt::format("node {} sent batch {} of node {} with an invalid entry: {}",
+                           to_string(from_.peer), head.first, to_string(origin), fault);
     };
     // Future local writes must get higher timestamps than the entries of this batch. The clock advances before the
     // join, because an invalid entry throws while the entries before it stay joined.
@@ -48,7 +50,7 @@ std::optional<std::size_t> batch_receiver::join(net::monotonic_time now, const c
         return joiner.changed().size();
     }
     context_.out.log(net::log_level::warning, "entry_dropped", describe(joiner.dropped()),
-                  {{"peer", from_.peer.node}});
+                     {{"peer", from_.peer.node}});
     context_.joined.skip_log(origin, head.last);
     // As after a transfer, the disk needs a snapshot.
     ++context_.counters.transfers_joined;
@@ -87,7 +89,9 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
     const std::uint64_t joined = context_.joined.vector.at(origin);
     guard.check_room(from_.peer, context_.joined.vector.entries().size(), joined == 0 ? 1 : 0);
     if (head.first > joined + 1) {
-        throw_error(errc::protocol_violation, fmt::format("joining a batch of node {}: expected number {}, found {}", to_string(origin), joined + 1, head.first));
+        throw_error(errc::protocol_violation,
+                    fmt::format("joining a batch of node {}: expected number {}, found {}", to_string(origin),
+                                joined + 1, head.first));
     }
     context_.acks.receive_batch(now, from_, origin, head.last);
     crdt::version_vector has;
@@ -131,7 +135,7 @@ void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
     const bool is_stamp_refused =
         crdt::timestamp{head.latest.wall_us, head.latest.logical} > context_.objects.timestamps().last();
     context_.joined.append(origin, {head.first, head.last, std::move(frames), 0, now, from_.peer.node,
-                                 std::move(large), changes, is_stamp_refused});
+                                    std::move(large), changes, is_stamp_refused});
     ++context_.counters.batches_joined;
     context_.acks.schedule(net::later(now, context_.options.acks.interval));
     if (origin != from_.peer) {
@@ -153,7 +157,8 @@ batch_receiver::incoming_batch& batch_receiver::find_or_begin_parts(net::monoton
     }
     if (message.part.offset != 0) {
         throw_error(errc::protocol_violation,
-                    fmt::format("expected the first part of a batch, found the part from byte {}", message.part.offset));
+                    fmt::format("expected the first part of a batch, found the part from byte {}",
+                                message.part.offset));
     }
     context_.acks.check_type(from_, message.part.type, key_text(message.part.key));
     const bool is_wanted = begin_batch(now, message.head);
@@ -189,7 +194,8 @@ void batch_receiver::receive_part(net::monotonic_time now, const codec::received
         } else {
             batch.frames.push_back(frame.share());
         }
-        is_whole = batch.object.take(message.part, context_.options.frames.object_bytes_max, &context_.buffers);
+        is_whole =
+            batch.object.take(message.part, context_.options.frames.object_bytes_max, &context_.buffers);
     }
     if (is_whole) {
         end_parts(now);
@@ -236,7 +242,9 @@ bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_hea
     if (head.last != head.first) {
         // This node would skip the true batches with the further numbers.
         throw_error(errc::protocol_violation,
-                    fmt::format("node {} sent a batch of node {}: expected one number, found {} to {}", to_string(from_.peer), to_string(from_wire(head.origin)), head.first, head.last));
+                    fmt::format("node {} sent a batch of node {}: expected one number, found {} to {}",
+                                to_string(from_.peer), to_string(from_wire(head.origin)), head.first,
+                                head.last));
     }
     if (!group_ && head.group_last == 0) {
         return is_new(now, head);
@@ -260,7 +268,9 @@ bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_hea
     if (head.origin != group.head.origin || head.group_last != group.head.last || head.first != group.next ||
         head.last > group.head.last) {
         throw_error(errc::protocol_violation,
-                    fmt::format("expected batch {} of a group that ends with {}, found batches {} to {} of a group that ends with {}", group.next, group.head.last, head.first, head.last, head.group_last));
+                    fmt::format("expected batch {} of a group that ends with {}, found batches {} to {} of a "
+                                "group that ends with {}",
+                                group.next, group.head.last, head.first, head.last, head.group_last));
     }
     return group.is_new;
 }
@@ -273,7 +283,9 @@ void batch_receiver::hold(const codec::frame& frame) {
 void batch_receiver::count_in_group(std::size_t bytes) {
     group_->bytes += bytes;
     if (group_->bytes > context_.options.frames.object_bytes_max) {
-        throw_error(errc::limit_exceeded, fmt::format("receiving a group of batches: expected at most {} bytes (frames.object_bytes_max), found more", context_.options.frames.object_bytes_max));
+        throw_error(errc::limit_exceeded, fmt::format("receiving a group of batches: expected at most {} "
+                                                      "bytes (frames.object_bytes_max), found more",
+                                                      context_.options.frames.object_bytes_max));
     }
 }
 

@@ -5,11 +5,12 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/shard/delta/batch_frames.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <string>
 #include <variant>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -25,18 +26,20 @@ batch_sender::batch_sender(delta_context& context, peer_link& to, std::uint64_t 
                            const codec::member& capabilities)
     : context_(context), to_(to),
       window_bytes_max_(std::min<std::uint64_t>(window_bytes, context.options.window_bytes)),
-      accepted_(lowered(context.options.frames, capabilities)), readable_(context.objects.types(), capabilities.types) {}
+      accepted_(lowered(context.options.frames, capabilities)),
+      readable_(context.objects.types(), capabilities.types) {}
 
 void batch_sender::find_unsent() {
-    context_.joined.vector.visit_changes(unsent_revision_, [&](const crdt::replica_id& origin, std::uint64_t) {
-        if (origin == to_.peer) {
-            return;
-        }
-        const auto index = std::ranges::lower_bound(unsent_, origin);
-        if (index == unsent_.end() || *index != origin) {
-            unsent_.insert(index, origin);
-        }
-    });
+    context_.joined.vector.visit_changes(unsent_revision_,
+                                         [&](const crdt::replica_id& origin, std::uint64_t) {
+                                             if (origin == to_.peer) {
+                                                 return;
+                                             }
+                                             const auto index = std::ranges::lower_bound(unsent_, origin);
+                                             if (index == unsent_.end() || *index != origin) {
+                                                 unsent_.insert(index, origin);
+                                             }
+                                         });
     unsent_revision_ = context_.joined.vector.revision();
 }
 
@@ -198,8 +201,10 @@ bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch
         return false;
     }
     context_.out.log(net::log_level::error, "batch_damaged",
-                  fmt::format("the memory of a batch has changed by itself, so node {} gets a state transfer instead. Check the memory of this machine", to_.peer.node),
-                  {{"peer", to_.peer.node}});
+                     fmt::format("the memory of a batch has changed by itself, so node {} gets a state "
+                                 "transfer instead. Check the memory of this machine",
+                                 to_.peer.node),
+                     {{"peer", to_.peer.node}});
     return true;
 }
 
@@ -266,7 +271,9 @@ void batch_sender::prune(std::uint64_t origin) {
 
 void batch_sender::acknowledge_parts(net::monotonic_time now, std::uint64_t parts) {
     if (parts > parts_sent_) {
-        throw_error(errc::protocol_violation, fmt::format("expected an acknowledgement of at most {} parts of batches, found {}", parts_sent_, parts));
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected an acknowledgement of at most {} parts of batches, found {}",
+                                parts_sent_, parts));
     }
     if (parts > parts_acknowledged_) {
         parts_acknowledged_ = parts;

@@ -12,6 +12,7 @@
 // GRAFT messages. Not thread-safe.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 
 #include <algorithm>
@@ -47,7 +48,7 @@ private:
     struct choice {
         net::monotonic_time until{};
         /// The parent, followed by the peers that were pruned in this period.
-        std::vector<std::uint64_t> peers;
+        std::vector<node_id> peers;
     };
 
     net::nanoseconds period_;

@@ -1,4 +1,5 @@
 #include <phoenix/replication/shard/delta/full_sync.hpp>
+
 #include <fmt/format.h>
 
 namespace phoenix::replication {
@@ -26,7 +27,9 @@ std::string to_string(const full_sync_result& result) {
     case full_sync_outcome::link_lost:
         return fmt::format("the link to {} ended after {}: retry when it is up again", peer, objects);
     case full_sync_outcome::interrupted:
-        return fmt::format("the transfer from {} stalled or was invalid after {}: retry, or choose another peer", peer, objects);
+        return fmt::format(
+            "the transfer from {} stalled or was invalid after {}: retry, or choose another peer", peer,
+            objects);
     }
     return {};
 }

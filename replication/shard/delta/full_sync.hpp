@@ -6,6 +6,7 @@
 //   }
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/shard/delta/transfer_status.hpp>
 
 #include <cstdint>
@@ -26,7 +27,7 @@ enum class full_sync_outcome : std::uint8_t {
 
 struct [[nodiscard]] full_sync_result {
     full_sync_outcome outcome = full_sync_outcome::done;
-    std::uint64_t peer = 0;
+    node_id peer = 0;
     /// The objects that have arrived. They stay joined whatever the outcome is.
     transfer_status transfer = {};
 

@@ -4,11 +4,12 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -54,7 +55,7 @@ net::monotonic_time incoming_transfer::serve(net::monotonic_time now) {
     return due;
 }
 
-void incoming_transfer::request_full_sync(std::uint64_t node, sync_callback callback) {
+void incoming_transfer::request_full_sync(node_id node, sync_callback callback) {
     // An overtaken process may still be linked beside its successor.
     const peer_link* latest = nullptr;
     for (const auto& [id, link] : context_.acks.links()) {
@@ -131,8 +132,10 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
         incomplete_due_ = net::later(now, context_.options.stall_max);
     } else if (incomplete_due_ <= now) {
         context_.out.log(net::log_level::warning, "transfer_incomplete",
-                      fmt::format("no peer with all data offers a state transfer: taking one from node {}, which has skipped some objects or changes", incomplete->peer.node),
-                      {{"peer", incomplete->peer.node}});
+                         fmt::format("no peer with all data offers a state transfer: taking one from node "
+                                     "{}, which has skipped some objects or changes",
+                                     incomplete->peer.node),
+                         {{"peer", incomplete->peer.node}});
         return request_from(now, *incomplete);
     }
     return incomplete_due_;
@@ -140,7 +143,8 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
 
 bool incoming_transfer::is_fed() const {
     return std::ranges::any_of(context_.acks.links(), [&](const auto& each) {
-        return context_.acks.is_complete(each.second) && !each.second.has.leq(context_.joined.vector.entries());
+        return context_.acks.is_complete(each.second) &&
+               !each.second.has.leq(context_.joined.vector.entries());
     });
 }
 
@@ -148,15 +152,16 @@ net::monotonic_time incoming_transfer::request_from(net::monotonic_time now, con
     const auto earlier = completed_.find(from.peer.node);
     const bool is_same = earlier != completed_.end() && earlier->second.source == from.peer;
     context_.joined.sources.add_transfer(context_.marks.with_marks_of(from.id, from.has),
-                                      context_.joined.vector.entries());
+                                         context_.joined.vector.entries());
     target_.emplace(++requests_, from.id, now);
     context_.out.log(net::log_level::info, "transfer_requested",
-                  fmt::format("requesting a state transfer from node {}", from.peer.node),
-                  {{"peer", from.peer.node}});
+                     fmt::format("requesting a state transfer from node {}", from.peer.node),
+                     {{"peer", from.peer.node}});
     const bool wants_all = sync_ || (lacks_objects_ && context_.acks.is_complete(from));
     const codec::identity since_of = sync_ ? codec::identity() : to_wire(from.peer);
     const std::uint64_t since = wants_all ? codec::since_ever : is_same ? earlier->second.until : 0;
-    context_.out.send(from.id, codec::encode(codec::transfer_request{requests_, since_of, since}, context_.lowest));
+    context_.out.send(from.id,
+                      codec::encode(codec::transfer_request{requests_, since_of, since}, context_.lowest));
     return net::later(now, context_.options.stall_max);
 }
 
@@ -219,7 +224,8 @@ void incoming_transfer::receive_part(net::monotonic_time now, const peer_link& f
         target->bytes += codec::frame_bytes(frame.payload().size());
         context_.acks.check_type(from, message.part.type, key_text(message.part.key));
         take(now, from, [&](auto& changed) {
-            return target->take(message, context_.objects, frames.object_bytes_max, changed, &context_.buffers);
+            return target->take(message, context_.objects, frames.object_bytes_max, changed,
+                                &context_.buffers);
         });
     }
 }
@@ -231,10 +237,11 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         const crdt::version_vector& has = target->finish(message);
         if (!has.leq(from.has)) {
             // This node would skip the true batches with these numbers.
-            context_.out.log(net::log_level::warning, "transfer_unreported",
-                          "node " + to_string(from.peer) +
-                              " sent a transfer: expected batches that it has reported, found further ones",
-                          {{"peer", from.peer.node}});
+            context_.out.log(
+                net::log_level::warning, "transfer_unreported",
+                "node " + to_string(from.peer) +
+                    " sent a transfer: expected batches that it has reported, found further ones",
+                {{"peer", from.peer.node}});
             return cancel(now, from);
         }
         for (const std::uint64_t type : message.left_out) {
@@ -283,8 +290,8 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         end(now, from);
         ++context_.counters.transfers_joined;
         context_.out.log(net::log_level::info, "transfer_received",
-                      fmt::format("received a state transfer from node {}", from.peer.node),
-                      {{"peer", from.peer.node}});
+                         fmt::format("received a state transfer from node {}", from.peer.node),
+                         {{"peer", from.peer.node}});
         context_.acks.schedule(now);
     }
 }
@@ -295,8 +302,10 @@ void incoming_transfer::warn_if_stale(const peer_link& from) {
     }
     ++context_.counters.stale_handovers;
     context_.out.log(net::log_level::warning, "transfer_stale",
-                  fmt::format("this node and node {} have each missed removals that the other has forgotten: removed data may return", from.peer.node),
-                  {{"peer", from.peer.node}});
+                     fmt::format("this node and node {} have each missed removals that the other has "
+                                 "forgotten: removed data may return",
+                                 from.peer.node),
+                     {{"peer", from.peer.node}});
 }
 
 void incoming_transfer::link_down(net::monotonic_time now, const peer_link& gone) {
@@ -315,8 +324,8 @@ void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
     announced_.erase(from.id);
     end(now, from);
     context_.out.log(net::log_level::info, "transfer_cancelled",
-                  fmt::format("cancelled the state transfer from node {}", from.peer.node),
-                  {{"peer", from.peer.node}});
+                     fmt::format("cancelled the state transfer from node {}", from.peer.node),
+                     {{"peer", from.peer.node}});
 }
 
 void incoming_transfer::end(net::monotonic_time now, const peer_link& from) {

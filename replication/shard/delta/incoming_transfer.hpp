@@ -64,7 +64,7 @@ public:
 
     /// Makes the next serve() request all objects of a node. Calls `callback` once, perhaps before returning. The callback
     /// must neither throw nor use this object.
-    void request_full_sync(std::uint64_t node, sync_callback callback);
+    void request_full_sync(node_id node, sync_callback callback);
 
     /// Forgets all completed transfers, so that the next transfer from a peer is not limited to the objects that have
     /// changed since the previous one. Must be called after this node has dropped its state.

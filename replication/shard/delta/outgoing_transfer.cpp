@@ -6,10 +6,11 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/progress/ack_writer.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -72,8 +73,8 @@ void outgoing_transfer::receive(net::monotonic_time now, const codec::transfer_r
     sender_.set_progress(now);
     ++context_.counters.transfers_sent;
     context_.out.log(net::log_level::info, "transfer_sending",
-                  fmt::format("sending a state transfer to node {}", to_.peer.node),
-                  {{"peer", to_.peer.node}});
+                     fmt::format("sending a state transfer to node {}", to_.peer.node),
+                     {{"peer", to_.peer.node}});
     const crdt::timestamp& latest = context_.objects.timestamps().last();
     const codec::transfer_begin begin{message.transfer,
                                       to_wire(brings_),
@@ -102,8 +103,10 @@ void outgoing_transfer::begin_objects(const codec::transfer_request& message) {
         source_->keep_only(*std::move(writers));
         ++context_.counters.stale_handovers;
         context_.out.log(net::log_level::warning, "transfer_stale",
-                      fmt::format("this node no longer has all batches that node {} lacks, and hands over whole objects: removed data may return in these objects", to_.peer.node),
-                      {{"peer", to_.peer.node}});
+                         fmt::format("this node no longer has all batches that node {} lacks, and hands over "
+                                     "whole objects: removed data may return in these objects",
+                                     to_.peer.node),
+                         {{"peer", to_.peer.node}});
     }
     deltas_.reset();
     // The vector is captured before the first object is encoded, so the objects contain every batch in the vector.
@@ -119,8 +122,10 @@ void outgoing_transfer::begin_deltas(std::uint64_t id, const delta_interval* int
         if (to_.has.at(interval->origin) >= interval->first) {
             ++context_.counters.stale_handovers;
             context_.out.log(net::log_level::warning, "transfer_stale",
-                          fmt::format("this node hands over joined deltas, of which node {} already has a part: data that was removed from this part may return", to_.peer.node),
-                          {{"peer", to_.peer.node}});
+                             fmt::format("this node hands over joined deltas, of which node {} already has a "
+                                         "part: data that was removed from this part may return",
+                                         to_.peer.node),
+                             {{"peer", to_.peer.node}});
         }
     } else {
         deltas_ = std::make_shared<object_store>(context_.objects.types(), context_.objects.self());
@@ -173,8 +178,9 @@ bool outgoing_transfer::serve() {
         context_.options.filled(context_.acks.members().limits_for(to_.peer.node, context_.options.frames));
     for (const std::size_t before = source_->in_flight();
          has_room() && source_->in_flight() - before < context_.options.step_bytes;) {
-        context_.out.send(to_.id, deltas_ ? source_->next(*deltas_, accepted, context_.out)
-                                       : source_->next(context_.objects, accepted, context_.out, context_.is_corrupt));
+        context_.out.send(
+            to_.id, deltas_ ? source_->next(*deltas_, accepted, context_.out)
+                            : source_->next(context_.objects, accepted, context_.out, context_.is_corrupt));
     }
     check();
     if (!source_->is_over() || !brings_.leq(to_.has)) {
@@ -184,8 +190,8 @@ bool outgoing_transfer::serve() {
     deltas_.reset();
     interrupted_.erase(to_.peer.node);
     context_.out.log(net::log_level::info, "transfer_sent",
-                  fmt::format("node {} has received its state transfer", to_.peer.node),
-                  {{"peer", to_.peer.node}});
+                     fmt::format("node {} has received its state transfer", to_.peer.node),
+                     {{"peer", to_.peer.node}});
     // Batches that are newer than the transfer may have been evicted already, so the peer may need another transfer.
     next_announcement_ = {};
     sender_.recheck();

@@ -51,7 +51,7 @@ public:
 
     void set(const entry& interrupted) { entries_[interrupted.peer.node] = interrupted; }
 
-    void erase(std::uint64_t node) noexcept { entries_.erase(node); }
+    void erase(node_id node) noexcept { entries_.erase(node); }
 
 private:
     std::map<std::uint64_t, entry> entries_;

@@ -4,17 +4,20 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
 bool part_assembly::take(const codec::object_part& part, std::size_t bytes_max,
                          crdt::buffer_allocator* buffers) {
     if (part.total > bytes_max) {
-        throw_error(errc::limit_exceeded, fmt::format("joining the parts of an object: expected at most {} bytes, found {}", bytes_max, part.total));
+        throw_error(errc::limit_exceeded,
+                    fmt::format("joining the parts of an object: expected at most {} bytes, found {}",
+                                bytes_max, part.total));
     }
     if (empty()) {
         type_ = part.type;
@@ -27,8 +30,12 @@ bool part_assembly::take(const codec::object_part& part, std::size_t bytes_max,
                          part.bytes.size() <= total_ - arrived &&
                          (part.bytes.size() >= part_bytes_min || part.bytes.size() == total_ - arrived);
     if (!follows) {
-        throw_error(errc::protocol_violation,
-                    fmt::format("joining the parts of an object: expected the part of the same object from byte {} of {}, with at least {} bytes unless it is the last, found {} bytes from byte {} of {}", arrived, total_, part_bytes_min, part.bytes.size(), part.offset, part.total));
+        throw_error(
+            errc::protocol_violation,
+            fmt::format(
+                "joining the parts of an object: expected the part of the same object from byte {} of {}, "
+                "with at least {} bytes unless it is the last, found {} bytes from byte {} of {}",
+                arrived, total_, part_bytes_min, part.bytes.size(), part.offset, part.total));
     }
     if (total_ < crdt::large_value_bytes) {
         small_.insert(small_.end(), part.bytes.begin(), part.bytes.end());
@@ -58,7 +65,10 @@ bool is_accepted(std::size_t key_bytes, std::size_t object_bytes, const codec::l
 }
 
 std::string describe_too_large(const stored_object& object, std::size_t bytes, const codec::limits& filled) {
-    return fmt::format("{} \"{}\", {} bytes: expected at most {} (delta.frames.object_bytes_max), and a key of at most {} (delta.frames.key_bytes_max)", object.type().name(), object.key(), bytes, filled.object_bytes_max, filled.key_bytes_max);
+    return fmt::format("{} \"{}\", {} bytes: expected at most {} (delta.frames.object_bytes_max), and a key "
+                       "of at most {} (delta.frames.key_bytes_max)",
+                       object.type().name(), object.key(), bytes, filled.object_bytes_max,
+                       filled.key_bytes_max);
 }
 
 } // namespace phoenix::replication

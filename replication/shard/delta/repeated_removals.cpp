@@ -43,8 +43,8 @@ bool repeated_removals::serve(bool must_wait) {
         return false;
     }
     std::size_t bytes = 0;
-    for (std::size_t left = context_.options.batch_changes_max; left > 0 && bytes < context_.options.window_bytes;
-         --left, ++next_) {
+    for (std::size_t left = context_.options.batch_changes_max;
+         left > 0 && bytes < context_.options.window_bytes; --left, ++next_) {
         next_ = context_.objects.table().find_changed(next_, *since_);
         if (next_ == no_index) {
             return false;
@@ -66,9 +66,9 @@ std::size_t repeated_removals::repeat(std::size_t index) {
         context_.objects.publish(index, *removals);
     } else {
         context_.out.log(net::log_level::error, "too_large",
-                      "the removals of an object are not sent again: " +
-                          describe_too_large(*removals, state.size(), accepted),
-                      {{"key", std::string(removals->key())}, {"bytes", state.size()}});
+                         "the removals of an object are not sent again: " +
+                             describe_too_large(*removals, state.size(), accepted),
+                         {{"key", std::string(removals->key())}, {"bytes", state.size()}});
     }
     return state.size();
 }

@@ -4,6 +4,9 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/delta/batch_frames.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -12,8 +15,6 @@
 #include <string>
 #include <tuple>
 #include <utility>
-#include <phoenix/replication/shard/delta/batch_frames.hpp>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -26,8 +27,7 @@ constexpr net::nanoseconds between_releases = std::chrono::seconds(1);
 
 } // namespace
 
-replicator::replicator(object_store& objects, const delta_options& options,
-                             std::vector<std::uint64_t> members)
+replicator::replicator(object_store& objects, const delta_options& options, std::vector<node_id> members)
     : objects_(objects), options_(options), lowest_(options.frames),
       joined_(options.buffer_bytes_max, options.buffer_batches_max),
       acks_(objects, joined_.vector, options_.acks, lowest_, out_, std::move(members)),
@@ -40,7 +40,9 @@ replicator::replicator(object_store& objects, const delta_options& options,
     });
     if (objects_.options().key_bytes_max > options_.frames.key_bytes_max) {
         throw_error(errc::invalid_options,
-                    fmt::format("delta_options: expected frames.key_bytes_max to be at least the store's limit of {}, found {}", objects_.options().key_bytes_max, options_.frames.key_bytes_max));
+                    fmt::format("delta_options: expected frames.key_bytes_max to be at least the store's "
+                                "limit of {}, found {}",
+                                objects_.options().key_bytes_max, options_.frames.key_bytes_max));
     }
 }
 
@@ -48,11 +50,20 @@ replicator::~replicator() = default;
 
 std::span<const frame_kind> replicator::kinds() const noexcept {
     static constexpr std::array all{
-        frame_kind::report,         frame_kind::batch,         frame_kind::batch_part,
-        frame_kind::batch_ack,      frame_kind::behind,        frame_kind::transfer_request,
-        frame_kind::transfer_begin, frame_kind::transfer_part, frame_kind::transfer_objects,
-        frame_kind::transfer_ack,   frame_kind::transfer_end,  frame_kind::transfer_cancel,
-        frame_kind::ack_request, frame_kind::batch_prune,
+        frame_kind::ack,
+        frame_kind::batch,
+        frame_kind::batch_part,
+        frame_kind::batch_ack,
+        frame_kind::behind,
+        frame_kind::transfer_request,
+        frame_kind::transfer_begin,
+        frame_kind::transfer_part,
+        frame_kind::transfer_objects,
+        frame_kind::transfer_ack,
+        frame_kind::transfer_end,
+        frame_kind::transfer_cancel,
+        frame_kind::ack_request,
+        frame_kind::batch_prune,
     };
     return all;
 }
@@ -98,8 +109,7 @@ void replicator::receive(net::monotonic_time now, link_id id, const codec::recei
     check();
 }
 
-void replicator::receive_on(net::monotonic_time now, link_state& link,
-                               const codec::received_frame& frame) {
+void replicator::receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame) {
     const codec::limits& frames = options_.frames;
     switch (frame.kind()) {
     case frame_kind::batch:
@@ -109,8 +119,8 @@ void replicator::receive_on(net::monotonic_time now, link_state& link,
     case frame_kind::batch_ack:
         return link.sender.acknowledge_parts(now,
                                              codec::decode<codec::batch_ack>(frame.payload(), frames).parts);
-    case frame_kind::report:
-        return receive_report(now, link, codec::decode<codec::report>(frame.payload(), frames));
+    case frame_kind::ack:
+        return receive_report(now, link, codec::decode<codec::ack>(frame.payload(), frames));
     case frame_kind::batch_prune:
         return link.sender.prune(codec::decode<codec::batch_prune>(frame.payload(), frames).origin);
     case frame_kind::ack_request:
@@ -134,7 +144,7 @@ void replicator::receive_on(net::monotonic_time now, link_state& link,
     }
 }
 
-void replicator::receive_report(net::monotonic_time now, link_state& link, const codec::report& message) {
+void replicator::receive_report(net::monotonic_time now, link_state& link, const codec::ack& message) {
     if (acks_.receive(now, link.peer, message)) {
         link.sender.set_progress(now);
     }
@@ -279,8 +289,7 @@ void replicator::serve(net::monotonic_time now, link_state& link) {
     if (!link.sender.window().empty() || link.transfer.is_active()) {
         const net::monotonic_time stalled = net::later(link.sender.last_progress(), options_.stall_max);
         if (stalled <= now) {
-            out_.fail(link.peer.id,
-                      fmt::format("node {} acknowledged nothing in time", link.peer.peer.node));
+            out_.fail(link.peer.id, fmt::format("node {} acknowledged nothing in time", link.peer.peer.node));
         } else {
             wake_at(stalled);
         }
@@ -388,10 +397,9 @@ bool replicator::has_skipped_changes() const {
 }
 
 void replicator::check() const noexcept {
-    PHOENIX_ASSERT(links_.size() == acks_.links().size(),
-                   "the machine and the reports have the same links", links_.size(), acks_.links().size());
+    PHOENIX_ASSERT(links_.size() == acks_.links().size(), "the machine and the reports have the same links",
+                   links_.size(), acks_.links().size());
 }
-
 
 void replicator::restore_vector(const crdt::version_vector& has) {
     joined_.sources.add_origins(has);
@@ -401,7 +409,7 @@ void replicator::restore_vector(const crdt::version_vector& has) {
 }
 
 void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame> frames,
-                                  bool is_stamp_refused, std::function<bool(std::uint64_t)> was_unchecked) {
+                               bool is_stamp_refused, std::function<bool(std::uint64_t)> was_unchecked) {
     const codec::batch_head head = head_of(frames.front(), options_.frames);
     const crdt::replica_id origin = from_wire(head.origin);
     const std::uint64_t joined = joined_.vector.at(origin);
@@ -419,7 +427,8 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
     const std::vector<std::size_t>& changed = joiner.changed();
     if (!joiner.dropped().empty()) {
         out_.log(net::log_level::warning, "entry_dropped",
-                 fmt::format("the journal has a batch of node {} with an invalid entry: {}", to_string(origin), joiner.dropped()),
+                 fmt::format("the journal has a batch of node {} with an invalid entry: {}",
+                             to_string(origin), joiner.dropped()),
                  {{"peer", origin.node}});
     }
     if (head.first <= joined + 1 && !joiner.dropped().empty()) {
@@ -435,7 +444,7 @@ void replicator::restore_batch(net::monotonic_time now, std::vector<codec::frame
 }
 
 void replicator::restore_leftovers(net::monotonic_time now, const std::vector<std::size_t>& indices,
-                                      const crdt::version_vector& has) {
+                                   const crdt::version_vector& has) {
     joined_.sources.add_origins(has);
     uncovered_.add(indices);
     uncovered_.cover_by(has, now);

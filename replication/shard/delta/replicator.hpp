@@ -24,8 +24,10 @@
 // Not thread-safe.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/shard/delta/batch_builder.hpp>
 #include <phoenix/replication/shard/delta/batch_receiver.hpp>
 #include <phoenix/replication/shard/delta/batch_sender.hpp>
 #include <phoenix/replication/shard/delta/delta_context.hpp>
@@ -33,7 +35,6 @@
 #include <phoenix/replication/shard/delta/incoming_transfer.hpp>
 #include <phoenix/replication/shard/delta/joined_batches.hpp>
 #include <phoenix/replication/shard/delta/outgoing_transfer.hpp>
-#include <phoenix/replication/shard/delta/batch_builder.hpp>
 #include <phoenix/replication/shard/delta/repeated_removals.hpp>
 #include <phoenix/replication/shard/delta/uncovered_objects.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
@@ -51,8 +52,8 @@ namespace phoenix::replication {
 class replicator final : public protocol {
 public:
     struct link_state {
-        link_state(delta_context& context, peer_link& to, const link_peer& process, uncovered_objects& uncovered,
-                   transfer_progress& interrupted)
+        link_state(delta_context& context, peer_link& to, const link_peer& process,
+                   uncovered_objects& uncovered, transfer_progress& interrupted)
             : peer(to), sender(context, to, process.window_bytes, process.capabilities),
               receiver(context, sender, uncovered, to), transfer(context, sender, to, interrupted) {}
 
@@ -65,7 +66,7 @@ public:
     /// `objects` must outlive the machine, and only the machine may take the store's pending changes. For
     /// `members`, see member_list. Throws errc::invalid_options.
     explicit replicator(object_store& objects, const delta_options& options = {},
-                           std::vector<std::uint64_t> members = {});
+                        std::vector<node_id> members = {});
 
     ~replicator() override;
 
@@ -135,7 +136,7 @@ public:
     void begin_incarnation(net::monotonic_time now, std::uint64_t incarnation);
 
     /// See incoming_transfer::request_full_sync(). A tick must follow.
-    void request_full_sync(std::uint64_t node, incoming_transfer::sync_callback callback) {
+    void request_full_sync(node_id node, incoming_transfer::sync_callback callback) {
         incoming_.request_full_sync(node, std::move(callback));
     }
 
@@ -250,7 +251,7 @@ private:
     /// not count.
     [[nodiscard]] bool is_under_way(const crdt::version_vector& batches) const;
     void receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
-    void receive_report(net::monotonic_time now, link_state& link, const codec::report& message);
+    void receive_report(net::monotonic_time now, link_state& link, const codec::ack& message);
     void receive_ack_request(link_state& from);
     void check() const noexcept;
 

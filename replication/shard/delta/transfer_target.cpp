@@ -5,10 +5,11 @@
 #include <phoenix/replication/shard/delta/batch_frames.hpp>
 #include <phoenix/replication/shard/store/invalid_entry.hpp>
 
+#include <fmt/format.h>
+
 #include <string>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -32,7 +33,9 @@ void transfer_target::expect_begun() const {
 void transfer_target::expect_next(std::uint64_t sequence) const {
     expect_begun();
     if (sequence != messages_) {
-        throw_error(errc::protocol_violation, fmt::format("receiving a transfer: expected frame {}, found frame {}", messages_, sequence));
+        throw_error(
+            errc::protocol_violation,
+            fmt::format("receiving a transfer: expected frame {}, found frame {}", messages_, sequence));
     }
 }
 
@@ -79,7 +82,9 @@ const crdt::version_vector& transfer_target::finish(const codec::transfer_end& m
     expect_begun();
     if (message.messages != messages_ || message.objects != objects_ || !part_.empty()) {
         throw_error(errc::protocol_violation,
-                    fmt::format("receiving a transfer: expected transfer_end to follow a complete object, and to count {} frames and {} objects, found {} and {}", messages_, objects_, message.messages, message.objects));
+                    fmt::format("receiving a transfer: expected transfer_end to follow a complete object, "
+                                "and to count {} frames and {} objects, found {} and {}",
+                                messages_, objects_, message.messages, message.objects));
     }
     return has_;
 }

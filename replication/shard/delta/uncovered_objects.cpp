@@ -175,9 +175,9 @@ std::size_t uncovered_objects::publish(std::size_t index) {
         // Publishing would make this state a pending delta that cannot be sent. Later small changes would be joined
         // into that delta, and could not be sent either.
         context_.out.log(net::log_level::error, "too_large",
-                      "the state of an object is not sent: " +
-                          describe_too_large(object, state.size(), accepted),
-                      {{"key", std::string(object.key())}, {"bytes", state.size()}});
+                         "the state of an object is not sent: " +
+                             describe_too_large(object, state.size(), accepted),
+                         {{"key", std::string(object.key())}, {"bytes", state.size()}});
         refused_at_ = refused_.empty() ? context_.objects.changes() : refused_at_;
         refused_.push_back(index);
         return 0;

@@ -4,10 +4,11 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <ranges>
 #include <string>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -48,7 +49,7 @@ void absence_monitor::reset() noexcept {
     context_.objects.set_absence_error({});
 }
 
-std::vector<std::uint64_t> absence_monitor::absent() const {
+std::vector<node_id> absence_monitor::absent() const {
     const auto ids = std::views::keys(absent_);
     return {ids.begin(), ids.end()};
 }
@@ -76,7 +77,9 @@ void absence_monitor::check_unknown_nodes(protocol_output& out) {
             return;
         }
         out.log(net::log_level::warning, "unknown_peers_skipped",
-                fmt::format("expiry no longer waits for peers that have never answered: expected {} other nodes, found {}: start them, or remove their addresses", named, known),
+                fmt::format("expiry no longer waits for peers that have never answered: expected {} other "
+                            "nodes, found {}: start them, or remove their addresses",
+                            named, known),
                 {{"named", named}, {"known", known}});
     }
     named_nodes_ = nullptr;
@@ -85,9 +88,9 @@ void absence_monitor::check_unknown_nodes(protocol_output& out) {
 
 void absence_monitor::find_absent(net::monotonic_time now) {
     const ack_exchange& acks = context_.delta.acks();
-    std::map<std::uint64_t, net::monotonic_time> found;
+    std::map<node_id, net::monotonic_time> found;
     bool are_all_linked = true;
-    for (const std::uint64_t node : awaited_members(acks.peers(), acks.members())) {
+    for (const node_id node : awaited_members(acks.peers(), acks.members())) {
         are_all_linked = are_all_linked && acks.neighbours().is_linked(node);
         if (!acks.neighbours().is_reachable(now, node)) {
             const auto known = absent_.find(node);
@@ -164,23 +167,29 @@ void absence_monitor::count_answers(net::monotonic_time now, protocol_output& ou
         return;
     }
     const bool is_urgent = is_short_of_memory() && memory_gauge_() > context_.memory_max / 8 * 7;
-    for (const std::uint64_t node : *unreachable) {
+    for (const node_id node : *unreachable) {
         // A member that has only just gone may merely be restarting.
         const auto found = absent_.find(node);
         if (found == absent_.end() || (now - found->second < context_.options.absence_min && !is_urgent)) {
             continue;
         }
         out.log(net::log_level::info, "excluding_member",
-                fmt::format("node {} pins {} bytes of expired and removed data, and a majority of the members cannot reach it", node, census_.pinned_bytes()),
+                fmt::format("node {} pins {} bytes of expired and removed data, and a majority of the "
+                            "members cannot reach it",
+                            node, census_.pinned_bytes()),
                 {{"peer", node}, {"bytes", census_.pinned_bytes()}});
         context_.members.exclude(node);
     }
 }
 
 void absence_monitor::refuse_writes(protocol_output& out) {
-    const std::string reason = fmt::format("{} bytes of expired and removed data cannot be freed in the absence of {}{}: bring the absent members back, or remove them from the member list", census_.pinned_bytes(), describe_nodes(absent()), context_.options.on_absence == absence_policy::exclude
-                                    ? ", and the remaining members are not a majority"
-                                    : ", and the absence policy is to refuse writes");
+    const std::string reason =
+        fmt::format("{} bytes of expired and removed data cannot be freed in the absence of {}{}: bring the "
+                    "absent members back, or remove them from the member list",
+                    census_.pinned_bytes(), describe_nodes(absent()),
+                    context_.options.on_absence == absence_policy::exclude
+                        ? ", and the remaining members are not a majority"
+                        : ", and the absence policy is to refuse writes");
     context_.objects.set_absence_error(reason);
     if (!std::exchange(is_refusing_, true)) {
         out.log(net::log_level::error, "members_absent", "this node refuses writes, because " + reason,

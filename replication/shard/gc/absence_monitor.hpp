@@ -11,6 +11,7 @@
 // exclusion. Without a majority, the node refuses writes instead. Not thread-safe.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/shard/gc/gc_context.hpp>
 #include <phoenix/replication/shard/gc/gc_status.hpp>
@@ -47,7 +48,7 @@ public:
     void reset() noexcept;
 
     /// The ids of the absent members that are not excluded, ascending.
-    [[nodiscard]] std::vector<std::uint64_t> absent() const;
+    [[nodiscard]] std::vector<node_id> absent() const;
 
     /// Continues the census, even if no member is absent. Returns true if the pinned data takes too much memory.
     [[nodiscard]] bool measure_excess(net::monotonic_time now);
@@ -72,7 +73,7 @@ private:
     /// Set only while expiry waits for unknown nodes.
     std::function<std::size_t()> named_nodes_;
     /// The absent members that are not excluded, and the times at which their absences began.
-    std::map<std::uint64_t, net::monotonic_time> absent_;
+    std::map<node_id, net::monotonic_time> absent_;
     net::monotonic_time check_due_{};
     /// The time since which the pinned data has exceeded its bound.
     net::monotonic_time exceeded_since_ = net::no_deadline;

@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/gc/counter_pruner.hpp>
 
-
 #include <algorithm>
 
 namespace phoenix::replication {

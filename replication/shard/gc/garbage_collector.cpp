@@ -1,14 +1,16 @@
 #include <phoenix/replication/shard/gc/garbage_collector.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
 garbage_collector::garbage_collector(gc_context context)
-    : context_(std::move(context)), collector_(context_), pruner_(context_), expiry_(context_), absences_(context_) {
+    : context_(std::move(context)), collector_(context_), pruner_(context_), expiry_(context_),
+      absences_(context_) {
     context_.options.validate();
 }
 
@@ -32,19 +34,21 @@ void garbage_collector::tick(net::monotonic_time now, protocol_output& out) {
 
 void garbage_collector::announce_exclusions(protocol_output& out) {
     ack_exchange& acks = context_.delta.acks();
-    const std::vector<std::uint64_t> before = std::exchange(excluded_, acks.members().excluded());
-    for (const std::uint64_t node : excluded_) {
+    const std::vector<node_id> before = std::exchange(excluded_, acks.members().excluded());
+    for (const node_id node : excluded_) {
         if (!std::ranges::binary_search(before, node)) {
             out.log(net::log_level::warning, "member_excluded",
-                    fmt::format("a majority goes on without node {}, whose absence has pinned too much memory. On its return, it hands over its changes and loads again; renewals of deadlines that only it has seen may come too late", node),
+                    fmt::format("a majority goes on without node {}, whose absence has pinned too much "
+                                "memory. On its return, it hands over its changes and loads again; renewals "
+                                "of deadlines that only it has seen may come too late",
+                                node),
                     {{"peer", node}});
         }
     }
-    for (const std::uint64_t node : before) {
+    for (const node_id node : before) {
         if (acks.members().is_awaited(node)) {
             out.log(net::log_level::info, "member_included",
-                    fmt::format("expiry and forgetting wait for node {} again", node),
-                    {{"peer", node}});
+                    fmt::format("expiry and forgetting wait for node {} again", node), {{"peer", node}});
         }
     }
     // The answers bring the peers' new settled times, so that expired objects are removed at once.

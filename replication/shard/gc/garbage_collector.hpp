@@ -11,14 +11,15 @@
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/shard/persistence/persistence.hpp>
 #include <phoenix/replication/shard/gc/absence_monitor.hpp>
-#include <phoenix/replication/shard/gc/tombstone_collector.hpp>
-#include <phoenix/replication/shard/gc/expiry_sweeper.hpp>
 #include <phoenix/replication/shard/gc/counter_pruner.hpp>
+#include <phoenix/replication/shard/gc/expiry_sweeper.hpp>
 #include <phoenix/replication/shard/gc/gc_context.hpp>
 #include <phoenix/replication/shard/gc/gc_status.hpp>
+#include <phoenix/replication/shard/gc/tombstone_collector.hpp>
+#include <phoenix/replication/shard/persistence/persistence.hpp>
 
 #include <optional>
 #include <span>
@@ -79,7 +80,7 @@ private:
     expiry_sweeper expiry_;
     absence_monitor absences_;
     /// The excluded members at the last call of announce_exclusions().
-    std::vector<std::uint64_t> excluded_;
+    std::vector<node_id> excluded_;
     /// A sealed barrier row, to be published once `unsaved_` is on disk.
     std::optional<codec::barrier> draft_;
     persistence::position unsaved_;

@@ -1,10 +1,11 @@
 // The state that the parts of the garbage_collector share.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/cluster/member_exchange.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/shard/gc/gc_options.hpp>
 #include <phoenix/replication/shard/progress/barriers.hpp>
-#include <phoenix/replication/cluster/member_exchange.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <chrono>
@@ -33,7 +34,7 @@ struct gc_context {
 
     /// True if this node has the lowest id of all members. That member does the work that only one node needs to do.
     [[nodiscard]] bool is_first_member() const {
-        const std::vector<std::uint64_t> others = barrier.participants();
+        const std::vector<node_id> others = barrier.participants();
         return others.empty() || objects.self().node < others.front();
     }
 };

@@ -1,6 +1,7 @@
 // How much a node has forgotten, and which node keeps it from forgetting more.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
 
@@ -22,17 +23,17 @@ struct gc_status {
     /// cases: the node is sending or receiving a state transfer, its disk lags behind, or changes are too large for the
     /// node to send or receive. If objects are pinned (tombstone_collector.hpp) and no collection is overdue, this is one of the
     /// former members that may return.
-    std::uint64_t blocked_by = 0;
+    node_id blocked_by = 0;
     /// The time since the present collection began, or since objects were pinned. A collection usually takes some
     /// milliseconds.
     net::nanoseconds waiting{0};
     /// The node that delays the folding of counters (folder.hpp); 0 if there is none. This may be a former member that
     /// has not been removed permanently with node::forget.
-    std::uint64_t fold_blocked_by = 0;
+    node_id fold_blocked_by = 0;
     /// Ids of the members that cannot be reached, ascending. Expiry and forgetting wait for those in `absent`, and go
     /// on without those in `excluded` (absence_monitor.hpp).
-    std::vector<std::uint64_t> absent;
-    std::vector<std::uint64_t> excluded;
+    std::vector<node_id> absent;
+    std::vector<node_id> excluded;
     /// The number of objects of which this node keeps a second copy, with the changes that a majority may lack
     /// (shard/delta/unsent_changes.hpp).
     std::size_t unsent_deltas = 0;

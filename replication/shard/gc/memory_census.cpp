@@ -57,7 +57,7 @@ void memory_census::count(const stored_object& object, std::uint64_t cluster_tim
         const std::size_t all = encoded_bytes_of(object);
         std::size_t live = all;
         if (const std::unique_ptr<stored_object> copy = object.has_garbage() ? object.clone() : nullptr) {
-            copy->forget({}, context_.objects.self());
+            copy->collect({}, context_.objects.self());
             live = std::min(all, encoded_bytes_of(*copy));
         }
         pass_.live_bytes += fixed + live;

@@ -63,7 +63,7 @@ net::monotonic_time tombstone_collector::removals_due() const noexcept {
         return net::no_deadline;
     }
     return context_.objects.last_removal() > collected_ ? collection_due_
-                                                     : std::max(collection_due_, revisit_due_);
+                                                        : std::max(collection_due_, revisit_due_);
 }
 
 net::monotonic_time tombstone_collector::begin_if_due(net::monotonic_time now) {
@@ -100,7 +100,8 @@ bool tombstone_collector::search(net::monotonic_time now) {
         std::min(copied_bytes_ + copied_bytes_per_turn, context_.options.copies_bytes_max);
     const net::monotonic_time began = context_.clock();
     net::nanoseconds spent{0};
-    for (std::size_t left = objects_per_turn; left > 0 && copied_bytes_ < bytes_max && spent < context_.turn_max;
+    for (std::size_t left = objects_per_turn;
+         left > 0 && copied_bytes_ < bytes_max && spent < context_.turn_max;
          --left, ++search_index_, spent = context_.clock() - began) {
         search_index_ = all.find_changed(search_index_, searched_);
         if (search_index_ == no_index) {
@@ -207,7 +208,7 @@ bool tombstone_collector::erase(net::monotonic_time now) {
         if (skip_if_pinned(index)) {
             continue;
         }
-        objects.forget(index, state);
+        objects.collect(index, state);
         if (retires) {
             objects.retire(index, state);
         }
@@ -226,7 +227,7 @@ bool tombstone_collector::erase(net::monotonic_time now) {
         if (changed > changes_ || skip_if_pinned(erased_until_)) {
             continue;
         }
-        if (objects.forget(erased_until_)) {
+        if (objects.collect(erased_until_)) {
             ++forgotten_;
         } else if (!(retires || (revisit_due_ <= began_ && changed <= left_until_)) ||
                    !objects.retire(erased_until_)) {

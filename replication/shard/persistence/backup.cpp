@@ -7,10 +7,12 @@
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/options_check.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/shard/persistence/inspection.hpp>
 #include <phoenix/replication/shard/persistence/snapshot.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/storage/journal_reader.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -22,7 +24,6 @@
 #include <system_error>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 

@@ -6,8 +6,10 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/shard/persistence/recovery.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -16,7 +18,6 @@
 #include <system_error>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -211,11 +212,13 @@ std::string describe(const record& each) {
         if (frame.kind() == codec::frame_kind::batch) {
             const auto batch = codec::batch_view::read(frame.payload(), any_limits());
             const codec::batch_head& head = batch.head();
-            text = fmt::format("batch {}:{}..{}", to_string(from_wire(head.origin)), head.first, std::max(head.last, head.group_last));
+            text = fmt::format("batch {}:{}..{}", to_string(from_wire(head.origin)), head.first,
+                               std::max(head.last, head.group_last));
             objects += batch.entries().size();
         } else if (frame.kind() == codec::frame_kind::batch_part) {
             const codec::batch_head head = codec::decode<codec::batch_part>(frame, any_limits()).head;
-            text = fmt::format("batch {}:{}..{}", to_string(from_wire(head.origin)), head.first, std::max(head.last, head.group_last));
+            text = fmt::format("batch {}:{}..{}", to_string(from_wire(head.origin)), head.first,
+                               std::max(head.last, head.group_last));
             objects = std::max<std::size_t>(objects, 1);
         } else {
             text = codec::to_string(frame.kind());

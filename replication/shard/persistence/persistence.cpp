@@ -3,12 +3,16 @@
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/shard/persistence/batch_payload.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/shard/persistence/recovery.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
+#include <phoenix/replication/storage/snapshot_space.hpp>
 
 #include <algorithm>
 #include <array>
@@ -16,10 +20,6 @@
 #include <new>
 #include <system_error>
 #include <utility>
-#include <phoenix/net/file_system.hpp>
-#include <phoenix/net/sleep.hpp>
-#include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/storage/snapshot_space.hpp>
 
 namespace phoenix::replication {
 
@@ -31,9 +31,9 @@ constexpr net::nanoseconds finish_if_full = std::chrono::milliseconds(200);
 
 } // namespace
 
-persistence::persistence(net::loop& owner, object_store& objects, replicator& delta,
-                         member_exchange& members, clock_exchange& clocks, std::string_view cluster,
-                         std::string directory, const durability_options& options, std::function<void()> wake)
+persistence::persistence(net::loop& owner, object_store& objects, replicator& delta, member_exchange& members,
+                         clock_exchange& clocks, std::string_view cluster, std::string directory,
+                         const durability_options& options, std::function<void()> wake)
     : loop_(owner), objects_(objects), delta_(delta), members_(members), clocks_(clocks),
       cluster_(type_id(std::string(cluster), 1)), directory_(std::move(directory)), options_(options),
       wake_(std::move(wake)) {
@@ -349,7 +349,6 @@ durability_status persistence::status() const {
             .needs_restart = is_open() && !has_all_durable()};
 }
 
-
 namespace {
 
 /// Pause after a failed snapshot. Doubles with each further failure up to the maximum.
@@ -477,7 +476,7 @@ net::task<crdt::version_vector> persistence::end_snapshot() {
         append_members();
         append_clock();
     }
-        co_await journal_->until_durable(journal_->last());
+    co_await journal_->until_durable(journal_->last());
     co_return covered;
 }
 

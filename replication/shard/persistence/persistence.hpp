@@ -23,15 +23,15 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/cluster/clock_exchange.hpp>
+#include <phoenix/replication/cluster/member_exchange.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/shard/persistence/durability_options.hpp>
 #include <phoenix/replication/shard/persistence/durability_status.hpp>
 #include <phoenix/replication/shard/persistence/snapshot.hpp>
-#include <phoenix/replication/storage/journal.hpp>
-#include <phoenix/replication/cluster/clock_exchange.hpp>
-#include <phoenix/replication/cluster/member_exchange.hpp>
 #include <phoenix/replication/shard/progress/tracked_vector.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/storage/journal.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -172,9 +172,7 @@ private:
     /// False if the node has dropped its objects to load them again, and still lacks batches that are on its disk.
     [[nodiscard]] bool has_all_durable() const noexcept { return durable_.entries().leq(delta_.joined()); }
 
-    [[nodiscard]] bool is_open() const noexcept {
-        return delta_.acks().phase() == codec::node_phase::open;
-    }
+    [[nodiscard]] bool is_open() const noexcept { return delta_.acks().phase() == codec::node_phase::open; }
 
     [[nodiscard]] bool needs_snapshot() const noexcept;
     [[nodiscard]] static net::task<> run_both(net::scope& children, persistence* self);

@@ -7,11 +7,12 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <numeric>
 #include <optional>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -165,8 +166,11 @@ void recovery::expect_known_types() const {
     for (const std::uint64_t type : objects_.skipped_types()) {
         if (objects_.types().find(type) == nullptr &&
             std::ranges::find(former_types_, type) != former_types_.end()) {
-            throw_error(errc::unknown_type,
-                        fmt::format("reading {}: it contains changes of the type with id {}, which this program has not registered. Register the type, or start with an empty directory", directory_, type));
+            throw_error(
+                errc::unknown_type,
+                fmt::format("reading {}: it contains changes of the type with id {}, which this program has "
+                            "not registered. Register the type, or start with an empty directory",
+                            directory_, type));
         }
     }
 }

@@ -12,12 +12,12 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/shard/delta/replicator.hpp>
-#include <phoenix/replication/shard/persistence/snapshot.hpp>
-#include <phoenix/replication/storage/journal_reader.hpp>
 #include <phoenix/replication/cluster/clock_exchange.hpp>
 #include <phoenix/replication/cluster/member_exchange.hpp>
+#include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/shard/persistence/snapshot.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/storage/journal_reader.hpp>
 
 #include <cstdint>
 #include <span>

@@ -10,8 +10,10 @@
 #include <phoenix/replication/shard/delta/batch_frames.hpp>
 #include <phoenix/replication/shard/delta/transfer_source.hpp>
 #include <phoenix/replication/shard/delta/transfer_target.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/shard/progress/watermarks.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -21,7 +23,6 @@
 #include <span>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -37,7 +38,7 @@ struct head_payload {
     std::uint64_t next_record;
     std::uint64_t bytes;
     std::uint64_t cluster;
-    std::uint64_t node;
+    node_id node;
     std::uint64_t incarnation;
     std::uint64_t raw_bytes;
 };
@@ -214,7 +215,9 @@ net::task<std::optional<snapshot_head>> read_snapshot_head(std::string path) {
     std::memcpy(&payload, found->payload.data(), std::min(sizeof(payload), found->payload.size()));
     if (payload.format != snapshot_format) {
         throw_error(errc::unsupported_format,
-                    fmt::format("reading a snapshot: expected format {}, found {}. Use the release of Phoenix that wrote it, or start with an empty directory", snapshot_format, payload.format));
+                    fmt::format("reading a snapshot: expected format {}, found {}. Use the release of "
+                                "Phoenix that wrote it, or start with an empty directory",
+                                snapshot_format, payload.format));
     }
     co_return snapshot_head{found->number,
                             payload.next_record,
@@ -308,7 +311,8 @@ private:
     void begin_interval(const codec::transfer_begin& begin) {
         if (begin.has.size() != 1) {
             throw_error(errc::protocol_violation,
-                        fmt::format("reading a snapshot: expected the deltas of one origin, found {}", begin.has.size()));
+                        fmt::format("reading a snapshot: expected the deltas of one origin, found {}",
+                                    begin.has.size()));
         }
         const auto deltas = std::make_shared<object_store>(objects_.types(), objects_.self());
         content.unsent.emplace_back(delta_interval{from_wire(begin.has.front().origin), begin.transfer,
@@ -335,7 +339,11 @@ private:
     /// missing from the next snapshot.
     void expect_known(std::uint64_t type) const {
         if (objects_.types().find(type) == nullptr) {
-            throw_error(errc::unknown_type, fmt::format("reading a snapshot: it contains objects of the type with id {}, which this program has not registered. Register the type, or start with an empty folder", type));
+            throw_error(
+                errc::unknown_type,
+                fmt::format("reading a snapshot: it contains objects of the type with id {}, which this "
+                            "program has not registered. Register the type, or start with an empty folder",
+                            type));
         }
     }
 

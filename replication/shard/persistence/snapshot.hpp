@@ -27,9 +27,9 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/shard/delta/unsent_changes.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/storage/block_file.hpp>
 #include <phoenix/replication/storage/segment.hpp>
-#include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <cstddef>
 #include <cstdint>

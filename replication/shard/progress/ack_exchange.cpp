@@ -5,16 +5,16 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/progress/ack_writer.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
-ack_exchange::ack_exchange(object_store& objects, const tracked_vector& joined,
-                                 const ack_options& options, const codec::limits& frames, protocol_output& out,
-                                 std::vector<std::uint64_t> members)
+ack_exchange::ack_exchange(object_store& objects, const tracked_vector& joined, const ack_options& options,
+                           const codec::limits& frames, protocol_output& out, std::vector<node_id> members)
     : objects_(objects), joined_(joined), options_(options), frames_(frames), out_(out),
       members_(objects.self().node, std::move(members)), peers_(objects.self().node), around_(peers_),
       guard_(objects.self(), joined, peers_, options) {}
@@ -53,13 +53,13 @@ void ack_exchange::update_neighbourhood() {
 }
 
 void ack_exchange::retire_absent(net::monotonic_time now) {
-    std::vector<std::uint64_t> absent;
+    std::vector<node_id> absent;
     for (const auto& [node, known] : peers_.all()) {
         if (!known.is_retired && !around_.is_present(now, known)) {
             absent.push_back(node);
         }
     }
-    for (const std::uint64_t node : absent) {
+    for (const node_id node : absent) {
         peers_.retire(node);
     }
 }
@@ -75,7 +75,7 @@ void ack_exchange::set_phase(codec::node_phase phase) noexcept {
 
 void ack_exchange::ask_all() noexcept {
     for (auto& [id, link] : links_) {
-        link.last_of_all = link.questions.ask();
+        link.last_of_all = link.probes.ask();
     }
     schedule({});
 }
@@ -117,7 +117,7 @@ net::monotonic_time ack_exchange::next_due() const noexcept {
 }
 
 bool ack_exchange::is_timed(const peer_link& to, net::monotonic_time now) const noexcept {
-    return to.page_due <= now || to.reported_phase != phase_ || to.questions.has_unanswered();
+    return to.page_due <= now || to.reported_phase != phase_ || to.probes.has_unanswered();
 }
 
 bool ack_exchange::needs_closed_batch(net::monotonic_time now) const noexcept {
@@ -133,7 +133,7 @@ void ack_exchange::serve(net::monotonic_time now, peer_link& to) {
     }
 }
 
-codec::report ack_exchange::empty_report() const {
+codec::ack ack_exchange::empty_ack() const {
     const crdt::timestamp& latest = objects_.timestamps().last();
     return {.latest = {latest.wall_us, latest.logical}, .phase = phase_};
 }
@@ -142,7 +142,7 @@ void ack_exchange::acknowledge(peer_link& to) {
     to.awaits_report = to.is_acknowledgement_due = false;
     codec::peer_ack own{.about = to_wire(objects_.self()), .has = to.own.take_unreported(joined_)};
     if (!own.has.empty()) {
-        ack_writer writer(empty_report(), frames_, out_, to.id);
+        ack_writer writer(empty_ack(), frames_, out_, to.id);
         writer.add(std::move(own));
         writer.finish(!to.has_told_all);
     }
@@ -162,7 +162,7 @@ void ack_exchange::send(net::monotonic_time now, peer_link& to) {
         to.own.add_page(joined_, own.has);
     }
     own.tells_neighbours = has_page || to.neighbours_revision != around_.revision();
-    own.neighbours = own.tells_neighbours ? around_.linked() : std::vector<std::uint64_t>();
+    own.neighbours = own.tells_neighbours ? to_wire(around_.linked()) : std::vector<std::uint64_t>();
     if (has_time && has_opened_) {
         PHOENIX_ASSERT(objects_.pending() == 0,
                        "a report with a time covers everything that was written before it",
@@ -173,21 +173,21 @@ void ack_exchange::send(net::monotonic_time now, peer_link& to) {
         own.stable_us = settled_here();
     }
     std::vector<codec::peer_ack> rows;
-    to.others.add_rows(now, to.questions, rows);
+    to.others.add_rows(now, to.probes, rows);
     if (own.tells_neighbours) {
         add_rival(to, rows);
     }
     const bool tells_all = to.others.has_sent_all();
-    if (own.has.empty() && !own.tells_neighbours && !has_time && rows.empty() && !to.questions.has_unsent() &&
+    if (own.has.empty() && !own.tells_neighbours && !has_time && rows.empty() && !to.probes.has_unsent() &&
         tells_all == to.has_told_all) {
         return;
     }
     to.has_told_all = tells_all;
     to.neighbours_revision = around_.revision();
     to.reported_phase = phase_;
-    codec::report head = empty_report();
-    head.asks = to.questions.take_probe();
-    head.answers = to.questions.take_unanswered();
+    codec::ack head = empty_ack();
+    head.asks = to.probes.take_probe();
+    head.answers = to.probes.take_unanswered();
     ack_writer writer(std::move(head), frames_, out_, to.id);
     writer.add(std::move(own));
     for (codec::peer_ack& each : rows) {
@@ -207,7 +207,7 @@ void ack_exchange::add_rival(const peer_link& to, std::vector<codec::peer_ack>& 
 
 // --- Incoming reports.
 
-void ack_exchange::check_report(const peer_link& from, const codec::report& message) {
+void ack_exchange::check_report(const peer_link& from, const codec::ack& message) {
     static const crdt::version_vector nothing;
     for (const codec::peer_ack& each : message.peers) {
         const known_peer* const known = peers_.find(from_wire(each.about));
@@ -221,10 +221,10 @@ void ack_exchange::check_report(const peer_link& from, const codec::report& mess
         ack_guard::check_time(from.peer, each.joined_us);
         ack_guard::check_time(from.peer, each.stable_us);
     }
-    from.questions.check_answer(message.answers);
+    from.probes.check_answer(message.answers);
 }
 
-bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec::report& message) {
+bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec::ack& message) {
     check_report(from, message);
     // Local writes must get later timestamps than the objects of a state transfer. So a peer sends a report before such
     // objects, and the report's field `latest` is at least as late as every timestamp in the objects.
@@ -257,10 +257,10 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
         settle_claim(now, from);
     }
     if (message.asks != 0) {
-        from.questions.receive_probe(message.asks);
+        from.probes.receive_probe(message.asks);
         from.report_due = now;
     }
-    const bool is_answer = from.questions.receive_answer(message.answers);
+    const bool is_answer = from.probes.receive_answer(message.answers);
     if (is_answer && from.others.has_more()) {
         from.report_due = now;
     }
@@ -268,8 +268,7 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
     return is_answer;
 }
 
-void ack_exchange::receive_own_row(net::monotonic_time now, peer_link& from,
-                                      const codec::peer_ack& row) {
+void ack_exchange::receive_own_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row) {
     from.reported = from_wire(row.has);
     from.has_reported = true;
     from.has.merge(from.reported);
@@ -278,13 +277,13 @@ void ack_exchange::receive_own_row(net::monotonic_time now, peer_link& from,
         // A later process of the same node is known, and `peers_` describes only the latest one.
         return;
     }
-    if (row.tells_neighbours && known->neighbours != row.neighbours) {
-        for (const std::uint64_t node : row.neighbours) {
+    if (row.tells_neighbours && !std::ranges::equal(known->neighbours, row.neighbours)) {
+        for (const node_id node : row.neighbours) {
             if (!known->is_neighbour(node)) {
                 peers_.set_present(node);
             }
         }
-        known->neighbours = row.neighbours;
+        known->neighbours = from_wire(row.neighbours);
         // The peer may have lost links to nodes that reported to it directly. Relay the reports that it now lacks.
         from.others.restart();
         schedule(net::later(now, options_.interval));
@@ -295,8 +294,7 @@ void ack_exchange::receive_own_row(net::monotonic_time now, peer_link& from,
     }
 }
 
-void ack_exchange::receive_relayed_row(net::monotonic_time now, peer_link& from,
-                                          const codec::peer_ack& row) {
+void ack_exchange::receive_relayed_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row) {
     const crdt::replica_id about = from_wire(row.about);
     guard_.check_node(from.peer, about);
     const known_peer* const before = peers_.find(about.node);
@@ -328,14 +326,14 @@ void ack_exchange::receive_relayed_row(net::monotonic_time now, peer_link& from,
 }
 
 void ack_exchange::correct_incarnation(const peer_link& to, const crdt::replica_id& latest) {
-    codec::report message = empty_report();
+    codec::ack message = empty_ack();
     message.tells_more = !to.has_told_all;
     message.peers.emplace_back().about = to_wire(latest);
     out_.send(to.id, codec::encode(message, frames_));
 }
 
 void ack_exchange::receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
-                                    std::uint64_t number) {
+                                 std::uint64_t number) {
     from.has.advance(origin, number);
     from.awaits_report = true;
     from.report_due = std::min(from.report_due, net::later(now, options_.interval));
@@ -347,7 +345,9 @@ void ack_exchange::receive_batch(net::monotonic_time now, peer_link& from, const
 void ack_exchange::check_type(const peer_link& from, std::uint64_t type, std::string_view key) const {
     if (objects_.types().find(type) == nullptr && !members_.may_send(from.peer, type)) {
         throw_error(errc::protocol_violation,
-                    fmt::format("node {} sent key {} with the unknown type {}: expected a type that a node has announced in its welcome", to_string(from.peer), quote_key(key), type_to_string(type)));
+                    fmt::format("node {} sent key {} with the unknown type {}: expected a type that a node "
+                                "has announced in its welcome",
+                                to_string(from.peer), quote_key(key), type_to_string(type)));
     }
 }
 

@@ -20,17 +20,18 @@
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/shard/progress/change_history.hpp>
-#include <phoenix/replication/shard/progress/progress_queries.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/shard/progress/ack_guard.hpp>
+#include <phoenix/replication/shard/progress/ack_options.hpp>
+#include <phoenix/replication/shard/progress/change_history.hpp>
 #include <phoenix/replication/shard/progress/neighbourhood.hpp>
 #include <phoenix/replication/shard/progress/peer_link.hpp>
 #include <phoenix/replication/shard/progress/peer_table.hpp>
-#include <phoenix/replication/shard/progress/ack_guard.hpp>
-#include <phoenix/replication/shard/progress/ack_options.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
 #include <phoenix/replication/shard/progress/tracked_vector.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
@@ -51,7 +52,7 @@ public:
     /// `joined` is this node's version vector. `members` contains the configured members, as in member_list. All
     /// arguments except `members` must outlive the exchange.
     ack_exchange(object_store& objects, const tracked_vector& joined, const ack_options& options,
-                    const codec::limits& frames, protocol_output& out, std::vector<std::uint64_t> members);
+                 const codec::limits& frames, protocol_output& out, std::vector<node_id> members);
 
     /// Adds a link, or throws errc::limit_exceeded if there are too many nodes. The result is valid until link_down().
     peer_link& link_up(net::monotonic_time now, link_id link, const crdt::replica_id& peer);
@@ -78,7 +79,7 @@ public:
 
     /// Applies a report. Returns true if it answers a question of this node (probe_log.hpp). Throws
     /// std::system_error if the peer violated the protocol.
-    bool receive(net::monotonic_time now, peer_link& from, const codec::report& message);
+    bool receive(net::monotonic_time now, peer_link& from, const codec::ack& message);
 
     /// Records that a peer has the batch that it has just sent, and schedules a report as the acknowledgement. The peer
     /// also has all earlier batches of the same origin, since nodes join batches in order.
@@ -141,7 +142,7 @@ public:
     /// Precondition: the link is up.
     [[nodiscard]] std::uint64_t ask(link_id id) {
         link(id).report_due = {};
-        return link(id).questions.ask();
+        return link(id).probes.ask();
     }
 
     /// Asks every linked peer to report everything that it has.
@@ -174,7 +175,7 @@ public:
     [[nodiscard]] std::size_t holders(const crdt::version_vector& batches) const noexcept override;
 
     /// False if `node` has skipped changes or objects of a type that is known here.
-    [[nodiscard]] bool has_applied_all(std::uint64_t node) const noexcept {
+    [[nodiscard]] bool has_applied_all(node_id node) const noexcept {
         return has_skipped_none(members_, node, objects_.types());
     }
 
@@ -197,13 +198,13 @@ public:
 
 private:
     /// Returns a report without rows and questions.
-    [[nodiscard]] codec::report empty_report() const;
+    [[nodiscard]] codec::ack empty_ack() const;
     void acknowledge(peer_link& to);
     /// If a later process of the peer's node is linked here, adds a row with the current time as its sign of life.
     void add_rival(const peer_link& to, std::vector<codec::peer_ack>& rows) const;
     void update_neighbourhood();
     void retire_absent(net::monotonic_time now);
-    void check_report(const peer_link& from, const codec::report& message);
+    void check_report(const peer_link& from, const codec::ack& message);
     void receive_own_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row);
     void receive_relayed_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row);
     /// Tells a peer that a later incarnation of a node exists.

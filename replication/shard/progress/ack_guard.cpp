@@ -4,14 +4,15 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
 void ack_guard::check_vector(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
-                                const crdt::version_vector& known) {
+                             const crdt::version_vector& known) {
     check_relayed(from, has, known);
     for (const codec::vector_entry& each : has) {
         if (from_wire(each.origin) == self_) {
@@ -21,7 +22,7 @@ void ack_guard::check_vector(const crdt::replica_id& from, const std::vector<cod
 }
 
 void ack_guard::check_relayed(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,
-                                 const crdt::version_vector& known) const {
+                              const crdt::version_vector& known) const {
     std::size_t added = 0;
     for (const codec::vector_entry& each : has) {
         const crdt::replica_id origin = from_wire(each.origin);
@@ -33,24 +34,32 @@ void ack_guard::check_relayed(const crdt::replica_id& from, const std::vector<co
 
 void ack_guard::check_room(const crdt::replica_id& from, std::size_t known, std::size_t added) const {
     if (added > 0 && known + added > options_.origins_max) {
-        throw_error(errc::limit_exceeded, fmt::format("node {} reported batches of {} more processes beside {} known ones: expected at most {} in all (origins_max)", to_string(from), added, known, options_.origins_max));
+        throw_error(errc::limit_exceeded,
+                    fmt::format("node {} reported batches of {} more processes beside {} known ones: "
+                                "expected at most {} in all (origins_max)",
+                                to_string(from), added, known, options_.origins_max));
     }
 }
 
 void ack_guard::check_range(const crdt::replica_id& from, const crdt::replica_id& origin,
-                               std::uint64_t number) const {
+                            std::uint64_t number) const {
     check_incarnation(from, origin);
     if (number > number_max) {
-        throw_error(errc::protocol_violation, fmt::format("node {} reported batch {} of node {}: expected at most {}", to_string(from), number, to_string(origin), number_max));
+        throw_error(errc::protocol_violation,
+                    fmt::format("node {} reported batch {} of node {}: expected at most {}", to_string(from),
+                                number, to_string(origin), number_max));
     }
 }
 
 void ack_guard::check_origin(const crdt::replica_id& from, const crdt::replica_id& origin,
-                                std::uint64_t number) {
+                             std::uint64_t number) {
     check_range(from, origin, number);
     if (is_unmade(origin, number)) {
         disputer_ = from.node;
-        throw_error(errc::protocol_violation, fmt::format("node {} reported batch {} of node {}: expected at most {}, the last batch that this process has made", to_string(from), number, to_string(self_), joined_.at(self_)));
+        throw_error(errc::protocol_violation,
+                    fmt::format("node {} reported batch {} of node {}: expected at most {}, the last batch "
+                                "that this process has made",
+                                to_string(from), number, to_string(self_), joined_.at(self_)));
     }
 }
 
@@ -71,13 +80,17 @@ void ack_guard::check_node(const crdt::replica_id& from, const crdt::replica_id&
                     "node " + to_string(from) + " reported node 0: expected an id of at least 1");
     }
     if (peers_.find(replica.node) == nullptr && peers_.all().size() >= options_.nodes_max) {
-        throw_error(errc::limit_exceeded, fmt::format("node {} reported node {}: expected at most {} other nodes (nodes_max)", to_string(from), replica.node, options_.nodes_max));
+        throw_error(errc::limit_exceeded,
+                    fmt::format("node {} reported node {}: expected at most {} other nodes (nodes_max)",
+                                to_string(from), replica.node, options_.nodes_max));
     }
 }
 
 void ack_guard::check_time(const crdt::replica_id& from, std::uint64_t time_us) {
     if (time_us > number_max) {
-        throw_error(errc::protocol_violation, fmt::format("node {} reported the time {} us: expected at most {}", to_string(from), time_us, number_max));
+        throw_error(errc::protocol_violation,
+                    fmt::format("node {} reported the time {} us: expected at most {}", to_string(from),
+                                time_us, number_max));
     }
 }
 
@@ -89,9 +102,10 @@ bool ack_guard::is_valid_incarnation(std::uint64_t incarnation) const {
 
 void ack_guard::check_incarnation(const crdt::replica_id& from, const crdt::replica_id& replica) const {
     if (!is_valid_incarnation(replica.incarnation)) {
-        throw_error(
-            errc::protocol_violation,
-            fmt::format("node {} reported node {}: expected an incarnation that is a time in microseconds since 1970, or a lower number", to_string(from), to_string(replica)));
+        throw_error(errc::protocol_violation,
+                    fmt::format("node {} reported node {}: expected an incarnation that is a time in "
+                                "microseconds since 1970, or a lower number",
+                                to_string(from), to_string(replica)));
     }
 }
 

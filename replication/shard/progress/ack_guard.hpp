@@ -4,8 +4,8 @@
 
 #include <phoenix/codec/identity.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/shard/progress/peer_table.hpp>
 #include <phoenix/replication/shard/progress/ack_options.hpp>
+#include <phoenix/replication/shard/progress/peer_table.hpp>
 #include <phoenix/replication/shard/progress/tracked_vector.hpp>
 
 #include <cstddef>
@@ -21,7 +21,7 @@ class ack_guard {
 public:
     /// `self` is the local replica and `joined` its vector. All arguments must outlive the guard.
     ack_guard(const crdt::replica_id& self, const tracked_vector& joined, const peer_table& peers,
-                 const ack_options& options) noexcept
+              const ack_options& options) noexcept
         : self_(self), joined_(joined), peers_(peers), options_(options) {}
 
     /// Limits incarnations to incarnation_max_at(time_us()) instead of number_max.
@@ -63,7 +63,7 @@ public:
     [[nodiscard]] bool take_sign_of_life() noexcept { return std::exchange(has_sign_of_life_, false); }
 
     /// Returns the node that has claimed to have an unmade batch since the last call; 0 if none.
-    [[nodiscard]] std::uint64_t take_disputer() noexcept { return std::exchange(disputer_, 0); }
+    [[nodiscard]] node_id take_disputer() noexcept { return std::exchange(disputer_, 0); }
 
     /// The highest reported incarnation of another process with this node's id, or 0. Incarnations below this node's
     /// own are ignored.
@@ -88,7 +88,7 @@ private:
     /// The time in the last row about the process `fenced_by_`.
     std::uint64_t rival_time_us_ = 0;
     bool has_sign_of_life_ = false;
-    std::uint64_t disputer_ = 0;
+    node_id disputer_ = 0;
 };
 
 } // namespace phoenix::replication

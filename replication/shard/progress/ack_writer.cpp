@@ -11,8 +11,7 @@ std::size_t entries_per_frame(const codec::limits& limits) noexcept {
     return std::min<std::size_t>({limits.vector_entries_max, limits.peers_max, limits.frame_bytes_max / 48});
 }
 
-ack_writer::ack_writer(codec::report head, const codec::limits& limits, protocol_output& out,
-                             link_id to)
+ack_writer::ack_writer(codec::ack head, const codec::limits& limits, protocol_output& out, link_id to)
     : limits_(limits), out_(out), to_(to), message_(std::move(head)), asks_(std::exchange(message_.asks, 0)),
       answers_(std::exchange(message_.answers, 0)), room_(entries_per_frame(limits)) {
     message_.tells_more = true;

@@ -22,7 +22,7 @@ namespace phoenix::replication {
 class ack_writer {
 public:
     /// `head` has no rows. Its question and answer (probe_log.hpp) are sent in the last frame.
-    ack_writer(codec::report head, const codec::limits& limits, protocol_output& out, link_id to);
+    ack_writer(codec::ack head, const codec::limits& limits, protocol_output& out, link_id to);
 
     void add(codec::peer_ack row);
 
@@ -35,7 +35,7 @@ private:
     const codec::limits& limits_;
     protocol_output& out_;
     link_id to_;
-    codec::report message_;
+    codec::ack message_;
     std::uint64_t asks_;
     std::uint64_t answers_;
     std::size_t room_;

@@ -2,8 +2,8 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/shard/progress/progress_queries.hpp>
 #include <phoenix/replication/shard/progress/ack_writer.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
 
 #include <algorithm>
 #include <tuple>
@@ -42,7 +42,7 @@ void barriers::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
 void barriers::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
     auto row = codec::decode<codec::barrier>(frame.payload(), frames_);
     const auto from = links_.find(link);
-    const std::uint64_t node = row.about.node;
+    const node_id node = row.about.node;
     // Rows about unknown nodes can be ignored, since a peer sends its member list and reports before any row.
     const bool is_known = acks_.members().rows().contains(node) || acks_.peers().find(node) != nullptr;
     if (from == links_.end() || node == self_.node || !is_known) {
@@ -91,7 +91,7 @@ void barriers::accept_rows(net::monotonic_time now, const peer_link& from, link_
 }
 
 void barriers::accept(net::monotonic_time now, const peer_link& from, codec::barrier row) {
-    const std::uint64_t node = row.about.node;
+    const node_id node = row.about.node;
     std::erase_if(others_, [&](const auto& each) {
         return now - each.second.arrived > intervals_kept * options_.repeat_interval;
     });
@@ -132,7 +132,7 @@ void barriers::send_rows(net::monotonic_time now, const peer_link& to, link_stat
         request_tick();
         return;
     }
-    for (const std::uint64_t node : std::exchange(link.unsent, {})) {
+    for (const node_id node : std::exchange(link.unsent, {})) {
         if (node == self_.node) {
             out.send(to.id, codec::encode(own_, frames_));
         } else if (const auto known = others_.find(node); known != others_.end()) {
@@ -148,7 +148,7 @@ bool barriers::is_current(const codec::identity& replica) const noexcept {
            (peer == nullptr || peer->replica.incarnation <= replica.incarnation);
 }
 
-std::uint64_t barriers::answer_of(std::uint64_t node) const noexcept {
+std::uint64_t barriers::answer_of(node_id node) const noexcept {
     const auto known = others_.find(node);
     if (known == others_.end() || !is_current(known->second.row.about)) {
         return 0;
@@ -161,8 +161,8 @@ std::uint64_t barriers::answer_of(std::uint64_t node) const noexcept {
     return own != answers.end() ? own->number : 0;
 }
 
-std::vector<std::uint64_t> barriers::participants() const {
-    std::vector<std::uint64_t> all = awaited_members(acks_.peers(), acks_.members());
+std::vector<node_id> barriers::participants() const {
+    std::vector<node_id> all = awaited_members(acks_.peers(), acks_.members());
     for (const auto& [id, link] : acks_.links()) {
         if (!acks_.members().is_listed(link.peer.node)) {
             all.push_back(link.peer.node);
@@ -177,8 +177,8 @@ void barriers::update_passed(net::monotonic_time now) {
         changes != changes_seen_) {
         changes_seen_ = changes;
         std::uint64_t answered = own_.about == to_wire(self_) ? own_.asks : 0;
-        for (const std::uint64_t node : participants()) {
-                answered = std::min(answered, answer_of(node));
+        for (const node_id node : participants()) {
+            answered = std::min(answered, answer_of(node));
         }
         if (answered > passed_) {
             passed_ = answered;
@@ -203,20 +203,19 @@ std::uint64_t barriers::ask() noexcept {
     return awaited_ = ++asked_;
 }
 
-std::uint64_t barriers::find_blocker(std::uint64_t request) const {
+node_id barriers::find_blocker(std::uint64_t request) const {
     if (has_passed(request)) {
         return 0;
     }
-    const std::vector<std::uint64_t> all = participants();
-    const auto silent =
-        std::ranges::find_if(all, [&](std::uint64_t node) { return answer_of(node) < request; });
+    const std::vector<node_id> all = participants();
+    const auto silent = std::ranges::find_if(all, [&](node_id node) { return answer_of(node) < request; });
     return own_.asks >= request && silent != all.end() ? *silent : self_.node;
 }
 
-std::optional<std::vector<std::uint64_t>> barriers::find_unreachable(std::uint64_t request) const {
+std::optional<std::vector<node_id>> barriers::find_unreachable(std::uint64_t request) const {
     std::vector<std::uint64_t> answered;
-    std::vector<std::uint64_t> silent;
-    for (const std::uint64_t node : participants()) {
+    std::vector<node_id> silent;
+    for (const node_id node : participants()) {
         if (answer_of(node) >= request) {
             answered.push_back(node);
         } else if (acks_.neighbours().is_linked(node)) {
@@ -225,7 +224,7 @@ std::optional<std::vector<std::uint64_t>> barriers::find_unreachable(std::uint64
             silent.push_back(node);
         }
     }
-    const auto reaches_none = [&](std::uint64_t node) {
+    const auto reaches_none = [&](node_id node) {
         return std::ranges::includes(others_.at(node).row.unlinked, silent);
     };
     return std::ranges::all_of(answered, reaches_none) ? std::optional(silent) : std::nullopt;
@@ -246,7 +245,7 @@ codec::barrier barriers::seal() {
     }
     // Three ids take the room of one answer.
     const std::size_t room = 3 * (entries_per_frame(frames_) - row.answers.size());
-    for (const std::uint64_t node : participants()) {
+    for (const node_id node : participants()) {
         if (!acks_.neighbours().is_linked(node) && row.unlinked.size() < room) {
             row.unlinked.push_back(node);
         }

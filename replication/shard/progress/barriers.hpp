@@ -22,6 +22,7 @@
 
 #include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
@@ -61,17 +62,17 @@ public:
 
     /// Returns the first node that has not answered the request. Returns this node if the request is not published yet.
     /// Returns 0 if the request has passed.
-    [[nodiscard]] std::uint64_t find_blocker(std::uint64_t request) const;
+    [[nodiscard]] node_id find_blocker(std::uint64_t request) const;
 
     /// Returns the number of the latest local request that `node` has answered in its current incarnation; 0 if none.
-    [[nodiscard]] std::uint64_t answer_of(std::uint64_t node) const noexcept;
+    [[nodiscard]] std::uint64_t answer_of(node_id node) const noexcept;
 
     /// Returns the participants that have not answered a request, once neither this node nor any node that has answered
     /// is linked to one of them. Returns nothing until then.
-    [[nodiscard]] std::optional<std::vector<std::uint64_t>> find_unreachable(std::uint64_t request) const;
+    [[nodiscard]] std::optional<std::vector<node_id>> find_unreachable(std::uint64_t request) const;
 
     /// Returns the ids of the other nodes that must answer, in ascending order.
-    [[nodiscard]] std::vector<std::uint64_t> participants() const;
+    [[nodiscard]] std::vector<node_id> participants() const;
 
     /// Tells all nodes that this node has folded counters (shard/gc/counter_pruner.hpp).
     void announce_fold() noexcept {
@@ -111,7 +112,7 @@ private:
         crdt::version_vector until = {};
         rows waiting = {};
         /// The nodes whose rows still have to be sent to the peer.
-        std::set<std::uint64_t> unsent = {};
+        std::set<node_id> unsent = {};
     };
 
     void accept_rows(net::monotonic_time now, const peer_link& from, link_state& link);
@@ -126,7 +127,7 @@ private:
     const codec::limits& frames_;
     const ack_options& options_;
     std::map<link_id, link_state> links_;
-    std::map<std::uint64_t, accepted_row> others_;
+    std::map<node_id, accepted_row> others_;
     /// The last published row of this node.
     codec::barrier own_;
     /// `passed_ <= own_.asks <= asked_`. Callers wait for requests up to `awaited_`; later requests are repetitions.

@@ -27,8 +27,7 @@ bool handover::is_delivered() const {
         const peer_link& link = each.second;
         // A peer that was replaced by a later process of its node does not count, even if it has everything.
         return link.has_reported && link.phase != codec::node_phase::stopping &&
-               acks_.peers().find(link.peer) != nullptr && acks_.is_complete(link) &&
-               wanted_.leq(link.has);
+               acks_.peers().find(link.peer) != nullptr && acks_.is_complete(link) && wanted_.leq(link.has);
     });
 }
 
@@ -54,7 +53,7 @@ std::uint64_t handover::undelivered() const {
 
 bool handover::is_everybody_stopping(const named_peers& named) const {
     const member_list& members = acks_.members();
-    const auto is_going = [&](std::uint64_t node) {
+    const auto is_going = [&](node_id node) {
         bool is_linked = false;
         for (const auto& [id, link] : acks_.links()) {
             if (link.peer.node == node && link.phase == codec::node_phase::stopping) {
@@ -74,15 +73,15 @@ bool handover::is_everybody_stopping(const named_peers& named) const {
 
 bool handover::is_done(net::monotonic_time now, const named_peers& named) const {
     check();
-    return due_ <= now || (wanted_.empty() && !has_leftovers_) ||
-           is_delivered() || is_everybody_stopping(named);
+    return due_ <= now || (wanted_.empty() && !has_leftovers_) || is_delivered() ||
+           is_everybody_stopping(named);
 }
 
 void handover::check() const noexcept {
     PHOENIX_ASSERT(acks_.phase() == codec::node_phase::stopping, "only a stopping node hands over",
                    acks_.phase());
-    PHOENIX_ASSERT(wanted_.leq(acks_.joined()), "a node hands over only batches that it has",
-                   wanted_.size(), acks_.joined().size());
+    PHOENIX_ASSERT(wanted_.leq(acks_.joined()), "a node hands over only batches that it has", wanted_.size(),
+                   acks_.joined().size());
 }
 
 } // namespace phoenix::replication

@@ -9,10 +9,11 @@
 // Not thread-safe.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/shard/progress/named_peers.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
+#include <phoenix/replication/shard/progress/named_peers.hpp>
 
 #include <cstdint>
 #include <set>
@@ -24,7 +25,7 @@ class handover {
 public:
     /// `met` contains the nodes linked so far. `reports` must outlive this object. Precondition: no pending changes.
     /// Set `has_leftovers` if some changes have yet to be put into batches (shard/delta/uncovered_objects.hpp).
-    handover(const ack_exchange& acks, std::set<std::uint64_t> met, net::monotonic_time now,
+    handover(const ack_exchange& acks, std::set<node_id> met, net::monotonic_time now,
              net::nanoseconds at_most, bool has_leftovers = false)
         : acks_(acks), met_(std::move(met)), wanted_(acks.joined()), due_(net::later(now, at_most)),
           has_leftovers_(has_leftovers) {}
@@ -57,9 +58,9 @@ private:
 
     const ack_exchange& acks_;
     /// Nodes that were linked before the handover began, except those in `ended_`.
-    std::set<std::uint64_t> met_;
+    std::set<node_id> met_;
     /// Nodes that were stopping and went down after this handover began, and the batches that they had.
-    std::set<std::uint64_t> ended_;
+    std::set<node_id> ended_;
     crdt::version_vector at_ended_;
     crdt::version_vector wanted_;
     net::monotonic_time due_;

@@ -72,7 +72,7 @@ bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool
 }
 
 void life_cycle::open() {
-        loading_.reset();
+    loading_.reset();
     acks_.set_phase(node_phase::open);
 }
 

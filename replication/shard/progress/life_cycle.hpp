@@ -9,12 +9,13 @@
 // loading.hpp and handover.hpp define the transitions. Not thread-safe.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/progress/handover.hpp>
 #include <phoenix/replication/shard/progress/life_cycle_options.hpp>
 #include <phoenix/replication/shard/progress/loading.hpp>
 #include <phoenix/replication/shard/progress/named_peers.hpp>
-#include <phoenix/replication/shard/progress/ack_exchange.hpp>
 
 #include <cstdint>
 #include <optional>
@@ -35,7 +36,7 @@ public:
     /// Returns to the phase `loading`, and stays there until load_again() is called.
     void suspend();
 
-    void link_up(std::uint64_t node) { met_.insert(node); }
+    void link_up(node_id node) { met_.insert(node); }
 
     /// Must be called before the link is removed from the reports.
     void link_down(link_id link);
@@ -56,7 +57,7 @@ public:
     [[nodiscard]] codec::node_phase phase() const noexcept { return acks_.phase(); }
 
     /// Calls stall_watch::record_progress() if the node is loading.
-    void record_progress(std::uint64_t node) noexcept {
+    void record_progress(node_id node) noexcept {
         if (loading_) {
             loading_->stalls().record_progress(node);
         }
@@ -83,7 +84,7 @@ private:
 
     ack_exchange& acks_;
     life_cycle_options options_;
-    std::set<std::uint64_t> met_;
+    std::set<node_id> met_;
     std::optional<loading> loading_;
     std::optional<handover> handover_;
     stalled_peers skipped_peers_;

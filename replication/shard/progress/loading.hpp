@@ -14,9 +14,9 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/progress/life_cycle_options.hpp>
 #include <phoenix/replication/shard/progress/named_peers.hpp>
-#include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/progress/stall_watch.hpp>
 
 #include <cstddef>
@@ -64,7 +64,7 @@ private:
     net::monotonic_time began_;
     net::monotonic_time next_{};
     /// The value of ack_exchange::link_changes() when the linked peers were last asked what they have.
-    std::optional<std::uint64_t> asked_among_;
+    std::optional<node_id> asked_among_;
     /// True if the wait for links has reached its time limit.
     bool waited_ = false;
     bool is_blocked_ = false;

@@ -1,6 +1,8 @@
 // The configured peers of a node. The node may wait for them when it starts and before it stops.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
+
 #include <cstdint>
 #include <vector>
 
@@ -9,7 +11,7 @@ namespace phoenix::replication {
 /// A configured address at which another node is expected.
 struct named_peer {
     /// The node that last answered there; 0 if none has.
-    std::uint64_t node = 0;
+    node_id node = 0;
     bool is_linked = false;
 };
 

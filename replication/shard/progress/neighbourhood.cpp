@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/progress/neighbourhood.hpp>
 
-
 #include <algorithm>
 #include <utility>
 
@@ -17,21 +16,20 @@ void neighbourhood::set_linked(std::vector<crdt::replica_id> processes) {
     ++revision_;
 }
 
-bool neighbourhood::is_linked(std::uint64_t node) const noexcept {
+bool neighbourhood::is_linked(node_id node) const noexcept {
     return std::ranges::binary_search(linked_, node);
 }
 
 bool neighbourhood::is_present(net::monotonic_time now, const known_peer& known) const {
-    const std::uint64_t node = known.replica.node;
-    return is_linked(node) ||
-           (known.relayed && now - *known.relayed < absent_after) ||
+    const node_id node = known.replica.node;
+    return is_linked(node) || (known.relayed && now - *known.relayed < absent_after) ||
            std::ranges::any_of(processes_, [&](const crdt::replica_id& each) {
                const known_peer* const peer = peers_.find(each);
                return peer != nullptr && peer->is_neighbour(node);
            });
 }
 
-bool neighbourhood::is_reachable(net::monotonic_time now, std::uint64_t node) const {
+bool neighbourhood::is_reachable(net::monotonic_time now, node_id node) const {
     const auto leads_further = [this](const crdt::replica_id& process) {
         const known_peer* const peer = peers_.find(process);
         return peer != nullptr && !std::ranges::all_of(peer->neighbours, [this](std::uint64_t each) {

@@ -19,9 +19,9 @@ public:
     void set_linked(std::vector<crdt::replica_id> processes);
 
     /// Ids of the linked nodes, ascending, each once.
-    [[nodiscard]] const std::vector<std::uint64_t>& linked() const noexcept { return linked_; }
+    [[nodiscard]] const std::vector<node_id>& linked() const noexcept { return linked_; }
 
-    [[nodiscard]] bool is_linked(std::uint64_t node) const noexcept;
+    [[nodiscard]] bool is_linked(node_id node) const noexcept;
 
     /// The number of calls of set_linked().
     [[nodiscard]] std::uint64_t revision() const noexcept { return revision_; }
@@ -31,12 +31,12 @@ public:
     [[nodiscard]] bool is_present(net::monotonic_time now, const known_peer& known) const;
 
     /// Like is_present(), but notices an absence at once if the peers have no links beyond this node's own peers.
-    [[nodiscard]] bool is_reachable(net::monotonic_time now, std::uint64_t node) const;
+    [[nodiscard]] bool is_reachable(net::monotonic_time now, node_id node) const;
 
 private:
     const peer_table& peers_;
     std::vector<crdt::replica_id> processes_;
-    std::vector<std::uint64_t> linked_;
+    std::vector<node_id> linked_;
     std::uint64_t revision_ = 0;
 };
 

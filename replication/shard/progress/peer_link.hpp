@@ -69,13 +69,13 @@ struct peer_link {
     std::uint64_t neighbours_revision = 0;
     std::optional<codec::node_phase> reported_phase;
 
-    probe_log questions;
+    probe_log probes;
     /// The number of the last question that ack_exchange::ask_all() asked on this link.
     std::uint64_t last_of_all = 0;
 
     /// True if the peer has answered that question, and has reported all nodes that it knows.
     [[nodiscard]] bool has_answered() const noexcept {
-        return has_reported && !has_more && questions.is_answered(last_of_all);
+        return has_reported && !has_more && probes.is_answered(last_of_all);
     }
 };
 

@@ -5,7 +5,7 @@
 
 namespace phoenix::replication {
 
-bool known_peer::is_neighbour(std::uint64_t node) const noexcept {
+bool known_peer::is_neighbour(node_id node) const noexcept {
     return std::ranges::binary_search(neighbours, node);
 }
 
@@ -25,7 +25,7 @@ known_peer* peer_table::meet(const crdt::replica_id& replica) {
     return &known;
 }
 
-const known_peer* peer_table::find(std::uint64_t node) const noexcept {
+const known_peer* peer_table::find(node_id node) const noexcept {
     const auto found = peers_.find(node);
     return found != peers_.end() ? &found->second : nullptr;
 }
@@ -100,7 +100,7 @@ void peer_table::meet_on_link(const crdt::replica_id& replica) {
     }
 }
 
-void peer_table::set_present(std::uint64_t node) {
+void peer_table::set_present(node_id node) {
     if (const auto found = peers_.find(node); found != peers_.end()) {
         found->second.is_retired = false;
         changes_.note(found->second.replica);
@@ -118,7 +118,7 @@ void peer_table::keep_local_entries(known_peer& known) const {
     known.has.assign(std::move(kept));
 }
 
-void peer_table::retire(std::uint64_t node) {
+void peer_table::retire(node_id node) {
     const auto found = peers_.find(node);
     if (found == peers_.end()) {
         return;

@@ -25,7 +25,7 @@ struct known_peer {
     /// The batches that the node is known to have joined.
     tracked_vector has;
     /// Ids of the nodes that this peer is linked to, according to its own reports.
-    std::vector<std::uint64_t> neighbours;
+    std::vector<node_id> neighbours;
     /// The local node has joined everything that this peer had at this cluster time, in microseconds since 1970.
     std::uint64_t joined_us = 0;
     /// This peer has joined everything that any member had at this cluster time.
@@ -35,7 +35,7 @@ struct known_peer {
     /// True after peer_table::retire(), until there is news of the node or it can be reached again.
     bool is_retired = false;
 
-    [[nodiscard]] bool is_neighbour(std::uint64_t node) const noexcept;
+    [[nodiscard]] bool is_neighbour(node_id node) const noexcept;
 };
 
 class peer_table {
@@ -43,9 +43,9 @@ public:
     using map = std::map<std::uint64_t, known_peer>;
 
     /// `self` is the id of the local node.
-    explicit peer_table(std::uint64_t self) noexcept : self_(self) {}
+    explicit peer_table(node_id self) noexcept : self_(self) {}
 
-    [[nodiscard]] std::uint64_t self() const noexcept { return self_; }
+    [[nodiscard]] node_id self() const noexcept { return self_; }
 
     /// Returns a node's entry, which is reset if this incarnation is new. Returns null if a later incarnation is known.
     known_peer* meet(const crdt::replica_id& replica);
@@ -53,7 +53,7 @@ public:
     /// Like meet(), for a new link. Forgets most of a vector that was relayed, since the node now reports it.
     void meet_on_link(const crdt::replica_id& replica);
 
-    [[nodiscard]] const known_peer* find(std::uint64_t node) const noexcept;
+    [[nodiscard]] const known_peer* find(node_id node) const noexcept;
 
     /// Returns null if the node is not known in this incarnation.
     [[nodiscard]] const known_peer* find(const crdt::replica_id& replica) const noexcept;
@@ -73,10 +73,10 @@ public:
     void set_relayed(const crdt::replica_id& replica, net::monotonic_time now);
 
     /// Records that a node can be reached again. Its vector is relayed only while it can be reached.
-    void set_present(std::uint64_t node);
+    void set_present(node_id node);
 
     /// Forgets an absent node's links and most of its vector. If the node returns, it reports them again.
-    void retire(std::uint64_t node);
+    void retire(node_id node);
 
     [[nodiscard]] const map& all() const noexcept { return peers_; }
 
@@ -87,7 +87,7 @@ private:
     void keep_local_entries(known_peer& known) const;
     bool raise(known_peer& known, const crdt::replica_id& origin, std::uint64_t number);
 
-    std::uint64_t self_;
+    node_id self_;
     map peers_;
     change_log<crdt::replica_id> changes_;
 };

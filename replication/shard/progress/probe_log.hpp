@@ -22,7 +22,7 @@ public:
     /// Adds a question to the next report, and returns its number.
     std::uint64_t ask() noexcept { return ++last_; }
 
-    [[nodiscard]] bool is_answered(std::uint64_t question) const noexcept { return answered_ >= question; }
+    [[nodiscard]] bool is_answered(std::uint64_t probe) const noexcept { return answered_ >= probe; }
 
     [[nodiscard]] bool has_asked() const noexcept { return last_ > 0; }
 
@@ -38,26 +38,24 @@ public:
     }
 
     /// Throws errc::protocol_violation if `question` was never sent.
-    void check_answer(std::uint64_t question) const {
-        if (question > sent_) {
+    void check_answer(std::uint64_t probe) const {
+        if (probe > sent_) {
             throw_error(errc::protocol_violation,
                         "expected the number of an answered question to be at most " + std::to_string(sent_) +
-                            ", found " + std::to_string(question));
+                            ", found " + std::to_string(probe));
         }
     }
 
     /// Records an answer that check_answer() has accepted; 0 for none. Returns true if it was new.
-    bool receive_answer(std::uint64_t question) noexcept {
-        PHOENIX_ASSERT(question <= sent_, "an answer follows its question", question, sent_);
-        const bool is_new = question > answered_;
-        answered_ = std::max(answered_, question);
+    bool receive_answer(std::uint64_t probe) noexcept {
+        PHOENIX_ASSERT(probe <= sent_, "an answer follows its question", probe, sent_);
+        const bool is_new = probe > answered_;
+        answered_ = std::max(answered_, probe);
         return is_new;
     }
 
     /// Records a question of the peer; 0 for none.
-    void receive_probe(std::uint64_t question) noexcept {
-        unanswered_ = question != 0 ? question : unanswered_;
-    }
+    void receive_probe(std::uint64_t probe) noexcept { unanswered_ = probe != 0 ? probe : unanswered_; }
 
     /// True if the peer waits for an answer.
     [[nodiscard]] bool has_unanswered() const noexcept { return unanswered_ != 0; }

@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
 
-
 #include <algorithm>
 #include <iterator>
 #include <limits>
@@ -8,7 +7,7 @@
 
 namespace phoenix::replication {
 
-bool has_skipped_none(const member_list& members, std::uint64_t node, const type_registry& types) noexcept {
+bool has_skipped_none(const member_list& members, node_id node, const type_registry& types) noexcept {
     const auto found = members.rows().find(node);
     return found == members.rows().end() ||
            std::ranges::none_of(found->second.skipped, [&](std::uint64_t skipped) {
@@ -28,7 +27,7 @@ std::size_t count_holders(const peer_table& peers, const member_list& members, c
 
 bool is_held_by_members(const peer_table& peers, const member_list& members, const crdt::replica_id& origin,
                         std::uint64_t number) noexcept {
-    const auto holds = [&](std::uint64_t node) {
+    const auto holds = [&](node_id node) {
         const known_peer* const known = peers.find(node);
         return node == members.self() || !members.is_listed(node) ||
                (known != nullptr && known->has.at(origin) >= number);
@@ -41,38 +40,34 @@ bool is_held_by_members(const peer_table& peers, const member_list& members, con
            std::ranges::all_of(members.rows(), row_holds) && std::ranges::all_of(peers.all(), row_holds);
 }
 
-std::vector<std::uint64_t> other_members(const peer_table& peers, const member_list& members) {
-    std::vector<std::uint64_t> all = members.configured();
+std::vector<node_id> other_members(const peer_table& peers, const member_list& members) {
+    std::vector<node_id> all = members.configured();
     std::ranges::copy(std::views::keys(members.rows()), std::back_inserter(all));
     std::ranges::copy(std::views::keys(peers.all()), std::back_inserter(all));
-    std::erase_if(all, [&](std::uint64_t node) {
-        return node == members.self() ||
-               !members.is_listed(node);
-    });
+    std::erase_if(all, [&](node_id node) { return node == members.self() || !members.is_listed(node); });
     std::ranges::sort(all);
     all.erase(std::ranges::unique(all).begin(), all.end());
     return all;
 }
 
-std::vector<std::uint64_t> quorum_members(const peer_table& peers, const member_list& members) {
-    std::vector<std::uint64_t> all = other_members(peers, members);
-    std::erase_if(all, [&](std::uint64_t node) {
+std::vector<node_id> quorum_members(const peer_table& peers, const member_list& members) {
+    std::vector<node_id> all = other_members(peers, members);
+    std::erase_if(all, [&](node_id node) {
         return members.rows().contains(node) && !std::ranges::binary_search(members.electorate(), node);
     });
     return all;
 }
 
-std::vector<std::uint64_t> awaited_members(const peer_table& peers, const member_list& members) {
-    std::vector<std::uint64_t> all = other_members(peers, members);
-    std::erase_if(all,
-                  [&](std::uint64_t node) { return std::ranges::binary_search(members.excluded(), node); });
+std::vector<node_id> awaited_members(const peer_table& peers, const member_list& members) {
+    std::vector<node_id> all = other_members(peers, members);
+    std::erase_if(all, [&](node_id node) { return std::ranges::binary_search(members.excluded(), node); });
     return all;
 }
 
 std::uint64_t held_in_every_majority(const peer_table& peers, const member_list& members,
                                      const crdt::replica_id& origin) {
     std::vector<std::uint64_t> numbers;
-    for (const std::uint64_t node : members.electorate()) {
+    for (const node_id node : members.electorate()) {
         if (const known_peer* const known = peers.find(node); node != members.self()) {
             numbers.push_back(known != nullptr ? known->has.at(origin) : 0);
         }
@@ -86,7 +81,7 @@ std::uint64_t held_in_every_majority(const peer_table& peers, const member_list&
 std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
                             std::uint64_t known_peer::* time) noexcept {
     std::uint64_t earliest = std::numeric_limits<std::uint64_t>::max();
-    const auto include = [&](std::uint64_t node) {
+    const auto include = [&](node_id node) {
         if (node != members.self() && members.is_awaited(node)) {
             const known_peer* const known = peers.find(node);
             earliest = std::min(earliest, known != nullptr ? known->*time : 0);

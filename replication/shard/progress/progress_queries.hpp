@@ -15,7 +15,7 @@ namespace phoenix::replication {
 
 /// False if `node` has skipped changes of a type in `types`: it lacks the type, or a state transfer left data out.
 /// The fields that its previous version of a type lacks do not count, since their writer confirms nothing.
-[[nodiscard]] bool has_skipped_none(const member_list& members, std::uint64_t node,
+[[nodiscard]] bool has_skipped_none(const member_list& members, node_id node,
                                     const type_registry& types) noexcept;
 
 /// Returns the number of nodes that have joined all of `batches`, and for which has_skipped_none() is true.
@@ -28,13 +28,13 @@ namespace phoenix::replication {
                                       const crdt::replica_id& origin, std::uint64_t number) noexcept;
 
 /// Returns the ids of all other members, ascending.
-[[nodiscard]] std::vector<std::uint64_t> other_members(const peer_table& peers, const member_list& members);
+[[nodiscard]] std::vector<node_id> other_members(const peer_table& peers, const member_list& members);
 
 /// Returns the ids of the other nodes that count when majorities are computed, ascending.
-[[nodiscard]] std::vector<std::uint64_t> quorum_members(const peer_table& peers, const member_list& members);
+[[nodiscard]] std::vector<node_id> quorum_members(const peer_table& peers, const member_list& members);
 
 /// Like other_members(), without the excluded members.
-[[nodiscard]] std::vector<std::uint64_t> awaited_members(const peer_table& peers, const member_list& members);
+[[nodiscard]] std::vector<node_id> awaited_members(const peer_table& peers, const member_list& members);
 
 /// Returns the highest batch number of `origin` that each majority without the local node is known to have on one of
 /// its nodes. Returns `2^64 - 1` if the other members cannot form a majority.

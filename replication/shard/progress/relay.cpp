@@ -8,8 +8,7 @@
 
 namespace phoenix::replication {
 
-void relay::add_rows(net::monotonic_time now, probe_log& questions,
-                     std::vector<codec::peer_ack>& rows) {
+void relay::add_rows(net::monotonic_time now, probe_log& probes, std::vector<codec::peer_ack>& rows) {
     const auto add_changed = [&](const crdt::replica_id& changed) {
         // Skip a node if no row about it was sent yet, and a later page will contain its row anyway.
         const bool has_page = next_ && changed.node >= *next_ && !sent_.contains(changed.node);
@@ -21,7 +20,7 @@ void relay::add_rows(net::monotonic_time now, probe_log& questions,
         restart();
     }
     changes_seen_ = peers_.changes().count();
-    if (!next_ || !questions.is_answered(page_probe_)) {
+    if (!next_ || !probes.is_answered(page_probe_)) {
         return;
     }
     std::size_t used = 0;
@@ -41,11 +40,11 @@ void relay::add_rows(net::monotonic_time now, probe_log& questions,
         return;
     }
     next_ = is_pass_over ? 0 : next->first;
-    page_probe_ = questions.ask();
+    page_probe_ = probes.ask();
 }
 
 void relay::add_row(net::monotonic_time now, const known_peer& known, std::vector<codec::peer_ack>& rows) {
-    const std::uint64_t node = known.replica.node;
+    const node_id node = known.replica.node;
     const known_peer* const peer = peers_.find(to_);
     if (known.replica == to_ || (peer != nullptr && peer->is_neighbour(node))) {
         return;

@@ -32,7 +32,7 @@ public:
 
     /// Adds the rows of the next report to `rows`. If another page follows, also asks the peer a question
     /// (probe_log.hpp). The answer shows that the current page has arrived.
-    void add_rows(net::monotonic_time now, probe_log& questions, std::vector<codec::peer_ack>& rows);
+    void add_rows(net::monotonic_time now, probe_log& probes, std::vector<codec::peer_ack>& rows);
 
     /// True if another page follows.
     [[nodiscard]] bool has_more() const noexcept { return next_.has_value(); }

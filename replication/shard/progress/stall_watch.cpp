@@ -74,7 +74,7 @@ std::uint64_t stall_watch::count_missing(const crdt::version_vector& batches) co
     return missing;
 }
 
-void stall_watch::record_progress(std::uint64_t node) noexcept {
+void stall_watch::record_progress(node_id node) noexcept {
     if (node == 0) {
         idle_.clear();
     } else {

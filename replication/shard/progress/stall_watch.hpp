@@ -8,10 +8,11 @@
 // is linked, and a new link or incarnation does not reset it. Not thread-safe.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/shard/progress/life_cycle_options.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
+#include <phoenix/replication/shard/progress/life_cycle_options.hpp>
 
 #include <cstdint>
 #include <map>
@@ -25,19 +26,18 @@ using stalled_peers = std::map<std::uint64_t, std::string_view>;
 class stall_watch {
 public:
     /// `reports` must outlive this object.
-    stall_watch(const ack_exchange& acks, const loading_options& options,
-                net::monotonic_time now) noexcept
+    stall_watch(const ack_exchange& acks, const loading_options& options, net::monotonic_time now) noexcept
         : acks_(acks), options_(options), updated_(now) {}
 
     /// Returns true if stalled() has changed.
     bool update(net::monotonic_time now);
 
     /// Records progress that version vectors do not show yet: by one peer, or on behalf of all if `node` is 0.
-    void record_progress(std::uint64_t node) noexcept;
+    void record_progress(node_id node) noexcept;
 
     [[nodiscard]] const stalled_peers& stalled() const noexcept { return stalled_; }
 
-    [[nodiscard]] bool is_stalled(std::uint64_t node) const noexcept { return stalled_.contains(node); }
+    [[nodiscard]] bool is_stalled(node_id node) const noexcept { return stalled_.contains(node); }
 
     /// The latest time for the next update().
     [[nodiscard]] net::monotonic_time next() const noexcept;

@@ -36,7 +36,7 @@ public:
 
     void assign(crdt::version_vector entries) {
         entries_ = std::move(entries);
-        changes_.forget();
+        changes_.discard();
     }
 
     /// Increases with every change. A new reader calls `visit_changes(0, visit)`, which visits all entries.

@@ -4,10 +4,11 @@
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/progress/ack_writer.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -67,7 +68,7 @@ void watermarks::receive(net::monotonic_time /*now*/, link_id link, const codec:
     from.partial.merge(from_wire(message.has));
     if (!message.has_more) {
         if (!from.partial.leq(acks_.links().at(link).has)) {
-            from.question = acks_.ask(link);
+            from.probe = acks_.ask(link);
         }
         add_to(from.theirs, std::exchange(from.partial, {}));
     }
@@ -106,7 +107,7 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
 }
 
 bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) {
-    if (!link.is_backed_by(peer) && peer.questions.is_answered(link.question)) {
+    if (!link.is_backed_by(peer) && peer.probes.is_answered(link.probe)) {
         out.fail(peer.id,
                  "node " + to_string(peer.peer) +
                      " sent a watermark: expected batches that it has reported, found further ones",
@@ -132,7 +133,9 @@ bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) 
         out.send(peer.id, codec::encode(codec::watermark{.is_stale = true}, frames_));
         if (!acks_.is_complete(peer)) {
             out.log(net::log_level::warning, "reload_waiting",
-                    fmt::format("this node must load again, but node {} has skipped some objects: waiting for a peer with all data", peer.peer.node),
+                    fmt::format("this node must load again, but node {} has skipped some objects: waiting "
+                                "for a peer with all data",
+                                peer.peer.node),
                     {{"peer", peer.peer.node}});
         }
     }
@@ -180,12 +183,12 @@ bool watermarks::probe_staleness() {
     for (const auto& [id, peer] : acks_.links()) {
         // A peer sends its watermarks before it answers a report. Each of them consists of batches that the peer has.
         const bool has_no_news = peer.has_reported && !peer.has_more && peer.has.leq(acks_.joined());
-        if (peer.questions.has_answer() || has_no_news) {
+        if (peer.probes.has_answer() || has_no_news) {
             continue;
         }
         is_known = false;
-        if (!peer.questions.has_asked()) {
-            acks_.link(id).questions.ask();
+        if (!peer.probes.has_asked()) {
+            acks_.link(id).probes.ask();
             acks_.schedule({}, peer.peer);
         }
     }

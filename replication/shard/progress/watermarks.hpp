@@ -90,7 +90,7 @@ private:
         bool is_peer_stale = false;
         bool has_told_stale = false;
         /// A watermark can precede the report of its batches, but not the answer to this question (probe_log.hpp).
-        std::uint64_t question = 0;
+        std::uint64_t probe = 0;
 
         /// True if the peer has reported all batches in `theirs`.
         [[nodiscard]] bool is_backed_by(const peer_link& peer) const;

@@ -1,9 +1,9 @@
 #include <phoenix/replication/shard/repair/admin_link.hpp>
 
 #include <phoenix/codec/repair_messages.hpp>
+#include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/cluster/member_list.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -14,7 +14,7 @@
 namespace phoenix::replication {
 
 admin_link::admin_link(const repair_context& context, state_budget& states, link_id id, const link_peer& to,
-                           std::shared_ptr<state_index> partial)
+                       std::shared_ptr<state_index> partial)
     : context_(context), states_(states), partial_(std::move(partial)),
       index_(partial_ != nullptr ? *partial_ : context.index), id_(id),
       bounds_(lowered(context.frames, to.capabilities)), answers_(index_), server_(context.objects, index_) {}

@@ -8,11 +8,11 @@
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/core/state_budget.hpp>
 #include <phoenix/replication/shard/repair/difference_server.hpp>
 #include <phoenix/replication/shard/repair/object_server.hpp>
 #include <phoenix/replication/shard/repair/repair_link.hpp>
-#include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/core/state_budget.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -25,7 +25,7 @@ class admin_link {
 public:
     /// `with` and `states` must outlive the link. The answers come from `partial` if it is set, else from `with.index`.
     admin_link(const repair_context& context, state_budget& states, link_id id, const link_peer& to,
-                 std::shared_ptr<state_index> partial);
+               std::shared_ptr<state_index> partial);
 
     /// Keeps a question until serve(). Throws errc::protocol_violation if the previous one was not answered yet.
     void receive(const codec::received_frame& frame);

@@ -3,13 +3,14 @@
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/shard/repair/copy_vote.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <exception>
 #include <set>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -32,9 +33,9 @@ constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
 anti_entropy::anti_entropy(object_store& objects, const membership& others, const repair_options& options,
                            const codec::limits& frames, std::span<const std::byte> key,
                            std::size_t admin_bytes_max)
-    : objects_(objects), others_(others), options_(options), frames_(frames), index_(objects, key, options.method),
-      context_{objects, index_, others, options_, frames_}, key_(key.begin(), key.end()),
-      admin_states_(admin_bytes_max) {
+    : objects_(objects), others_(others), options_(options), frames_(frames),
+      index_(objects, key, options.method), context_{objects, index_, others, options_, frames_},
+      key_(key.begin(), key.end()), admin_states_(admin_bytes_max) {
     options_.validate();
 }
 
@@ -48,7 +49,7 @@ std::span<const codec::frame_kind> anti_entropy::kinds() const noexcept {
 void anti_entropy::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
     if (peer.is_admin_client()) {
         admin_links_.try_emplace(link, context_, admin_states_, link, peer,
-                              peer.is_client() ? partial_index_for(peer) : nullptr);
+                                 peer.is_client() ? partial_index_for(peer) : nullptr);
         return;
     }
     links_.try_emplace(link, context_, link, peer);
@@ -140,7 +141,7 @@ void anti_entropy::repair_now() {
     request_round(std::nullopt);
 }
 
-bool anti_entropy::repair_now(std::uint64_t peer) {
+bool anti_entropy::repair_now(node_id peer) {
     if (std::ranges::none_of(links_, [&](const auto& each) { return each.second.peer().node == peer; })) {
         return false;
     }
@@ -148,7 +149,7 @@ bool anti_entropy::repair_now(std::uint64_t peer) {
     return true;
 }
 
-void anti_entropy::request_round(std::optional<std::uint64_t> partner) {
+void anti_entropy::request_round(std::optional<node_id> partner) {
     schedule_round({}, {.partner = partner, .is_thorough = true, .checks_memory = true});
     // Contradictory copies are exchanged in this round, recognized in the next one, and voted on in the third.
     follow_ups_ = 2;
@@ -311,8 +312,7 @@ void anti_entropy::replace_damaged_copies(protocol_output& out) {
                 vote.add_unknown();
             }
         }
-        const std::optional<field_element> correct =
-            vote.majority();
+        const std::optional<field_element> correct = vote.majority();
         if (!correct || *correct != ours) {
             out.log(net::log_level::warning, "copies_contradict",
                     "this node's copy of an object contradicts those of peers" + describe(name) +
@@ -342,7 +342,9 @@ void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
     for (const std::size_t index : std::exchange(corrupt_, {})) {
         const stored_object* const object = objects_.table().find_at(index);
         out.log(net::log_level::error, "object_corrupt",
-                fmt::format("the memory of an object has changed by itself: '{}'. It is replaced with a peer's copy. Check the memory of this machine", object ? object->key() : ""),
+                fmt::format("the memory of an object has changed by itself: '{}'. It is replaced with a "
+                            "peer's copy. Check the memory of this machine",
+                            object ? object->key() : ""),
                 {{"key", std::string(object ? object->key() : "")}});
         if (!is_hashing_) {
             schedule_round(now, {});

@@ -18,14 +18,15 @@
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/repair_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/shard/repair/admin_link.hpp>
 #include <phoenix/replication/shard/repair/convergence.hpp>
 #include <phoenix/replication/shard/repair/repair_link.hpp>
 #include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/shard/repair/state_index.hpp>
-#include <phoenix/replication/shard/repair/admin_link.hpp>
-#include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <algorithm>
@@ -69,7 +70,7 @@ public:
 
     /// Like repair_now(), but with a single peer. Returns false, without any effect, if this node has no link to the
     /// peer, or if the peer does not support repairs.
-    bool repair_now(std::uint64_t peer);
+    bool repair_now(node_id peer);
 
     /// Checks the memory of the object at this place (shard/store/object_table.hpp). If the object is damaged, logs an error,
     /// schedules a repair, and returns true. Objects that have changed since the last round cannot be checked.
@@ -85,7 +86,7 @@ public:
 private:
     struct round_plan {
         /// The only peer that takes part; nothing if all do.
-        std::optional<std::uint64_t> partner = {};
+        std::optional<node_id> partner = {};
         /// True if large objects are hashed even if they have changed recently.
         bool is_thorough = false;
         bool checks_memory = false;
@@ -108,7 +109,7 @@ private:
     /// Returns the time of the first regular round after `now`.
     [[nodiscard]] net::monotonic_time next_interval(net::monotonic_time now) const;
     void begin_due_rounds(net::monotonic_time now);
-    void request_round(std::optional<std::uint64_t> partner);
+    void request_round(std::optional<node_id> partner);
     /// Schedules a round in addition to the regular ones.
     void schedule_round(net::monotonic_time due, const round_plan& plan);
     void begin_round(std::uint64_t round, const round_plan& plan);

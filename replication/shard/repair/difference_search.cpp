@@ -1,8 +1,10 @@
 #include <phoenix/replication/shard/repair/difference_search.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/shard/repair/difference_server.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/shard/repair/difference_server.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <bit>
@@ -11,7 +13,6 @@
 #include <span>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -119,7 +120,8 @@ void difference_search::append(const step& next, codec::merkle_request& request)
 
 std::vector<std::uint64_t> difference_search::take(const codec::merkle_reply& reply) {
     if (asked_.empty() || reply.request != requests_) {
-        refuse_merkle_reply(fmt::format("expected the reply to request {}, found one to request {}", requests_, reply.request));
+        refuse_merkle_reply(fmt::format("expected the reply to request {}, found one to request {}",
+                                        requests_, reply.request));
     }
     const std::vector<step> asked = std::exchange(asked_, {});
     if (asked.front().query == codec::merkle_query::children) {
@@ -130,8 +132,8 @@ std::vector<std::uint64_t> difference_search::take(const codec::merkle_reply& re
             std::ranges::find(asked, key_range{asked.front().range.bits, prefix}, &step::range);
         if (failed == asked.end() || failed->query == codec::merkle_query::children ||
             failed->range.bits == deepest_bits) {
-            refuse_merkle_reply(
-                fmt::format("expected an overflow only of a requested sketch or list, found one of range {}", prefix));
+            refuse_merkle_reply(fmt::format(
+                "expected an overflow only of a requested sketch or list, found one of range {}", prefix));
         }
         if (failed->query == codec::merkle_query::sketch && failed->capacity + 3 <= key_sketch::capacity) {
             step larger = *failed;
@@ -142,7 +144,8 @@ std::vector<std::uint64_t> difference_search::take(const codec::merkle_reply& re
         }
     }
     if (steps_.size() > search_steps_max) {
-        throw_error(errc::limit_exceeded, fmt::format("comparing objects: expected at most {} differing ranges", search_steps_max));
+        throw_error(errc::limit_exceeded,
+                    fmt::format("comparing objects: expected at most {} differing ranges", search_steps_max));
     }
     return reply.names;
 }
@@ -150,7 +153,8 @@ std::vector<std::uint64_t> difference_search::take(const codec::merkle_reply& re
 void difference_search::take_children(const std::vector<step>& parents, const codec::merkle_reply& reply) {
     const std::size_t children = parents.size() * merkle_tree::fanout;
     if (reply.hashes.size() != children * hash_bytes()) {
-        refuse_merkle_reply(fmt::format("expected {} bytes of hashes, found {}", children * hash_bytes(), reply.hashes.size()));
+        refuse_merkle_reply(fmt::format("expected {} bytes of hashes, found {}", children * hash_bytes(),
+                                        reply.hashes.size()));
     }
     std::vector<unsigned> differing;
     std::size_t equal = children;

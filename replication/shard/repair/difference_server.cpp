@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/repair/difference_server.hpp>
 
-
 #include <algorithm>
 #include <iterator>
 #include <map>

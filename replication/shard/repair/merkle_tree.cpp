@@ -3,6 +3,8 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <bit>
 #include <cstring>
@@ -10,7 +12,6 @@
 #include <limits>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -37,7 +38,8 @@ constexpr std::array merkle_inner_mark{std::byte{1}};
 merkle_tree::merkle_tree(std::size_t value_bytes) : entry_words_(1 + value_bytes / 8) {
     if (value_bytes == 0 || value_bytes % 8 != 0 || value_bytes > sizeof(digest256)) {
         throw_error(errc::invalid_options,
-                    fmt::format("creating a Merkle tree: expected values of 8, 16, 24 or 32 bytes, found {}", value_bytes));
+                    fmt::format("creating a Merkle tree: expected values of 8, 16, 24 or 32 bytes, found {}",
+                                value_bytes));
     }
 }
 
@@ -215,7 +217,8 @@ digest256 merkle_tree::root() const {
 std::array<digest256, merkle_tree::fanout> merkle_tree::children(const key_range& subtree) const {
     if (subtree.bits % level_bits != 0 || subtree.bits >= 64) {
         throw_error(errc::invalid_options,
-                    fmt::format("reading a Merkle tree: expected a prefix of 0, 4, ... or 60 bits, found {}", subtree.bits));
+                    fmt::format("reading a Merkle tree: expected a prefix of 0, 4, ... or 60 bits, found {}",
+                                subtree.bits));
     }
     update(std::numeric_limits<std::size_t>::max());
     const node& around = find(subtree);
@@ -236,7 +239,8 @@ std::array<digest256, merkle_tree::fanout> merkle_tree::children(const key_range
 std::vector<std::uint64_t> merkle_tree::difference(const merkle_tree& other) const {
     if (entry_words_ != other.entry_words_) {
         throw_error(errc::invalid_options,
-                    fmt::format("comparing Merkle trees: expected values of {} bytes in both, found {}", 8 * entry_words_ - 8, 8 * other.entry_words_ - 8));
+                    fmt::format("comparing Merkle trees: expected values of {} bytes in both, found {}",
+                                8 * entry_words_ - 8, 8 * other.entry_words_ - 8));
     }
     std::vector<std::uint64_t> keys;
     if (root() != other.root()) {

@@ -19,8 +19,8 @@
 // Dynamo (2007); RFC 6962, section 2.1, for the two prefixes.
 #pragma once
 
-#include <phoenix/replication/shard/repair/key_range.hpp>
 #include <phoenix/replication/core/sha256.hpp>
+#include <phoenix/replication/shard/repair/key_range.hpp>
 
 #include <array>
 #include <cstddef>

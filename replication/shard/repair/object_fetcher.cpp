@@ -4,6 +4,8 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/shard/store/invalid_entry.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <memory>
 #include <span>
@@ -11,7 +13,6 @@
 #include <string_view>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -78,7 +79,10 @@ std::vector<std::byte> object_fetcher::digest_of(const wanted_object& wanted) {
 std::vector<difference> object_fetcher::take(const codec::object_copies& answer,
                                              const codec::limits& accepted) {
     if (asked_ == 0 || answer.request != requests_ || answer.copies.size() > asked_) {
-        throw_error(errc::protocol_violation, fmt::format("repairing objects: expected the answer to request {} for {} objects, found {} objects for request {}", requests_, asked_, answer.copies.size(), answer.request));
+        throw_error(errc::protocol_violation,
+                    fmt::format("repairing objects: expected the answer to request {} for {} objects, found "
+                                "{} objects for request {}",
+                                requests_, asked_, answer.copies.size(), answer.request));
     }
     asked_ = 0;
     std::vector<difference> joined;
@@ -105,7 +109,9 @@ std::optional<std::vector<std::byte>> object_fetcher::take_part(const codec::obj
     }
     parts_.insert(parts_.end(), part.state.begin(), part.state.end());
     if (parts_.size() > accepted.object_bytes_max) {
-        throw_error(errc::limit_exceeded, fmt::format("repairing objects: expected objects of at most {} bytes (frames.object_bytes_max), found a larger one", accepted.object_bytes_max));
+        throw_error(errc::limit_exceeded, fmt::format("repairing objects: expected objects of at most {} "
+                                                      "bytes (frames.object_bytes_max), found a larger one",
+                                                      accepted.object_bytes_max));
     }
     return parts_.size() == answer.total ? std::optional(std::exchange(parts_, {})) : std::nullopt;
 }

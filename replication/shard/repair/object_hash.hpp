@@ -3,8 +3,8 @@
 #pragma once
 
 #include <phoenix/crdt/keyed_hash.hpp>
-#include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/core/sha256.hpp>
+#include <phoenix/replication/shard/repair/repair_options.hpp>
 
 #include <cstddef>
 #include <optional>

@@ -1,14 +1,15 @@
 #include <phoenix/replication/shard/repair/repair_link.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
+#include <phoenix/replication/core/error.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <bit>
 #include <chrono>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -68,9 +69,12 @@ void repair_link::check_scope(std::uint64_t ours, protocol_output& out) {
     if (!digest_ || digest_->scope == ours) {
         incomparable_rounds_ = 0;
     } else if (++incomparable_rounds_ == 3) {
-        out.log(net::log_level::warning, "incomparable",
-                fmt::format("objects are neither compared with node {} nor repaired: expected the same repair method, secret and object types, found different ones: configure all nodes alike", peer().node),
-                {{"peer", peer().node}});
+        out.log(
+            net::log_level::warning, "incomparable",
+            fmt::format("objects are neither compared with node {} nor repaired: expected the same repair "
+                        "method, secret and object types, found different ones: configure all nodes alike",
+                        peer().node),
+            {{"peer", peer().node}});
     }
 }
 
@@ -123,7 +127,7 @@ std::optional<field_element> repair_link::state_of(field_element name) const {
     // still has the state that was compared.
     const std::optional<std::size_t> index = context_.index.find(name);
     return index && context_.index.changed(*index) <= covered_ ? std::optional(context_.index.state(*index))
-                                                            : std::nullopt;
+                                                               : std::nullopt;
 }
 
 repair_link::differences repair_link::contradictions() const {
@@ -156,7 +160,8 @@ bool repair_link::is_settled(field_element name) const {
 
 void repair_link::record(const difference& found) {
     if (differing_.size() < recorded_max) {
-        differing_.insert_or_assign(found.name, two_copies{context_.index.state_of(found.name), found.theirs});
+        differing_.insert_or_assign(found.name,
+                                    two_copies{context_.index.state_of(found.name), found.theirs});
     }
 }
 

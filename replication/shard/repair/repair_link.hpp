@@ -8,6 +8,8 @@
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/repair_messages.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/repair/convergence.hpp>
 #include <phoenix/replication/shard/repair/difference.hpp>
 #include <phoenix/replication/shard/repair/difference_search.hpp>
@@ -17,8 +19,6 @@
 #include <phoenix/replication/shard/repair/object_server.hpp>
 #include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/shard/repair/state_index.hpp>
-#include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <cstdint>

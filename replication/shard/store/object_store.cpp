@@ -4,15 +4,16 @@
 #include <phoenix/crdt/core/sorted_keys.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/shard/store/delta_observer.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
-#include <string>
-#include <phoenix/replication/core/number_max.hpp>
 #include <limits>
 #include <memory>
+#include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -37,9 +38,10 @@ struct latest_version {
 
 } // namespace
 
-object_store::object_store(const type_registry& types, const crdt::replica_id& self, const store_options& options)
-    : types_(types), self_(self), options_(options), clock_(options.clock), key_bytes_max_(options.key_bytes_max),
-      versions_(types) {
+object_store::object_store(const type_registry& types, const crdt::replica_id& self,
+                           const store_options& options)
+    : types_(types), self_(self), options_(options), clock_(options.clock),
+      key_bytes_max_(options.key_bytes_max), versions_(types) {
     set_wall_time(0);
 }
 
@@ -68,7 +70,8 @@ void object_store::skip_type(std::uint64_t id) {
         return;
     }
     if (skipped_types_.size() >= skipped_types_max) {
-        throw_error(errc::limit_exceeded, fmt::format("skipping type {}: expected at most {} skipped types", type_to_string(id), skipped_types_max));
+        throw_error(errc::limit_exceeded, fmt::format("skipping type {}: expected at most {} skipped types",
+                                                      type_to_string(id), skipped_types_max));
     }
     skipped_types_.insert(index, id);
 }
@@ -97,7 +100,7 @@ stored_object* object_store::change_from_bytes(const object_type& type, std::str
         }
         return nullptr;
     }
-        note_change(object);
+    note_change(object);
     note_removal(object, object.shows_nothing());
     return &object;
 }
@@ -265,7 +268,7 @@ void object_store::check_change(const object_type& type, std::string_view key) c
     }
     if (is_frozen()) {
         throw_error(errc::fenced, "changing an object: another process with the id of " + node +
-                                         " has started later, so this process accepts no more changes");
+                                      " has started later, so this process accepts no more changes");
     }
     if (is_reloading_) {
         throw_error(errc::reloading,
@@ -280,13 +283,16 @@ void object_store::check_change(const object_type& type, std::string_view key) c
                     "changing an object: the disk of " + node +
                         " is full or has failed, or is far behind, so the change could be lost");
     }
-    if (const std::uint64_t unknown_to = versions_.unknown_to(type)) {
+    if (const node_id unknown_to = versions_.unknown_to(type)) {
         throw_error(errc::unsupported_type,
-                    fmt::format("changing an object of type \"{}\": node {} does not know this type yet: upgrade that node, or forget it if it has left the cluster", type.name(), unknown_to));
+                    fmt::format("changing an object of type \"{}\": node {} does not know this type yet: "
+                                "upgrade that node, or forget it if it has left the cluster",
+                                type.name(), unknown_to));
     }
     if (key.size() > key_bytes_max_) {
-        throw_error(errc::limit_exceeded,
-                    fmt::format("changing an object: expected a key of at most {} bytes (the limit that all nodes accept), found {}", key_bytes_max_, key.size()));
+        throw_error(errc::limit_exceeded, fmt::format("changing an object: expected a key of at most {} "
+                                                      "bytes (the limit that all nodes accept), found {}",
+                                                      key_bytes_max_, key.size()));
     }
 }
 
@@ -407,7 +413,6 @@ void object_store::sweep_pending() noexcept {
     is_kept_together_ = is_kept_together_ && !pending_.empty();
 }
 
-
 template <class Write>
 bool object_store::write_invisibly(std::size_t index, Write&& write) {
     stored_object& object = objects_.at(index);
@@ -447,9 +452,9 @@ void object_store::remove(std::size_t index) {
     object.remove_all(self_, delta_of(object));
 }
 
-bool object_store::forget(std::size_t index, const crdt::byte_source& stable) {
+bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
     stored_object& object = objects_.at(index);
-    const bool is_bottom = object.forget(stable, self_);
+    const bool is_bottom = object.collect(stable, self_);
     if (!stable.empty()) {
         objects_.note_rebuild();
         if (is_bottom && !object.is_removed()) {
@@ -462,10 +467,10 @@ bool object_store::forget(std::size_t index, const crdt::byte_source& stable) {
     if (!is_bottom || object.is_pending_) {
         return false;
     }
-        crdt::used_numbers used = object.start();
-        // Only a faulty peer can have made up such a dot. Starting above it could exhaust the dots of all objects.
-        used.dots = used.dots <= number_max ? used.dots : 0;
-        used_.raise(used);
+    crdt::used_numbers used = object.start();
+    // Only a faulty peer can have made up such a dot. Starting above it could exhaust the dots of all objects.
+    used.dots = used.dots <= number_max ? used.dots : 0;
+    used_.raise(used);
     for (erasure_observer* const each : erasure_observers_) {
         each->erasing(object);
     }

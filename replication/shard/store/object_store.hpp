@@ -5,7 +5,7 @@
 //   objects.edit<crdt::pn_counter>("hits", [](auto counter) { counter.increment(3); });
 //   objects.read<crdt::or_set<std::string>>("basket").contains("tea");
 //
-// An object exists from its first change until forget() erases it. Its index in the store is called its *place*. Local
+// An object exists from its first change until collect() erases it. Its index in the store is called its *place*. Local
 // changes are joined into the object's state and into its pending delta. That delta is later sent to other nodes in a
 // batch (shard/delta/replicator.hpp). Deltas from other nodes are joined only into the state. All changes, local and
 // remote, are numbered in one sequence, so that a state transfer can be limited to recent changes. References into a
@@ -281,7 +281,7 @@ public:
 
     /// Drops the object's tombstones. If `stable` is empty and nothing is left, also erases the object and returns
     /// true. If `stable` is empty, the object's last change must be earlier than first_change_in_use().
-    bool forget(std::size_t index, const crdt::byte_source& stable = {});
+    bool collect(std::size_t index, const crdt::byte_source& stable = {});
 
     [[nodiscard]] std::uint64_t first_change_in_use() const noexcept;
 

@@ -3,11 +3,12 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstddef>
 #include <map>
 #include <string>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -56,7 +57,11 @@ void provisional_deadlines::check_start_anew(const stored_object& object, std::u
     }
     const entry* const found = find(object);
     if (found == nullptr || found->deadline != deadline || found->steps != steps_) {
-        throw_error(errc::provisional_time, fmt::format("changing an object that seems to have expired: too few members have confirmed the time of node {}, so the object may still be alive: retry once the node has reached them, or use another node", objects_.self().node));
+        throw_error(errc::provisional_time,
+                    fmt::format("changing an object that seems to have expired: too few members have "
+                                "confirmed the time of node {}, so the object may still be alive: retry once "
+                                "the node has reached them, or use another node",
+                                objects_.self().node));
     }
 }
 

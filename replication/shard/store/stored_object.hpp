@@ -93,7 +93,7 @@ public:
     [[nodiscard]] virtual bool has_writes_of(const crdt::replica_id& writer) const = 0;
 
     /// Returns true if the state is bottom afterwards.
-    virtual bool forget(const crdt::byte_source& stable, const crdt::replica_id& here) = 0;
+    virtual bool collect(const crdt::byte_source& stable, const crdt::replica_id& here) = 0;
 
     /// retire() and fold() return true if they have made a change, which is then pending.
     virtual bool retire(const crdt::replica_id& here, const crdt::byte_source& stable) = 0;

@@ -3,9 +3,10 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication {
 
@@ -20,11 +21,14 @@ object_type::object_type(std::string name, std::uint32_t version, durability kep
       previous_id_(of.has_previous ? type_id(name_, version_ - 1) : 0),
       fingerprint_(type_fingerprint(name_, version_)), traits_(of), kept_(kept) {
     if (version_ == 0 || (of.has_previous && version_ == 1)) {
-        throw_error(errc::invalid_options,
-                    fmt::format("registering type {}: expected a version of at least 1 (2 if it reads the previous version), found {}", name_, version_));
+        throw_error(errc::invalid_options, fmt::format("registering type {}: expected a version of at least "
+                                                       "1 (2 if it reads the previous version), found {}",
+                                                       name_, version_));
     }
     if (name_.empty() || name_.size() > name_bytes_max) {
-        throw_error(errc::invalid_options, fmt::format("registering a type: expected a name of 1 to {} bytes, found {}", name_bytes_max, name_.size()));
+        throw_error(errc::invalid_options,
+                    fmt::format("registering a type: expected a name of 1 to {} bytes, found {}",
+                                name_bytes_max, name_.size()));
     }
 }
 
@@ -32,10 +36,13 @@ void type_registry::insert(std::unique_ptr<const object_type> added) {
     for (const auto& each : types_) {
         if (each->name_ == added->name_ || each->traits_.tag == added->traits_.tag) {
             throw_error(errc::invalid_options,
-                        fmt::format("registering type {}: it is registered already, as {}", added->name_, each->name_));
+                        fmt::format("registering type {}: it is registered already, as {}", added->name_,
+                                    each->name_));
         }
         if (each->id_ == added->id_) {
-            throw_error(errc::invalid_options, fmt::format("registering type {}: it has the same hash as {}: choose another name", added->name_, each->name_));
+            throw_error(errc::invalid_options,
+                        fmt::format("registering type {}: it has the same hash as {}: choose another name",
+                                    added->name_, each->name_));
         }
     }
     const auto index =

@@ -95,7 +95,7 @@ public:
             T old;
             old.join(state_);
             (void)old.remove_all(here);
-            old.forget(old, here);
+            old.collect(old, here);
             // A dot counter above this limit must be corrupt. Continuing from such a value could exhaust the counter.
             constexpr std::uint64_t dots_max = std::uint64_t{1} << 40;
             used = {.dots = old.start().dots <= dots_max ? old.start().dots : 0,
@@ -191,9 +191,9 @@ public:
         return false;
     }
 
-    bool forget(const crdt::byte_source& stable, const crdt::replica_id& here) override {
+    bool collect(const crdt::byte_source& stable, const crdt::replica_id& here) override {
         if constexpr (crdt::collectable<T>) {
-            with_state(stable, [&](const T& earlier) { state_.forget(earlier, here); });
+            with_state(stable, [&](const T& earlier) { state_.collect(earlier, here); });
         }
         return crdt::is_bottom(state_);
     }

@@ -1,6 +1,7 @@
 // The version in which a node writes each type: the latest version that all members know.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
 
 #include <cstdint>
@@ -27,9 +28,9 @@ public:
 
     /// Returns a member that does not know the selected version of the type; 0 if all members know it. Objects of this
     /// type cannot be changed as long as there is such a member.
-    [[nodiscard]] std::uint64_t unknown_to(const object_type& type) const noexcept {
+    [[nodiscard]] node_id unknown_to(const object_type& type) const noexcept {
         const limited_type* const limited = find(type);
-        return limited != nullptr ? limited->unknown_to : 0;
+        return limited != nullptr ? limited->unknown_to : node_id();
     }
 
     [[nodiscard]] bool is_any_unknown() const noexcept;
@@ -39,7 +40,7 @@ private:
     struct limited_type {
         const object_type* type;
         std::uint64_t id;
-        std::uint64_t unknown_to;
+        node_id unknown_to;
     };
 
     /// Returns null if all members know the latest version.

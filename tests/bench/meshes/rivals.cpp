@@ -29,7 +29,8 @@ template <class State>
 template <class State>
 class replicas {
 public:
-    replicas(algorithm method, const topology& links) : options_(method), links_(links), nodes_(links.size()) {}
+    replicas(algorithm method, const topology& links)
+        : options_(method), links_(links), nodes_(links.size()) {}
 
     /// Calls mutate(state), which returns its delta.
     template <class Mutate>
@@ -100,7 +101,8 @@ private:
             State news = nodes_[to].objects[key].delta_and_merge(*message);
             if (!news.is_bottom()) {
                 buffer(to, key, from,
-                       options_ == algorithm::bp_rr ? std::make_shared<const State>(std::move(news)) : message);
+                       options_ == algorithm::bp_rr ? std::make_shared<const State>(std::move(news))
+                                                    : message);
             }
         }
     }

@@ -230,8 +230,8 @@ BOOST_AUTO_TEST_CASE(a_strategy_for_a_nested_map_key_receives_the_context_of_tha
     about.metadata = {{"who", "ann"}};
     std::string seen;
     const strategy<value> spy{"spy", [&](const context<value>& at) {
-                                  seen = at.object + " " + at.data_type + " " + to_string(*at.ancestor) + " " +
-                                         to_string(*at.current) + " " + at.metadata.at("who");
+                                  seen = at.object + " " + at.data_type + " " + to_string(*at.ancestor) +
+                                         " " + to_string(*at.current) + " " + at.metadata.at("who");
                                   return outcome<value>::resolved(3, "spied");
                               }};
     const auto rules = map_merge({.by_key = {{"in", map_merge({.by_key = {{"k", spy}}})}}});

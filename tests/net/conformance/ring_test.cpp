@@ -217,8 +217,8 @@ task<> look_up() {
 
 /// Lists a folder. Every driver does this on one of its file I/O threads.
 task<> list_a_folder() {
-    const testing::temporary_folder index;
-    const auto names = co_await list_directory(index.path());
+    const testing::temporary_folder directory;
+    const auto names = co_await list_directory(directory.path());
     expect(names.empty(), "expected an empty folder");
 }
 
@@ -275,11 +275,11 @@ CONFORMANCE_CASE(trap_cq_overflow, needs_kernel) {
 }
 
 CONFORMANCE_CASE(completions_are_not_missed_when_the_submission_queue_is_full, needs_kernel | needs_files) {
-    const testing::temporary_folder index;
+    const testing::temporary_folder directory;
     loop_options small;
     small.ring_entries = 8;
     for (std::size_t count = 1; count < 40; ++count) {
-        row.open(small)->run(read_behind_closes(index / "file", count));
+        row.open(small)->run(read_behind_closes(directory / "file", count));
     }
 }
 

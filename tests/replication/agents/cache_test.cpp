@@ -1,7 +1,7 @@
 #include <phoenix/net/deadline.hpp>
+#include <phoenix/replication/agents/cache/cache_service.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/agents/cache/cache_service.hpp>
 
 #include "../from_environment.hpp"
 #include "../node/sim_lab.hpp"
@@ -362,7 +362,7 @@ BOOST_AUTO_TEST_CASE(a_removed_owner_serves_nothing_and_returns_empty) {
     lab.world.isolate(lab.machine(1));
     lab.run_until([&] { return lab.at(2).running->status().links.size() == 1; });
     lab.world.run_for(2s);
-    BOOST_TEST_REQUIRE(lab.at(2).running->forget(1));
+    BOOST_TEST_REQUIRE(lab.at(2).running->remove_member(1));
     BOOST_TEST(lab.put(2, key, "new") == "done");
     BOOST_TEST(lab[1].owner_of(key) == 1U);
     BOOST_TEST(lab.find(1, key) == "miss");

@@ -150,8 +150,8 @@ BOOST_AUTO_TEST_CASE(a_member_of_the_group_does_not_found_it_again) {
 }
 
 BOOST_AUTO_TEST_CASE(commands_that_would_leave_a_field_unusable_are_invalid) {
-    using agents::detail::raft_fields;
     using agents::detail::move_command;
+    using agents::detail::raft_fields;
     const raft_fields fields([](std::string_view /*key*/) {});
     const auto validate = [&](const auto& command) {
         fields.validate(raft_fields::encode(command));
@@ -199,7 +199,7 @@ BOOST_AUTO_TEST_CASE(a_former_member_leaves_the_group_and_holds_up_no_move) {
     lab.apply(1, lab[1].name.promote(tier::consensus));
     lab.settle();
     BOOST_TEST(says(metrics_of(lab.node(1)), {"phoenix_fields_moving 1"}));
-    BOOST_TEST_REQUIRE(lab.node(1).base().forget(3));
+    BOOST_TEST_REQUIRE(lab.node(1).base().remove_member(3));
     lab.settle();
     BOOST_TEST(says(metrics_of(lab.node(1)), {"phoenix_fields_moving 0"}));
     BOOST_TEST(lab.node(1).group().status().members.all().size() == 2U);

@@ -3,11 +3,11 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/agents/conflict_client.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/agents/exchange/commit_exchange.hpp>
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>
 #include <phoenix/replication/agents/exchange/schema_exchange.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
@@ -317,10 +317,10 @@ BOOST_AUTO_TEST_CASE(a_dispute_ends_when_the_last_node_that_disagrees_is_no_long
     here.all.kill(*two.machine);
     here.all.kill(*three.machine);
     here.all.run_for(60s);
-    BOOST_TEST_REQUIRE(one->self.forget(2));
+    BOOST_TEST_REQUIRE(one->self.remove_member(2));
     here.all.run_for(1ms);
     BOOST_TEST((one->schema.is_disputed(0) && has_text(one->schema.why_disputed(0), "node 3 does not")));
-    BOOST_TEST_REQUIRE(one->self.forget(3));
+    BOOST_TEST_REQUIRE(one->self.remove_member(3));
     here.all.run_for(1ms);
     BOOST_TEST((!one->schema.is_disputed(0) && one->schema.members() == ids{1}));
     BOOST_TEST(count_lines(one.infos, "about field worker.settings has ended") == 2U);
@@ -393,8 +393,10 @@ BOOST_AUTO_TEST_CASE(a_writer_is_woken_as_soon_as_the_members_have_applied_its_e
     commit_lab here;
     here.start();
     const raft::log_index next = here.write().next();
-    const auto everywhere = here.begin(here.two, here.two->commits.until_applied(next, consistency_level::all, 10s));
-    const auto locally = here.begin(here.three, here.three->commits.until_applied(next, consistency_level::local, 10s));
+    const auto everywhere =
+        here.begin(here.two, here.two->commits.until_applied(next, consistency_level::all, 10s));
+    const auto locally =
+        here.begin(here.three, here.three->commits.until_applied(next, consistency_level::local, 10s));
     here.all.run_for(1500ms);
     BOOST_TEST((!everywhere->has_value() && !locally->has_value()));
 
@@ -410,8 +412,10 @@ BOOST_AUTO_TEST_CASE(an_unreachable_member_is_missing_and_is_asked_again_when_it
     here.start();
     here.all.isolate(*here.three.machine);
     const raft::log_index index = here.write();
-    const auto patient = here.begin(here.one, here.one->commits.until_applied(index, consistency_level::all, 50s));
-    BOOST_TEST(here.await(here.one, here.one->commits.until_applied(index, consistency_level::majority, 1s)).is_met);
+    const auto patient =
+        here.begin(here.one, here.one->commits.until_applied(index, consistency_level::all, 50s));
+    BOOST_TEST(
+        here.await(here.one, here.one->commits.until_applied(index, consistency_level::majority, 1s)).is_met);
 
     const net::nanoseconds began = here.all.elapsed();
     const acknowledgements late =
@@ -431,7 +435,8 @@ BOOST_AUTO_TEST_CASE(a_durable_level_counts_only_nodes_with_a_directory) {
     for (agent_host* const host : {&here.one, &here.three}) {
         commit_exchange& commits = (*host)->commits;
         BOOST_TEST(here.await(*host, commits.until_applied(index, consistency_level::all, 1s)).is_met);
-        BOOST_TEST(to_string(here.await(*host, commits.until_applied(index, consistency_level::all.durable(), 1s))) ==
+        BOOST_TEST(to_string(here.await(
+                       *host, commits.until_applied(index, consistency_level::all.durable(), 1s))) ==
                    "level not met: acknowledged by 1, 2; missing 3");
     }
 }
@@ -442,8 +447,9 @@ BOOST_AUTO_TEST_CASE(a_node_without_the_group_never_counts) {
     here.start();
     const raft::log_index index = here.write();
     for (agent_host* const host : {&here.one, &here.three}) {
-        BOOST_TEST(to_string(here.await(*host, (*host)->commits.until_applied(index, consistency_level::all, 1s))) ==
-                   "level not met: acknowledged by 1, 2; missing 3");
+        BOOST_TEST(
+            to_string(here.await(*host, (*host)->commits.until_applied(index, consistency_level::all, 1s))) ==
+            "level not met: acknowledged by 1, 2; missing 3");
     }
 }
 
@@ -460,7 +466,8 @@ BOOST_AUTO_TEST_CASE(writers_share_their_questions_and_none_waits_for_a_later_en
     }
     here.all.run_for(1s);
     BOOST_TEST(here.frames_sent(here.one) == 2);
-    BOOST_TEST(here.await(here.one, here.one->commits.until_applied(index, consistency_level::all, 20ms)).is_met);
+    BOOST_TEST(
+        here.await(here.one, here.one->commits.until_applied(index, consistency_level::all, 20ms)).is_met);
 
     here.all.run_for(10s);
     const double sent = here.frames_sent(here.one) + here.frames_sent(here.two);
@@ -495,7 +502,8 @@ struct conflict_lab : exchange_lab {
 
     /// Sends two requests without waiting for a reply.
     net::task<> ask_twice() {
-        admin_client hasty(one.machine->here(), {.cluster = options.cluster, .secret = options.secret, .deadline = 100ms});
+        admin_client hasty(one.machine->here(),
+                           {.cluster = options.cluster, .secret = options.secret, .deadline = 100ms});
         co_await hasty.connect(net::endpoint::loopback_v4(7000));
         const codec::frame request = codec::encode(codec::conflict_request{});
         const std::string first = co_await failure_of(hasty.ask(request, codec::frame_kind::conflict_reply));

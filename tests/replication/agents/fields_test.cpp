@@ -218,7 +218,8 @@ BOOST_AUTO_TEST_CASE(audit_log) {
     apply(1, on(1).audit.update(append("started")));
     apply(1, on(1).audit.update(append("paid")));
     restart(1);
-    BOOST_TEST(finish(1, on(1).audit.read(entries, consistency_level::local, 20s)) == (texts{"started", "paid"}));
+    BOOST_TEST(finish(1, on(1).audit.read(entries, consistency_level::local, 20s)) ==
+               (texts{"started", "paid"}));
 }
 
 BOOST_AUTO_TEST_CASE(memory) {
@@ -469,13 +470,16 @@ BOOST_FIXTURE_TEST_SUITE(calls, worker_lab)
 BOOST_AUTO_TEST_CASE(a_call_can_ask_for_more_but_not_for_less) {
     world.isolate(machine(3));
     apply(1, on(1).name.set("ann", consistency_level::majority));
-    BOOST_TEST(says(outcome(1, on(1).name.set("bob", consistency_level::all, 1s)), {"unconfirmed", "missing 3"}));
     BOOST_TEST(
-        says(outcome(1, on(1).sequence.set(1, consistency_level::all.durable(), 2s)), {"unconfirmed", "missing 3"}));
-    BOOST_TEST(says(outcome(3, on(3).payment.set("x", consistency_level::nodes(1), 1s)), {"unconfirmed", "2 disks"}));
-    BOOST_TEST(says(error_of([&] { finish(3, on(3).name.read(consistency_level::majority)); }), {"level not met"}));
+        says(outcome(1, on(1).name.set("bob", consistency_level::all, 1s)), {"unconfirmed", "missing 3"}));
+    BOOST_TEST(says(outcome(1, on(1).sequence.set(1, consistency_level::all.durable(), 2s)),
+                    {"unconfirmed", "missing 3"}));
+    BOOST_TEST(says(outcome(3, on(3).payment.set("x", consistency_level::nodes(1), 1s)),
+                    {"unconfirmed", "2 disks"}));
     BOOST_TEST(
-        says(outcome(1, on(1).scratch.set(1, consistency_level::majority)), {"rejected", "no consistency levels"}));
+        says(error_of([&] { finish(3, on(3).name.read(consistency_level::majority)); }), {"level not met"}));
+    BOOST_TEST(says(outcome(1, on(1).scratch.set(1, consistency_level::majority)),
+                    {"rejected", "no consistency levels"}));
     BOOST_TEST(finish(1, on(1).scratch.read()) == 0);
     world.rejoin(machine(3));
     apply(1, on(1).sequence.set(2, consistency_level::all.durable(), 20s));

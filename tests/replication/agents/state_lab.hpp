@@ -85,7 +85,7 @@ class any_state_lab {
 public:
     any_state_lab(std::uint64_t nodes, const std::function<void(agents::schema&)>& declare) {
         std::vector<std::string> addresses;
-        std::vector<std::uint64_t> members;
+        std::vector<node_id> members;
         for (std::uint64_t id = 1; id <= nodes; ++id) {
             addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
             members.push_back(id);

@@ -19,7 +19,7 @@ namespace {
 
 } // namespace
 
-lab_process::lab_process(const crdt::replica_id& self, const std::vector<std::uint64_t>& configured,
+lab_process::lab_process(const crdt::replica_id& self, const std::vector<node_id>& configured,
                          const causal::causal_options& options, causal::causal_service* other_service)
     : self(self), listed(self.node, configured), no_peers_(self.node), own_service_(*this, options),
       service(other_service != nullptr ? *other_service : own_service_) {
@@ -61,7 +61,7 @@ void lab_process::dropped(std::span<const std::byte> payload, const std::system_
     lost.emplace(key_text(payload), why.code());
 }
 
-lab_process& causal_lab::start(std::uint64_t node, causal::causal_service* service) {
+lab_process& causal_lab::start(node_id node, causal::causal_service* service) {
     const crdt::replica_id self{node, processes_.size() + 1};
     lab_process& made = processes_.emplace_back(self, configured_, options, service);
     made.listed.merge({.node = node, .incarnation = self.incarnation, .frame_bytes_max = frame_bytes_max});

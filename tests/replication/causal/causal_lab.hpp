@@ -26,7 +26,7 @@ namespace phoenix::replication::testing {
 /// One incarnation of a node. Its operations are words, and its state is the set of these words.
 class lab_process final : private causal::handler, private membership {
 public:
-    lab_process(const crdt::replica_id& self, const std::vector<std::uint64_t>& configured,
+    lab_process(const crdt::replica_id& self, const std::vector<node_id>& configured,
                 const causal::causal_options& options, causal::causal_service* other_service);
 
     causal::publish_result say(std::string_view word, const crdt::version_vector& after = {});
@@ -107,11 +107,11 @@ public:
     };
 
     /// `configured` is the list of members; if it is empty, every known node is one.
-    explicit causal_lab(std::vector<std::uint64_t> configured = {}, const causal::causal_options& settings = {})
+    explicit causal_lab(std::vector<node_id> configured = {}, const causal::causal_options& settings = {})
         : options(settings), configured_(std::move(configured)) {}
 
     /// Starts a new incarnation of a node, with `options`. If `service` is given, it replaces the process's own.
-    lab_process& start(std::uint64_t node, causal::causal_service* service = nullptr);
+    lab_process& start(node_id node, causal::causal_service* service = nullptr);
 
     void connect(lab_process& one, lab_process& other);
 
@@ -136,7 +136,7 @@ private:
     /// Returns true if anything happened.
     bool step();
 
-    const std::vector<std::uint64_t> configured_;
+    const std::vector<node_id> configured_;
     std::list<lab_process> processes_;
     std::list<wire> wires_;
     std::uint64_t links_ = 0;

@@ -22,7 +22,7 @@ namespace {
 
 /// Three members in a full mesh, all of which have loaded.
 struct trio : causal_lab {
-    explicit trio(const causal::causal_options& options = {}, std::vector<std::uint64_t> members = {1, 2, 3})
+    explicit trio(const causal::causal_options& options = {}, std::vector<node_id> members = {1, 2, 3})
         : causal_lab(std::move(members), options), ann(start(1)), bob(start(2)), cat(start(3)) {
         link(ann, bob);
         link(bob, cat);
@@ -257,7 +257,7 @@ BOOST_AUTO_TEST_CASE(an_absent_member_holds_up_stability_until_it_is_forgotten) 
     BOOST_TEST(here.ann.service.status().log.operations == 1U);
     BOOST_TEST(here.ann.service.status().stability_blocker == 3U);
 
-    here.bob.listed.forget(3);
+    here.bob.listed.remove_member(3);
     here.run_for(1s);
     BOOST_TEST(here.ann.is_all_stable());
     BOOST_TEST(here.ann.service.status().log.operations == 0U);

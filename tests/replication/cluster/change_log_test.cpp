@@ -51,7 +51,7 @@ BOOST_AUTO_TEST_CASE(a_reader_whose_last_visit_is_no_longer_logged_reads_everyth
     change_log<crdt::replica_id> changes;
     const std::uint64_t seen = changes.count();
     constexpr std::uint64_t kept = 128;
-    for (std::uint64_t node = 1; node <= kept; ++node) {
+    for (node_id node = 1; node <= kept; ++node) {
         changes.note(a);
         changes.note({node, 1});
     }
@@ -60,7 +60,7 @@ BOOST_AUTO_TEST_CASE(a_reader_whose_last_visit_is_no_longer_logged_reads_everyth
     BOOST_TEST((since(changes, seen) == std::nullopt));
     BOOST_TEST((since(changes, changes.count() - 1) == origins{{kept + 1, 1}}));
     const std::uint64_t last = changes.count();
-    changes.forget();
+    changes.discard();
     BOOST_TEST((since(changes, last) == std::nullopt));
     BOOST_TEST((since(changes, changes.count()) == origins{}));
 }

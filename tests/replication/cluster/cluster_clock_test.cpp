@@ -26,7 +26,7 @@ constexpr std::uint64_t first_us = 1'700'000'000'000'000;
 constexpr std::uint64_t hour_us = 3'600'000'000;
 
 struct machine {
-    machine(const type_registry& types, std::uint64_t id, const std::vector<std::uint64_t>& members)
+    machine(const type_registry& types, std::uint64_t id, const std::vector<node_id>& members)
         : objects(types, {id, 1}), acks(objects, joined, options, frames, out, members) {
         objects.set_wall_clock([this] { return clocks.at(now); });
         for (const std::uint64_t each : members) {

@@ -1,6 +1,6 @@
 // Linked nodes exchange their member lists. The test delivers the frames.
-#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/cluster/member_exchange.hpp>
+#include <phoenix/replication/core/error.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -18,14 +18,14 @@ namespace {
 
 constexpr net::monotonic_time now{};
 
-codec::member row(std::uint64_t node, std::uint64_t listing = 0) {
+codec::member row(node_id node, std::uint64_t listing = 0) {
     return {.node = node, .incarnation = 1, .listing = listing, .types = {5}};
 }
 
 struct member_lab {
-    explicit member_lab(std::uint64_t node) : self(node), members(node, {}) { exchange.merge(row(node)); }
+    explicit member_lab(node_id node) : self(node), members(node, {}) { exchange.merge(row(node)); }
 
-    void link(std::uint64_t node) { exchange.link_up(now, link_id{node}, {{node, 1}, 1000, 0, row(node)}); }
+    void link(node_id node) { exchange.link_up(now, link_id{node}, {{node, 1}, 1000, 0, row(node)}); }
 
     void receive(const codec::members& message) { exchange.receive(now, link_id{2}, codec::encode(message)); }
 
@@ -39,7 +39,7 @@ struct member_lab {
         return out.frames.size();
     }
 
-    std::uint64_t self;
+    node_id self;
     member_list members;
     int changes = 0;
     member_exchange exchange{members, {}, 500, [this] {
@@ -76,14 +76,14 @@ BOOST_AUTO_TEST_CASE(one_wrong_row_cannot_exhaust_the_exclusions_of_a_member) {
 BOOST_AUTO_TEST_CASE(a_long_list_is_sent_in_pages_and_then_only_its_changes) {
     member_lab first(1);
     member_lab second(2);
-    for (std::uint64_t node = 3; node < 300; ++node) {
+    for (node_id node = 3; node < 300; ++node) {
         first.exchange.merge(row(node));
     }
     first.link(2);
     second.link(1);
     BOOST_TEST(first.send_to(second) > 10U);
     BOOST_TEST((first.members.rows() == second.members.rows()));
-    BOOST_TEST(first.exchange.forget(7));
+    BOOST_TEST(first.exchange.remove_member(7));
     BOOST_TEST(first.send_to(second) == 1U);
     BOOST_TEST(!second.members.is_listed(7));
 }
@@ -91,7 +91,7 @@ BOOST_AUTO_TEST_CASE(a_long_list_is_sent_in_pages_and_then_only_its_changes) {
 BOOST_AUTO_TEST_CASE(a_linked_node_cannot_be_forgotten) {
     member_lab node(1);
     node.link(2);
-    BOOST_TEST(!node.exchange.forget(2));
+    BOOST_TEST(!node.exchange.remove_member(2));
     // This row says that another node has removed node 2 from the member list.
     node.receive({{row(2, 1)}});
     BOOST_TEST(node.members.is_listed(2));
@@ -100,17 +100,17 @@ BOOST_AUTO_TEST_CASE(a_linked_node_cannot_be_forgotten) {
 
 BOOST_AUTO_TEST_CASE(a_node_that_is_known_only_from_reports_can_be_forgotten) {
     member_lab node(1);
-    BOOST_TEST(!node.exchange.forget(3));
-    BOOST_TEST(node.exchange.forget(3, true));
+    BOOST_TEST(!node.exchange.remove_member(3));
+    BOOST_TEST(node.exchange.remove_member(3, true));
     BOOST_TEST(!node.members.is_listed(3));
-    BOOST_TEST(!node.exchange.forget(3, true));
+    BOOST_TEST(!node.exchange.remove_member(3, true));
 }
 
 BOOST_AUTO_TEST_CASE(a_forgotten_node_that_links_again_changes_the_list) {
     member_lab node(1);
     node.link(2);
     node.exchange.link_down(now, link_id{2});
-    BOOST_TEST(node.exchange.forget(2));
+    BOOST_TEST(node.exchange.remove_member(2));
     const int before = node.changes;
     node.link(2);
     BOOST_TEST(node.members.is_listed(2));

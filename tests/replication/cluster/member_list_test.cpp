@@ -14,7 +14,7 @@ BOOST_AUTO_TEST_SUITE(member_list_test)
 
 namespace {
 
-codec::member row(std::uint64_t node, std::vector<std::uint64_t> types) {
+codec::member row(node_id node, std::vector<std::uint64_t> types) {
     codec::member made{.node = node, .incarnation = 10, .object_bytes_max = 1000 * node};
     made.frame_bytes_max = 4096;
     made.types = std::move(types);
@@ -41,10 +41,10 @@ BOOST_AUTO_TEST_CASE(a_node_does_not_block_new_types_while_it_is_forgotten) {
     member_list members(1, {});
     members.merge(row(1, {5, 6}));
     members.merge(row(2, {5}));
-    BOOST_TEST(members.forget(2));
-    BOOST_TEST(!members.forget(2));
-    BOOST_TEST(!members.forget(1));
-    BOOST_TEST(!members.forget(3));
+    BOOST_TEST(members.remove_member(2));
+    BOOST_TEST(!members.remove_member(2));
+    BOOST_TEST(!members.remove_member(1));
+    BOOST_TEST(!members.remove_member(3));
     BOOST_TEST(!members.is_listed(2));
     BOOST_TEST(members.find_without(6) == 0U);
     BOOST_TEST(members.lowest_limits({}).object_bytes_max == 1000U);
@@ -63,7 +63,7 @@ BOOST_AUTO_TEST_CASE(nodes_that_are_not_configured_as_members_are_ignored) {
     BOOST_TEST(members.find_without(6) == 0U);
     members.merge(row(3, {5}));
     BOOST_TEST(members.find_without(6) == 3U);
-    BOOST_TEST(!members.forget(3));
+    BOOST_TEST(!members.remove_member(3));
 }
 
 BOOST_AUTO_TEST_CASE(the_lowest_limits_of_all_members_apply) {

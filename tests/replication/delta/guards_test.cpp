@@ -167,17 +167,17 @@ BOOST_AUTO_TEST_CASE(only_changed_entries_of_a_report_are_relayed) {
     }
     const auto relayed = [&] {
         std::size_t entries = 0;
-        for (const codec::frame& each : bench.sent(0, 2, frame_kind::report)) {
-            for (const codec::peer_ack& about : codec::decode<codec::report>(each.payload(), {}).peers) {
+        for (const codec::frame& each : bench.sent(0, 2, frame_kind::ack)) {
+            for (const codec::peer_ack& about : codec::decode<codec::ack>(each.payload(), {}).peers) {
                 entries += about.about.node == 2 ? about.has.size() : 0;
             }
         }
         return entries;
     };
-    bench.receive(1, 0, codec::encode(codec::report{{row}}));
+    bench.receive(1, 0, codec::encode(codec::ack{{row}}));
     bench.settle();
     BOOST_TEST(relayed() == 500U);
-    bench.receive(1, 0, codec::encode(codec::report{{{.about = {2, 2}, .has = {{{77, 1}, 2}}}}}));
+    bench.receive(1, 0, codec::encode(codec::ack{{{.about = {2, 2}, .has = {{{77, 1}, 2}}}}}));
     bench.settle();
     BOOST_TEST(relayed() == 501U);
     BOOST_TEST(bench.machine(2).acks().peers().find(2)->has.at({77, 1}) == 2U);
@@ -427,7 +427,7 @@ BOOST_AUTO_TEST_CASE(the_end_of_a_transfer_is_refused_if_its_counts_are_wrong) {
     BOOST_TEST((to.end(2, 1) == errc::protocol_violation));
     BOOST_TEST((to.end(1, 2) == errc::protocol_violation));
     BOOST_TEST(to.bench.machine(1).joined().at({9, 9}) == 0U);
-    to.bench.receive(0, 1, codec::encode(codec::report{{{.about = {1, 1}, .has = {{{9, 9}, 4}}}}}));
+    to.bench.receive(0, 1, codec::encode(codec::ack{{{.about = {1, 1}, .has = {{{9, 9}, 4}}}}}));
     BOOST_TEST((to.end(1, 1) == std::error_code()));
     BOOST_TEST(to.bench.machine(1).joined().at({9, 9}) == 4U);
     BOOST_TEST(!to.bench.machine(1).is_receiving_transfer());
@@ -461,12 +461,10 @@ BOOST_AUTO_TEST_CASE(numbers_and_times_out_of_range_are_refused_in_every_message
     writer.add(lab_types().at<text_set>().id(), key_bytes_of("key"), crdt::encode(text_set()));
     BOOST_TEST((bench.refusal(0, 1, writer.finish(codec::batch_head{{9, 9}, 1, endless, {}})) ==
                 errc::protocol_violation));
-    BOOST_TEST(
-        (bench.refusal(0, 1, codec::encode(codec::report{{{.about = {1, 1}, .joined_us = endless}}})) ==
-         errc::protocol_violation));
-    BOOST_TEST(
-        (bench.refusal(0, 1, codec::encode(codec::report{{{.about = {1, 1}, .stable_us = endless}}})) ==
-         errc::protocol_violation));
+    BOOST_TEST((bench.refusal(0, 1, codec::encode(codec::ack{{{.about = {1, 1}, .joined_us = endless}}})) ==
+                errc::protocol_violation));
+    BOOST_TEST((bench.refusal(0, 1, codec::encode(codec::ack{{{.about = {1, 1}, .stable_us = endless}}})) ==
+                errc::protocol_violation));
     // A refused report has no effect.
     for (const auto& [node, known] : bench.machine(1).acks().peers().all()) {
         BOOST_TEST(known.stable_us < endless);
@@ -484,7 +482,7 @@ BOOST_AUTO_TEST_CASE(the_time_that_a_loading_node_reports_is_ignored) {
     bench.objects(1).set_wall_time(present);
     const std::uint64_t ahead = bench.objects(0).wall_time() + 3'600'000'000;
     for (const codec::node_phase phase : {codec::node_phase::loading, codec::node_phase::open}) {
-        codec::report message;
+        codec::ack message;
         message.phase = phase;
         message.peers.push_back({.about = to_wire(bench.replica(0)), .joined_us = ahead});
         bench.receive(0, 1, codec::encode(message));
@@ -501,11 +499,11 @@ BOOST_AUTO_TEST_CASE(incarnations_above_the_maximum_are_refused_in_every_message
                to.bench.machine(1).acks().peers().all().size() <= 2;
     };
     BOOST_TEST(refused([](open_transfer& to, std::uint64_t incarnation) {
-        return to.bench.refusal(0, 1, codec::encode(codec::report{{{.about = {9, incarnation}}}}));
+        return to.bench.refusal(0, 1, codec::encode(codec::ack{{{.about = {9, incarnation}}}}));
     }));
     BOOST_TEST(refused([](open_transfer& to, std::uint64_t incarnation) {
         return to.bench.refusal(
-            0, 1, codec::encode(codec::report{{{.about = {1, 1}, .has = {{{9, incarnation}, 1}}}}}));
+            0, 1, codec::encode(codec::ack{{{.about = {1, 1}, .has = {{{9, incarnation}, 1}}}}}));
     }));
     BOOST_TEST(refused([](open_transfer& to, std::uint64_t incarnation) {
         return to.bench.refusal(0, 1, codec::encode(codec::behind{{{{9, incarnation}, 1}}}));
@@ -533,7 +531,7 @@ BOOST_AUTO_TEST_CASE(the_error_for_a_report_with_too_many_origins_names_the_peer
         for (std::uint64_t i = 0; i < count; ++i) {
             row.has.push_back({{first + i, 1}, 1});
         }
-        return codec::encode(codec::report{{row}});
+        return codec::encode(codec::ack{{row}});
     };
     BOOST_TEST((bench.refusal(1, 0, told(10, 8)) == std::error_code()));
     BOOST_TEST((bench.refusal(1, 0, told(10, 8)) == std::error_code()));
@@ -551,12 +549,12 @@ BOOST_AUTO_TEST_CASE(batches_of_too_many_origins_are_refused) {
     lab bench(2, options);
     bench.connect(0, 1);
     codec::entries_writer writer{codec::limits()};
-    const auto batch = [&](std::uint64_t node) {
+    const auto batch = [&](node_id node) {
         writer.clear();
         writer.add(lab_types().at<text_set>().id(), key_bytes_of("key"), crdt::encode(text_set()));
         return writer.finish(codec::batch_head{{node, 1}, 1, 1, {}});
     };
-    for (std::uint64_t node = 10; node < 20; ++node) {
+    for (node_id node = 10; node < 20; ++node) {
         BOOST_TEST((bench.refusal(1, 0, batch(node)) == std::error_code()));
     }
     BOOST_TEST((bench.refusal(1, 0, batch(20)) == errc::limit_exceeded));
@@ -569,10 +567,10 @@ BOOST_AUTO_TEST_CASE(a_peer_that_reports_too_many_nodes_is_refused) {
     options.acks.nodes_max = 4;
     lab bench(2, options);
     bench.connect(0, 1);
-    const auto told = [](std::uint64_t node, std::uint64_t incarnation) {
-        return codec::encode(codec::report{{{.about = {node, incarnation}, .has = {{{node, 1}, 1}}}}});
+    const auto told = [](node_id node, std::uint64_t incarnation) {
+        return codec::encode(codec::ack{{{.about = {node, incarnation}, .has = {{{node, 1}, 1}}}}});
     };
-    for (std::uint64_t node = 10; node < 13; ++node) {
+    for (node_id node = 10; node < 13; ++node) {
         BOOST_TEST((bench.refusal(1, 0, told(node, 1)) == std::error_code()));
     }
     BOOST_TEST((bench.refusal(1, 0, told(13, 1)) == errc::limit_exceeded));
@@ -591,9 +589,8 @@ BOOST_AUTO_TEST_CASE(reports_of_other_nodes_about_a_linked_peer_are_ignored) {
     const codec::identity other{bench.replica(1).node, bench.replica(1).incarnation};
     add(bench, 0, "basket", "tea");
     const std::uint64_t number = bench.machine(0).close_batch(bench.now());
-    BOOST_TEST(
-        (bench.refusal(2, 0, codec::encode(codec::report{{{.about = other, .has = {{self, number}}}}})) ==
-         std::error_code()));
+    BOOST_TEST((bench.refusal(2, 0, codec::encode(codec::ack{{{.about = other, .has = {{self, number}}}}})) ==
+                std::error_code()));
     BOOST_TEST(bench.holders(0, number) == 0U);
     bench.settle();
     BOOST_TEST(bench.set(1, "basket").contains("tea"));
@@ -789,7 +786,7 @@ BOOST_AUTO_TEST_CASE(a_node_sends_at_most_the_window_of_its_peer_at_once) {
     replicator machine(objects, options);
     const net::monotonic_time now{1s};
     machine.link_up(now, link_id{1}, {{2, 1}, 2000});
-    machine.receive(now, link_id{1}, codec::encode(codec::report{{{.about = {2, 1}}}}));
+    machine.receive(now, link_id{1}, codec::encode(codec::ack{{{.about = {2, 1}}}}));
     for (int i = 0; i < 20; ++i) {
         objects.edit<text_set>("x", [&](auto set) { set.add(std::string(400, 'x') + std::to_string(i)); });
         (void)machine.close_batch(now);

@@ -17,7 +17,8 @@ const type_registry& lab_types() {
     return made;
 }
 
-lab::lab(std::size_t nodes, const delta_options& options, const type_registry& types) : options_(options), types_(types) {
+lab::lab(std::size_t nodes, const delta_options& options, const type_registry& types)
+    : options_(options), types_(types) {
     for (std::size_t i = 0; i < nodes; ++i) {
         nodes_.push_back(make(i));
     }

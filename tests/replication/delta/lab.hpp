@@ -40,7 +40,8 @@ public:
     using way = std::pair<std::size_t, std::size_t>;
 
     /// `types` must outlive the lab.
-    explicit lab(std::size_t nodes, const delta_options& options = {}, const type_registry& types = lab_types());
+    explicit lab(std::size_t nodes, const delta_options& options = {},
+                 const type_registry& types = lab_types());
 
     [[nodiscard]] object_store& objects(std::size_t node) { return *nodes_.at(node).objects; }
 

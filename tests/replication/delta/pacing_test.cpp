@@ -42,14 +42,14 @@ BOOST_AUTO_TEST_SUITE(pacing_test)
 
 BOOST_AUTO_TEST_CASE(infrequent_changes_are_sent_at_once_but_acknowledged_together) {
     lab bench = quiet_mesh(2);
-    const std::size_t reports_before = bench.sent(1, 0, frame_kind::report).size();
+    const std::size_t reports_before = bench.sent(1, 0, frame_kind::ack).size();
     for (int number = 1; number <= 100; ++number) {
         bench.count(0, "hits", 1);
         bench.pass(0ns);
         BOOST_TEST_REQUIRE(bench.count(1, "hits") == number);
         bench.pass(1ms);
     }
-    BOOST_TEST(bench.sent(1, 0, frame_kind::report).size() - reports_before <= 5U);
+    BOOST_TEST(bench.sent(1, 0, frame_kind::ack).size() - reports_before <= 5U);
     bench.pass(ack_options().interval);
     BOOST_TEST(bench.holders(0, 100) == 1U);
 }

@@ -25,14 +25,14 @@
 namespace phoenix::replication::testing {
 
 struct part_lab {
-    explicit part_lab(const delta_options& settings = {}, std::uint64_t node = 1)
+    explicit part_lab(const delta_options& settings = {}, node_id node = 1)
         : options(settings), objects(lab_types(), {node, 1}, {settings.frames.key_bytes_max, {}}) {}
 
     /// Adds a link to the peer with the id `node`. The link gets the same id.
-    peer_link& link(std::uint64_t node) { return acks.link_up(now, link_id{node}, {node, 1}); }
+    peer_link& link(node_id node) { return acks.link_up(now, link_id{node}, {node, 1}); }
 
     /// Like link(), but the peer has already reported that it has no batches.
-    void link_empty_peer(std::uint64_t node) {
+    void link_empty_peer(node_id node) {
         peer_link& added = link(node);
         added.has_reported = true;
         added.has_more = false;

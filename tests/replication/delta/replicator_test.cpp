@@ -265,14 +265,14 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
     add(bench, 0, "basket", "tea");
     bench.settle();
     // Node 1 reports that a later process has taken the id of node 0.
-    codec::report heard;
+    codec::ack heard;
     heard.peers.push_back({.about = {1, 1000}, .has = {{{1, 1000}, 5}}});
     bench.receive(1, 0, codec::encode(heard));
     BOOST_TEST(bench.machine(0).acks().guard().fenced_by() != 0U);
     // Node 1 reports five batches that node 0 never made. That alone proves no other process.
     lab other(2);
     other.connect(0, 1);
-    codec::report impossible;
+    codec::ack impossible;
     impossible.peers.push_back({.about = {2, 2}, .has = {{{1, 1}, 5}}});
     BOOST_TEST((other.refusal(1, 0, codec::encode(impossible)) == errc::protocol_violation));
     BOOST_TEST(other.machine(0).acks().guard().fenced_by() == 0U);
@@ -466,7 +466,7 @@ BOOST_AUTO_TEST_CASE(trap_overtaken_state_is_joined) {
     bench.connect(0, 2);
     bench.settle();
     // Node 1 was cut off, and a later process took its id. Node 1 now returns with writes that it has accepted.
-    codec::report heard;
+    codec::ack heard;
     heard.peers.push_back({.about = {2, 1000}, .has = {{{2, 1000}, 1}}});
     bench.receive(2, 0, codec::encode(heard));
     add(bench, 1, "orders", "tea");
@@ -493,7 +493,7 @@ BOOST_AUTO_TEST_CASE(a_node_learns_through_other_nodes_that_its_incarnation_is_o
     bench.settle();
     // Node 3 reports that node 0 once had a higher incarnation. An incarnation is a start time, so this happens if the
     // clock of node 0 was set back before a restart.
-    codec::report heard;
+    codec::ack heard;
     heard.peers.push_back({.about = {1, 1000}, .has = {}});
     bench.receive(3, 2, codec::encode(heard));
     add(bench, 0, "basket", "tea");
@@ -590,8 +590,8 @@ BOOST_AUTO_TEST_CASE(many_restarts_of_a_node_do_not_prevent_synchronization) {
 BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
     constexpr std::uint64_t former = 3000;
     lab bench(2);
-    codec::report heard;
-    for (std::uint64_t node = 0; node < former; ++node) {
+    codec::ack heard;
+    for (node_id node = 0; node < former; ++node) {
         heard.peers.push_back({.about = {1000 + node, 1}, .has = {{{1000 + node, 1}, 1}}});
     }
     bench.connect(0, 1);
@@ -608,14 +608,14 @@ BOOST_AUTO_TEST_CASE(trap_gone_members_cost_nothing) {
     bench.settle();
     BOOST_TEST(bench.machine(1).acks().peers().all().size() == former + 1);
     std::size_t bytes = 0;
-    for (const codec::frame& each : bench.sent(0, 1, frame_kind::report)) {
+    for (const codec::frame& each : bench.sent(0, 1, frame_kind::ack)) {
         BOOST_TEST(each.bytes().size() < 64U * 1024);
         bytes += each.bytes().size();
     }
     BOOST_TEST(bytes < 100 * former);
     // The restarted node does not send these reports back.
-    for (const codec::frame& each : bench.sent(1, 0, frame_kind::report)) {
-        BOOST_TEST(codec::decode<codec::report>(each.payload(), {}).peers.size() <= 1U);
+    for (const codec::frame& each : bench.sent(1, 0, frame_kind::ack)) {
+        BOOST_TEST(codec::decode<codec::ack>(each.payload(), {}).peers.size() <= 1U);
     }
     BOOST_TEST(bench.failures().empty());
 }
@@ -648,8 +648,8 @@ BOOST_AUTO_TEST_CASE(a_newcomer_receives_reports_about_many_busy_nodes_in_pages)
     bench.settle();
     // Node 2 reports on 100 other nodes. Each of them has batches 1 to `written` from `origins` different nodes.
     const auto hear_of_all = [&](std::uint64_t written, std::uint64_t origins) {
-        codec::report heard;
-        for (std::uint64_t node = 0; node < others; ++node) {
+        codec::ack heard;
+        for (node_id node = 0; node < others; ++node) {
             codec::peer_ack row{.about = {1000 + node, 1}};
             for (std::uint64_t origin = 0; origin < origins; ++origin) {
                 row.has.push_back({{1000 + origin, 1}, written});
@@ -665,7 +665,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_receives_reports_about_many_busy_nodes_in_pages)
     hear_of_all(2, 1);
     bench.pass(1s);
     std::size_t bytes = 0;
-    for (const codec::frame& each : bench.sent(0, 1, frame_kind::report)) {
+    for (const codec::frame& each : bench.sent(0, 1, frame_kind::ack)) {
         bytes += each.bytes().size();
     }
     BOOST_TEST(bytes < 128U * 1024);
@@ -753,7 +753,7 @@ BOOST_AUTO_TEST_CASE(trap_lww_monotonic_clock) {
 BOOST_AUTO_TEST_CASE(batch_numbers_out_of_range_are_refused) {
     lab bench(2);
     bench.connect(0, 1);
-    codec::report endless;
+    codec::ack endless;
     endless.peers.push_back({.about = {1, 1}, .has = {{{7, 7}, ~std::uint64_t{0}}}});
     BOOST_TEST((bench.refusal(0, 1, codec::encode(endless)) == errc::protocol_violation));
 }

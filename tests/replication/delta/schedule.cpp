@@ -87,7 +87,8 @@ struct written {
 
 struct member {
     member(const crdt::replica_id& self, const delta_options& options)
-        : objects(std::make_unique<object_store>(types(), self, store_options{options.frames.key_bytes_max, {}})),
+        : objects(
+              std::make_unique<object_store>(types(), self, store_options{options.frames.key_bytes_max, {}})),
           machine(std::make_unique<replicator>(*objects, options)) {}
 
     std::unique_ptr<object_store> objects;

@@ -151,9 +151,9 @@ BOOST_AUTO_TEST_CASE(a_node_that_skipped_the_latest_version_of_a_type_still_ackn
     bench.machine(0).acks().members().merge(
         {.node = bench.replica(0).node, .incarnation = bench.replica(0).incarnation, .types = types().ids()});
     bench.machine(0).acks().members().merge({.node = bench.replica(1).node,
-                                                .incarnation = bench.replica(1).incarnation,
-                                                .types = {type.previous_id()},
-                                                .skipped = {type.id()}});
+                                             .incarnation = bench.replica(1).incarnation,
+                                             .types = {type.previous_id()},
+                                             .skipped = {type.id()}});
     bench.connect(0, 1);
     bench.count(0, "visits", 1);
     const std::uint64_t written = bench.machine(0).close_batch(bench.now());

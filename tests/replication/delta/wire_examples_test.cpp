@@ -1,11 +1,11 @@
 // Checks the examples in codec/WIRE.md against the bytes that nodes send. Updates the file if `PHOENIX_REWRITE` is set.
+#include <phoenix/codec/frame_compression.hpp>
 #include <phoenix/codec/frame_shortener.hpp>
 #include <phoenix/codec/messages.hpp>
-#include <phoenix/codec/frame_compression.hpp>
 #include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/crdt/sequence.hpp>
-#include <phoenix/replication/shard/repair/anti_entropy.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/repair/anti_entropy.hpp>
 #include <phoenix/replication/transport/handshake.hpp>
 
 #include "../transport/memory_transport.hpp"
@@ -106,7 +106,7 @@ constexpr std::string_view block_mark = "```hex ";
     return out;
 }
 
-[[nodiscard]] handshake_options options_of(std::uint64_t node, const type_registry& types) {
+[[nodiscard]] handshake_options options_of(node_id node, const type_registry& types) {
     handshake_options options;
     options.self = {node, 1000 + node};
     options.cluster = "tea";
@@ -122,7 +122,7 @@ constexpr std::string_view block_mark = "```hex ";
     handshake::moment fresh{.time_us = 1'000'000};
     fresh.nonce.fill(static_cast<std::byte>(options.self.node));
     return {options.self.node == 1 ? handshake::side::dialer : handshake::side::acceptor, options, fresh,
-            [](std::uint64_t /*node*/) -> std::uint64_t {
+            [](node_id /*node*/) -> std::uint64_t {
                 return 0;
             }};
 }
@@ -170,10 +170,10 @@ void acknowledge_a_batch(examples& made) {
     bench.connect(0, 1);
     bench.settle();
     add(bench, 0, "x", "tea");
-    const std::size_t earlier_reports = bench.sent(1, 0, frame_kind::report).size();
+    const std::size_t earlier_reports = bench.sent(1, 0, frame_kind::ack).size();
     bench.pass(ack_options().interval);
     const auto batches = bench.sent(0, 1, frame_kind::batch);
-    const auto acks = bench.sent(1, 0, frame_kind::report);
+    const auto acks = bench.sent(1, 0, frame_kind::ack);
     BOOST_TEST_REQUIRE(batches.size() == 1U);
     BOOST_TEST_REQUIRE(acks.size() == earlier_reports + 1);
     const codec::entry only = codec::batch_view::read(batches[0].payload(), {}).entries()[0];
@@ -181,7 +181,7 @@ void acknowledge_a_batch(examples& made) {
     made["batch"] = copy_of(batches[0].bytes());
     const auto with = codec::make_compressor(codec::compression::zlib, codec::compression_window_min);
     made["packed-batch"] = copy_of(codec::pack(*with, codec::compression::zlib, batches[0].bytes()).bytes());
-    made["report"] = copy_of(acks.back().bytes());
+    made["ack"] = copy_of(acks.back().bytes());
 }
 
 void send_short_forms(examples& made) {
@@ -201,7 +201,7 @@ void send_short_forms(examples& made) {
         made["short-envelope"] = copy_of(batches.shorten(envelope).bytes());
     }
     codec::frame_shortener acks(second, first, codec::limits().frame_bytes_max);
-    for (const codec::frame& each : bench.sent(1, 0, frame_kind::report)) {
+    for (const codec::frame& each : bench.sent(1, 0, frame_kind::ack)) {
         const codec::frame sent = acks.shorten(each);
         made.try_emplace("compact-report", copy_of(sent.bytes()));
         made["short-report"] = copy_of(sent.bytes());

@@ -2,8 +2,8 @@
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/lww_map.hpp>
-#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/core/error.hpp>
 
 #include "../node/sim_lab.hpp"
 
@@ -91,9 +91,7 @@ struct cluster : sim_lab {
 
     [[nodiscard]] net::sim::node& machine(std::uint64_t id) const { return (*this)[id].machine(); }
 
-    [[nodiscard]] gc_status gc(std::uint64_t id) const {
-        return (*this)[id]->status().gc;
-    }
+    [[nodiscard]] gc_status gc(std::uint64_t id) const { return (*this)[id]->status().gc; }
 
     /// Lets more than `bound` expire on a node, and waits for the reaction.
     void exceed_bound(std::uint64_t id) {
@@ -452,8 +450,7 @@ BOOST_AUTO_TEST_CASE(nodes_that_only_passed_through_do_not_count) {
 }
 
 BOOST_AUTO_TEST_CASE(refusing_writes_keeps_the_renewals_of_an_absent_member) {
-    cluster here(
-        3, [](node_options& options) { options.gc.on_absence = absence_policy::refuse_writes; });
+    cluster here(3, [](node_options& options) { options.gc.on_absence = absence_policy::refuse_writes; });
     store(here[1], "session", 10, 10s);
     here.all.run_for(1s);
     here.all.isolate(here.machine(3));

@@ -73,7 +73,7 @@ struct trio : sim_lab {
         all.run_for(1s);
         all.isolate((*this)[3].machine());
         all.run_for(7s);
-        BOOST_TEST((*this)[1]->forget(3, kind));
+        BOOST_TEST((*this)[1]->remove_member(3, kind));
     }
 
     void let_return() {
@@ -112,7 +112,7 @@ void leave_additions_with_absent_remover(trio& here) {
     here.all.unclog(here[1].machine(), here[2].machine());
     here.restart(1);
     BOOST_TEST_REQUIRE(here[2]->status().has.size() == 1U);
-    BOOST_TEST(here[2]->forget(3));
+    BOOST_TEST(here[2]->remove_member(3));
     here.all.run_for(10s);
     BOOST_TEST_REQUIRE(here[2]->status().objects == 0U);
 }
@@ -152,7 +152,7 @@ void remove_objects_of_absent_batches(trio& here) {
     here.all.run_for(60s);
     // The node that took the transfer is not the only one that must know of the missing batches.
     here.restart(3);
-    BOOST_TEST_REQUIRE(here[2]->forget(1));
+    BOOST_TEST_REQUIRE(here[2]->remove_member(1));
     BOOST_TEST_REQUIRE(here[2]->open<names>("0").remove());
     BOOST_TEST_REQUIRE(here[2]->open<tally>("hits").remove());
     here.all.run_for(20s);
@@ -308,7 +308,7 @@ BOOST_AUTO_TEST_CASE(a_returning_node_does_not_publish_removed_objects_of_an_int
         BOOST_TEST_CONTEXT("is_stopping: " << is_stopping) {
             trio here(with_slow_transfers);
             interrupt_transfer(here);
-            BOOST_TEST(here[1]->forget(3));
+            BOOST_TEST(here[1]->remove_member(3));
             for (int i = 0; i < 20; ++i) {
                 here[1]->open<names>(std::to_string(i)).remove();
             }
@@ -386,7 +386,7 @@ BOOST_AUTO_TEST_CASE(missing_batches_pin_only_their_objects_and_only_until_the_a
     BOOST_TEST(here[3]->status().gc.removed_objects == 2U);
     BOOST_TEST(here[3]->status().gc.blocked_by == 1U);
     BOOST_TEST((here[3]->status().gc.waiting > 20s));
-    BOOST_TEST(here[2]->forget(1, departure::for_good));
+    BOOST_TEST(here[2]->remove_member(1, departure::for_good));
     here.all.run_for(5s);
     BOOST_TEST(here[3]->status().gc.removed_objects == 0U);
     BOOST_TEST(here[3]->status().gc.blocked_by == 0U);
@@ -420,7 +420,7 @@ BOOST_AUTO_TEST_CASE(nodes_that_are_stale_for_each_other_warn_that_removed_data_
     add(here[1], "shelf");
     here.all.kill(here[2].machine());
     here.send_away();
-    BOOST_TEST((here[1]->forget(2) && here[3]->forget(1) && here[3]->forget(2)));
+    BOOST_TEST((here[1]->remove_member(2) && here[3]->remove_member(1) && here[3]->remove_member(2)));
     here[1]->open<names>("basket").remove();
     here[3]->open<names>("shelf").remove();
     here.let_return();
@@ -627,8 +627,7 @@ BOOST_AUTO_TEST_CASE(the_memory_limit_is_divided_among_the_buffers) {
     const memory_status memory = here[1]->status().memory;
     BOOST_TEST(memory.batches.share == limit / 8);
     BOOST_TEST(memory.journal.share == limit / 8);
-    BOOST_TEST(memory.batches.share + memory.journal.share + memory.gc.share + memory.objects_share ==
-               limit);
+    BOOST_TEST(memory.batches.share + memory.journal.share + memory.gc.share + memory.objects_share == limit);
     node_options tiny = sim_lab::options(1);
     tiny.memory_max = 1000;
     BOOST_CHECK_THROW(tiny.validate(), std::system_error);

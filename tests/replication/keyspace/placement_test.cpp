@@ -112,7 +112,8 @@ public:
         return error ? (std::rethrow_exception(error), Result()) : *std::move(result);
     }
 
-    write_result increment(std::uint64_t id, const std::string& key, consistency_level wanted = consistency_level::majority) {
+    write_result increment(std::uint64_t id, const std::string& key,
+                           consistency_level wanted = consistency_level::majority) {
         return finish(id, (*this)[id].space.write((*this)[id].increment, key, 1, wanted, 1s));
     }
 
@@ -223,13 +224,13 @@ BOOST_AUTO_TEST_CASE(a_new_member_takes_its_share_and_no_other_group_moves) {
     std::map<std::uint64_t, int> held;
     for (std::uint32_t group = 0; group < 1000; ++group) {
         ids after = holders_of(7, group, six, 3);
-        for (const std::uint64_t node : after) {
+        for (const node_id node : after) {
             ++held[node];
         }
         std::erase(after, 6);
         BOOST_TEST_REQUIRE(std::ranges::includes(holders_of(7, group, five, 3), after));
     }
-    for (const std::uint64_t node : six) {
+    for (const node_id node : six) {
         BOOST_TEST(std::abs(held[node] - 500) < 60);
     }
     BOOST_TEST(holders_of(7, 0, five, 9) == five);
@@ -271,18 +272,20 @@ BOOST_AUTO_TEST_CASE(key_spaces_with_different_factors_share_a_node) {
         single[id] = &here[id].service.add_space({"single", 4, 1});
     }
     here.settle();
-    BOOST_TEST(
-        static_cast<bool>(here.finish(1, single[1]->write(here[1].add, "key", "tea", consistency_level::all, 1s))));
-    BOOST_TEST(
-        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "rum", consistency_level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(
+        here.finish(1, single[1]->write(here[1].add, "key", "tea", consistency_level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(
+        here.finish(1, here[1].space.write(here[1].add, "key", "rum", consistency_level::all, 1s))));
     BOOST_TEST(single[1]->status().objects + single[2]->status().objects + single[3]->status().objects == 1U);
     for (const auto& [id, space] : single) {
         const auto found = here.finish(id, space->read<word_set>("key", consistency_level::local, 1s));
         BOOST_TEST((found && found.value->contains("tea") && !found.value->contains("rum")));
     }
 
-    BOOST_TEST(static_cast<bool>(here.finish(2, single[2]->remove<word_set>("key", consistency_level::all, 1s))));
-    BOOST_TEST(here.finish(3, single[3]->read<word_set>("key", consistency_level::local, 1s)).value.value().empty());
+    BOOST_TEST(
+        static_cast<bool>(here.finish(2, single[2]->remove<word_set>("key", consistency_level::all, 1s))));
+    BOOST_TEST(
+        here.finish(3, single[3]->read<word_set>("key", consistency_level::local, 1s)).value.value().empty());
     BOOST_TEST(here[3].space.find_here<word_set>("key")->contains("rum"));
 }
 
@@ -306,15 +309,20 @@ BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_re
     const auto erase = here[2].service.define<word_set, std::string>(
         "erase", [](auto set, const std::string& word) { set.remove(word); });
     here.settle();
-    BOOST_TEST(
-        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "tea", consistency_level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(
+        here.finish(1, here[1].space.write(here[1].add, "key", "tea", consistency_level::all, 1s))));
     here.world().isolate(here.machine(3));
-    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.remove<word_set>("key", consistency_level::majority, 1s))));
+    BOOST_TEST(static_cast<bool>(
+        here.finish(1, here[1].space.remove<word_set>("key", consistency_level::majority, 1s))));
     keyspace& space = here[2].space;
-    BOOST_TEST(here.finish(2, space.remove<word_set>("key", consistency_level::all, 1s)).acknowledged.missing == ids{3});
-    BOOST_TEST(here.finish(2, space.write(erase, "key", "tea", consistency_level::all, 1s)).acknowledged.missing ==
-               ids{3});
-    BOOST_TEST(static_cast<bool>(here.finish(2, space.write(erase, "key", "tea", consistency_level::majority, 1s))));
+    BOOST_TEST(
+        here.finish(2, space.remove<word_set>("key", consistency_level::all, 1s)).acknowledged.missing ==
+        ids{3});
+    BOOST_TEST(
+        here.finish(2, space.write(erase, "key", "tea", consistency_level::all, 1s)).acknowledged.missing ==
+        ids{3});
+    BOOST_TEST(
+        static_cast<bool>(here.finish(2, space.write(erase, "key", "tea", consistency_level::majority, 1s))));
 }
 
 BOOST_AUTO_TEST_CASE(a_write_with_a_partial_effect_waits_for_the_write_that_did_the_rest) {
@@ -325,11 +333,13 @@ BOOST_AUTO_TEST_CASE(a_write_with_a_partial_effect_waits_for_the_write_that_did_
             set.add(word);
         });
     here.settle();
-    BOOST_TEST(
-        static_cast<bool>(here.finish(1, here[1].space.write(here[1].add, "key", "tea", consistency_level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(
+        here.finish(1, here[1].space.write(here[1].add, "key", "tea", consistency_level::all, 1s))));
     here.world().clog(here.machine(1), here.machine(3));
-    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.remove<word_set>("key", consistency_level::majority, 1s))));
-    BOOST_TEST(static_cast<bool>(here.finish(2, here[2].space.write(replace, "key", "rum", consistency_level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(
+        here.finish(1, here[1].space.remove<word_set>("key", consistency_level::majority, 1s))));
+    BOOST_TEST(static_cast<bool>(
+        here.finish(2, here[2].space.write(replace, "key", "rum", consistency_level::all, 1s))));
     BOOST_TEST(!here[3].space.find_here<word_set>("key")->contains("tea"));
 }
 
@@ -337,7 +347,8 @@ BOOST_AUTO_TEST_CASE(a_cancelled_request_does_not_stay_until_its_deadline) {
     placement_lab here(2, 2, 1);
     here.settle();
     here.world().isolate(here.machine(2));
-    net::task<write_result> write = here[1].space.write(here[1].increment, "hits", 1, consistency_level::all, 1h);
+    net::task<write_result> write =
+        here[1].space.write(here[1].increment, "hits", 1, consistency_level::all, 1h);
     BOOST_CHECK_THROW((void)here.finish(1, cancel_after(std::move(write), 100ms)), std::system_error);
     const protocol& service = here[1].service;
     BOOST_TEST(!service.delays_stop());
@@ -355,9 +366,11 @@ BOOST_AUTO_TEST_CASE(a_read_that_throws_fails_without_stopping_its_group) {
             return brittle_flag();
         });
     here.settle();
-    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.write(set, "flag", true, consistency_level::local, 1s))));
-    BOOST_TEST(here.finish(1, here[1].space.read<brittle_flag>("flag", consistency_level::local, 1s)).reason ==
-               "the flag is broken");
+    BOOST_TEST(static_cast<bool>(
+        here.finish(1, here[1].space.write(set, "flag", true, consistency_level::local, 1s))));
+    BOOST_TEST(
+        here.finish(1, here[1].space.read<brittle_flag>("flag", consistency_level::local, 1s)).reason ==
+        "the flag is broken");
     BOOST_TEST(static_cast<bool>(here.increment(1, "hits")));
 }
 
@@ -377,14 +390,15 @@ BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_pr
     placement_lab here(2, 1, 1);
     for (const std::uint64_t id : {1, 2}) {
         here.peer(id).options.session.bulk_bytes_max = 1;
-        here.peer(id).options.delta.buffer_bytes_max = here.peer(id).options.delta.window_bytes = 1024UL * 1024;
+        here.peer(id).options.delta.buffer_bytes_max = here.peer(id).options.delta.window_bytes =
+            1024UL * 1024;
     }
     here.settle();
     const std::uint64_t asking = 3 - here.holders("w", {1, 2}).front();
     keyspace& space = here[asking].space;
     const std::string large(500'000, 'x');
-    BOOST_TEST(
-        static_cast<bool>(here.finish(asking, space.write(here[asking].add, "w", large, consistency_level::all, 1s))));
+    BOOST_TEST(static_cast<bool>(
+        here.finish(asking, space.write(here[asking].add, "w", large, consistency_level::all, 1s))));
     // The replies to these reads exceed the windows of all channels and of the node's own objects.
     here.world().clog(here.machine(3 - asking), here.machine(asking));
     for (int reads = 0; reads < 40; ++reads) {
@@ -447,7 +461,7 @@ BOOST_AUTO_TEST_CASE(a_replacement_node_restores_the_replication_factor) {
     here.settle();
     here.fill();
     here.world().kill(here.machine(3));
-    here.run_until([&] { return here.peer(1)->forget(3); });
+    here.run_until([&] { return here.peer(1)->remove_member(3); });
     here.add();
     here.settle();
     here.expect_placed({1, 2, 4});
@@ -515,7 +529,8 @@ BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_group_over) {
         "add number", [](auto set, std::int64_t number) { set.add(number); });
     here.settle();
     const std::string key = here.key_held_by({2}, {1, 2});
-    BOOST_TEST(static_cast<bool>(here.finish(1, here[1].space.write(add, key, 7, consistency_level::all, 1s))));
+    BOOST_TEST(
+        static_cast<bool>(here.finish(1, here[1].space.write(add, key, 7, consistency_level::all, 1s))));
     here.add();
     here.world().run_for(10s);
     BOOST_TEST(here.peer(2).has_said("cannot hold the group"));
@@ -534,7 +549,7 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse_when_a_group_returns_to_a_node) {
     BOOST_TEST(here.nodes_with("hits", 1) == remaining);
 
     here.world().kill(here.machine(4));
-    here.run_until([&] { return here.peer(1)->forget(4); });
+    here.run_until([&] { return here.peer(1)->remove_member(4); });
     here.settle();
     BOOST_TEST(static_cast<bool>(here.increment(former, "hits", consistency_level::all)));
     BOOST_TEST(here.nodes_with("hits", 2) == (ids{1, 2, 3}));
@@ -566,7 +581,8 @@ BOOST_AUTO_TEST_CASE(a_node_that_opened_alone_loads_again_and_hands_over_its_wri
     here.world().isolate(here.machine(1));
     here.world().run_for(15s);
     for (const std::string& key : placement_lab::keys()) {
-        BOOST_TEST((here.increment(1, key, consistency_level::local) && here.increment(2, key, consistency_level::all)));
+        BOOST_TEST((here.increment(1, key, consistency_level::local) &&
+                    here.increment(2, key, consistency_level::all)));
     }
     BOOST_TEST(!here.increment(1, "alone", consistency_level::majority));
 
@@ -664,9 +680,11 @@ BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
     BOOST_TEST((undefined.outcome == write_outcome::rejected && mentions(undefined.reason, "define()")));
 
     const std::string large(1'100'000, 'x');
-    const write_result unsent = here.finish(1, space.write(here[1].add, far, large, consistency_level::local, 1s));
+    const write_result unsent =
+        here.finish(1, space.write(here[1].add, far, large, consistency_level::local, 1s));
     BOOST_TEST((unsent.outcome == write_outcome::rejected && mentions(unsent.reason, "at most 1048576")));
-    BOOST_TEST(static_cast<bool>(here.finish(1, space.write(here[1].add, near, large, consistency_level::local, 1s))));
+    BOOST_TEST(static_cast<bool>(
+        here.finish(1, space.write(here[1].add, near, large, consistency_level::local, 1s))));
     const auto unread = here.finish(2, here[2].space.read<word_set>(near, consistency_level::local, 1s));
     BOOST_TEST((!unread && mentions(unread.reason, "frame_bytes_max")));
     BOOST_TEST(here.peer(1).links() == 1U);

@@ -4,10 +4,10 @@
 #include <phoenix/codec/member_messages.hpp>
 #include <phoenix/codec/presence_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/transport/close_reason.hpp>
 
@@ -34,7 +34,7 @@ using words = crdt::or_set<std::string>;
 /// Adds frames to those of an ordinary node.
 class frame_injector final : public protocol {
 public:
-    void send(std::uint64_t node, codec::frame frame) {
+    void send(node_id node, codec::frame frame) {
         waiting_.send(links_.at(node), std::move(frame));
         request_tick();
     }
@@ -71,7 +71,7 @@ struct buggy_trio {
         return made;
     }
 
-    void send(std::uint64_t node, codec::frame frame) {
+    void send(node_id node, codec::frame frame) {
         injector.send(node, std::move(frame));
         lab.all.run_for(500ms);
     }
@@ -99,7 +99,7 @@ struct buggy_trio {
 
     /// Returns a report in which node 3 acknowledges one batch more than node 1 has made.
     [[nodiscard]] codec::frame high_acknowledgement() const {
-        return codec::encode(codec::report{
+        return codec::encode(codec::ack{
             {{.about = to_wire(buggy->self()), .has = {{to_wire(one->self()), one->mark().number + 1}}}}});
     }
 
@@ -121,7 +121,8 @@ struct buggy_trio {
         for (const auto& [writer, other] : {std::pair(&one, 2U), std::pair(&two, 1U)}) {
             write(*writer, "more");
             BOOST_TEST(
-                std::ranges::count((*writer)->acknowledged((*writer)->mark(), consistency_level::all).nodes, other) == 1);
+                std::ranges::count((*writer)->acknowledged((*writer)->mark(), consistency_level::all).nodes,
+                                   other) == 1);
         }
     }
 
@@ -143,7 +144,8 @@ BOOST_FIXTURE_TEST_CASE(wire_ack_one_too_high, buggy_trio) {
     send(2, high_acknowledgement());
     two->cut(3);
     write(one, "second");
-    BOOST_TEST(one->acknowledged(one->mark(), consistency_level::all).missing == std::vector<std::uint64_t>{3});
+    BOOST_TEST(one->acknowledged(one->mark(), consistency_level::all).missing ==
+               std::vector<std::uint64_t>{3});
     BOOST_TEST((one->self() == before));
     BOOST_TEST(!two.has_said("reported batch"));
     expect_service();
@@ -218,11 +220,11 @@ BOOST_FIXTURE_TEST_CASE(a_node_with_the_highest_listing_can_be_forgotten, buggy_
     }
     const sim_peer& newcomer = lab.add(options(4));
     lab.all.run_for(1s);
-    BOOST_TEST(newcomer->forget(9));
+    BOOST_TEST(newcomer->remove_member(9));
     restart();
     expect_service();
     BOOST_TEST(one->status().peer_counts.linked == 2U);
-    BOOST_TEST(!one->forget(9));
+    BOOST_TEST(!one->remove_member(9));
 }
 
 BOOST_FIXTURE_TEST_CASE(an_invalid_entry_is_named_and_leaves_the_nodes_equal, buggy_trio) {
@@ -242,7 +244,8 @@ BOOST_FIXTURE_TEST_CASE(a_type_is_skipped_only_if_some_node_has_announced_it, bu
     send(2, codec::encode(
                 codec::members{{{.node = 3, .incarnation = buggy->self().incarnation, .skipped = {0x77}}}}));
     send(2, batch(0x77));
-    BOOST_TEST(two.has_said("skipped data from node " + to_string(buggy->self()) + " of the unknown type 0x"));
+    BOOST_TEST(
+        two.has_said("skipped data from node " + to_string(buggy->self()) + " of the unknown type 0x"));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_falsely_announced_type_does_not_outlast_its_member, buggy_trio) {
@@ -252,7 +255,7 @@ BOOST_FIXTURE_TEST_CASE(a_falsely_announced_type_does_not_outlast_its_member, bu
     BOOST_TEST_REQUIRE(!one->objects().skipped_types().empty());
     lab.all.kill(buggy.machine());
     lab.all.run_for(10s);
-    BOOST_TEST(one->forget(3));
+    BOOST_TEST(one->remove_member(3));
     expect_service();
     restart();
     expect_service();

@@ -3,10 +3,10 @@
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/register.hpp>
+#include <phoenix/replication/admin/admin_client.hpp>
 #include <phoenix/replication/client/client_copy.hpp>
 #include <phoenix/replication/client/copy_stream.hpp>
 #include <phoenix/replication/client_writes.hpp>
-#include <phoenix/replication/admin/admin_client.hpp>
 
 #include "../store/tally.hpp"
 #include "member_lab.hpp"
@@ -129,7 +129,7 @@ struct stream_lab {
         if (const stored_object* const found = objects.find_object(types.at<words>(), key)) {
             objects.remove(found->index());
             close_batch();
-            BOOST_REQUIRE(objects.forget(found->index()));
+            BOOST_REQUIRE(objects.collect(found->index()));
         }
     }
 
@@ -206,7 +206,7 @@ BOOST_AUTO_TEST_CASE(a_copy_does_not_keep_the_tombstones_that_its_member_has_for
         static_cast<void>(theirs.add({writer, 1}, "brief"));
         static_cast<void>(theirs.remove_all({writer, 1}));
         lab.close_batch();
-        lab.objects.forget(
+        lab.objects.collect(
             lab.objects.join(lab.types.at<words>().id(), "large", crdt::encode(theirs)).value());
         lab.deliver();
         BOOST_REQUIRE(crdt::encode(lab.copy.objects().read<words>("large")).size() < 4200);
@@ -331,7 +331,8 @@ BOOST_AUTO_TEST_CASE(a_result_waits_for_the_level_and_for_the_disk_of_a_strict_t
     const auto hits = guest->open<visits>("hits");
     lab.all.kill(lab.machine(3));
     BOOST_TEST(guest.succeeds(hits.apply(increment{}, {consistency_level::majority.durable(), 500ms})));
-    const client_write_result late = guest.finish(hits.apply(increment{}, {consistency_level::others(2), 100ms}));
+    const client_write_result late =
+        guest.finish(hits.apply(increment{}, {consistency_level::others(2), 100ms}));
     BOOST_TEST((late.outcome == outcome::unconfirmed && late.reason.ends_with("missing 3")), late.reason);
     BOOST_TEST(hits->value() == 2);
 
@@ -497,7 +498,8 @@ BOOST_AUTO_TEST_CASE(a_client_stays_outside_an_agreed_list_and_leaves_a_former_m
     client_options options = sim_client::lab_options({lab[3].address()});
     options.cluster = "tea";
     sim_client guest(lab.all, types, options);
-    BOOST_TEST(guest.succeeds(guest->open<words>("shelf").apply(add_word{"tea"}, {.wanted = consistency_level::all})));
+    BOOST_TEST(guest.succeeds(
+        guest->open<words>("shelf").apply(add_word{"tea"}, {.wanted = consistency_level::all})));
     BOOST_TEST((lab[1].holds("shelf") && lab[1].listed() == listed::ids{1, 2, 3}));
     BOOST_TEST(lab.finish(lab[3], lab[3].members->leave()).is_committed());
     lab.all.run_for(1s);

@@ -1,7 +1,7 @@
 // A visitor (a program that is not a member) finds out which objects differ between two running nodes. The visit does
 // not disturb the nodes.
-#include <phoenix/replication/admin/comparison.hpp>
 #include <phoenix/replication/admin/admin_client.hpp>
+#include <phoenix/replication/admin/comparison.hpp>
 
 #include "../delta/lab.hpp"
 #include "sim_lab.hpp"

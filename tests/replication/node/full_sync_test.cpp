@@ -65,7 +65,7 @@ struct sync_lab : sim_lab {
     }
 
     /// Makes node 1 request a full sync.
-    pending_sync start(std::uint64_t peer, net::nanoseconds timeout = 10min) const {
+    pending_sync start(node_id peer, net::nanoseconds timeout = 10min) const {
         auto pending = std::make_shared<std::optional<full_sync_result>>();
         at(1).machine().here().spawn(keep_result(at(1)->request_full_sync(peer), timeout, pending));
         return pending;
@@ -87,7 +87,7 @@ struct sync_lab : sim_lab {
         return to_string(pending->value());
     }
 
-    [[nodiscard]] std::string sync(std::uint64_t peer) { return finish(start(peer)); }
+    [[nodiscard]] std::string sync(node_id peer) { return finish(start(peer)); }
 
     std::vector<sim_peer*> peers;
 };
@@ -178,7 +178,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_has_missed_a_forgotten_removal_is_not_asked) {
     sync_lab nodes;
     nodes.all.isolate(nodes.at(3).machine());
     nodes.all.run_for(7s);
-    BOOST_TEST_REQUIRE(nodes.at(1)->forget(3));
+    BOOST_TEST_REQUIRE(nodes.at(1)->remove_member(3));
     BOOST_TEST(nodes.at(1)->open<basket>("0").remove());
     nodes.all.run_for(5s);
     BOOST_TEST_REQUIRE(nodes.at(1)->status().objects == 9U);
@@ -224,7 +224,7 @@ BOOST_AUTO_TEST_CASE(only_linked_members_that_were_found_equal_count_as_converge
     BOOST_TEST(ratio() == 0.5);
     nodes.all.kill(nodes.at(2).machine());
     BOOST_TEST(ratio() == 0);
-    BOOST_TEST((nodes.at(1)->forget(2) && nodes.at(1)->forget(3)));
+    BOOST_TEST((nodes.at(1)->remove_member(2) && nodes.at(1)->remove_member(3)));
     BOOST_TEST(ratio() == 1);
 }
 

@@ -65,7 +65,8 @@ struct placed_load {
                 co_await through->space.write(through->increment, key, 1, consistency_level::majority, 1s);
             ++(written ? acknowledged : unacknowledged);
             least[key] += written ? 1 : 0;
-            const auto found = co_await through->space.read<crdt::folding_counter>(key, consistency_level::majority, 1s);
+            const auto found =
+                co_await through->space.read<crdt::folding_counter>(key, consistency_level::majority, 1s);
             stale_reads += found && (found.value ? found.value->value() : 0) < least[key] ? 1 : 0;
             co_await net::sleep_for(2ms);
         }
@@ -75,7 +76,8 @@ struct placed_load {
     net::task<> add_up(placed_counters* through) {
         for (int next = 0; next < keys; ++next) {
             const std::string key = std::to_string(next);
-            const auto found = co_await through->space.read<crdt::folding_counter>(key, consistency_level::majority, 1s);
+            const auto found =
+                co_await through->space.read<crdt::folding_counter>(key, consistency_level::majority, 1s);
             total += found && found.value ? found.value->value() : 0;
         }
     }
@@ -576,8 +578,7 @@ BOOST_AUTO_TEST_CASE(a_node_can_leave_although_the_changes_that_it_handed_over_b
 
     here.all.kill(*here[2].machine);
     here.all.rejoin(*absent.machine);
-    BOOST_TEST_REQUIRE(
-        here.all.run_until([&] { return absent.self->status().gc.reloads == 1; }, 15s));
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return absent.self->status().gc.reloads == 1; }, 15s));
     here.restart(here[1]);
     here.all.start(*here[2].machine);
     BOOST_TEST(here.finish(absent, absent.members->leave(30s)).is_committed());

@@ -1,8 +1,8 @@
 // Writes and reads with a consistency level, and causal tokens, on simulated machines.
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/causal_token.hpp>
-#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/core/error.hpp>
 
 #include "../telemetry/scrape.hpp"
 #include "sim_lab.hpp"
@@ -159,7 +159,8 @@ BOOST_AUTO_TEST_CASE(levels_count_members_rather_than_links_and_an_unmet_write_s
 
     lab.all.isolate(lab.machine(3));
     BOOST_TEST_REQUIRE(lab.all.run_until([&] { return lab[1].links() == 1; }, 20s));
-    BOOST_TEST(lab.write(1, consistency_level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4");
+    BOOST_TEST(lab.write(1, consistency_level::majority) ==
+               "level not met: acknowledged by 1, 2; missing 3, 4");
     BOOST_TEST(lab.write(1, consistency_level::local) == "level met: acknowledged by 1; missing 2, 3, 4");
     BOOST_TEST(is_met(lab.write(1, consistency_level::nodes(2))));
     BOOST_TEST(!is_met(lab.write(1, consistency_level::others(2))));
@@ -183,7 +184,7 @@ BOOST_AUTO_TEST_CASE(a_waiting_write_notices_that_a_member_was_forgotten) {
     const auto& result = lab.begin_write(1, consistency_level::all, 1h);
     lab.all.run_for(100ms);
     BOOST_TEST(!result.has_value());
-    BOOST_TEST(lab[1]->forget(3));
+    BOOST_TEST(lab[1]->remove_member(3));
     lab.all.run_for(1ms);
     BOOST_TEST(result.value_or("") == "level met: acknowledged by 1, 2; missing none");
 }
@@ -240,10 +241,12 @@ BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_re
     lab.all.run_for(1s);
     lab.all.clog(lab.machine(1), lab.machine(3));
     lab.all.clog(lab.machine(1), lab.machine(4));
-    BOOST_TEST(lab.remove(1, "ann", consistency_level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4");
+    BOOST_TEST(lab.remove(1, "ann", consistency_level::majority) ==
+               "level not met: acknowledged by 1, 2; missing 3, 4");
 
     // The client tries again on node 2, which has the removal but has not forwarded it yet.
-    BOOST_TEST(lab.remove(2, "ann", consistency_level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4");
+    BOOST_TEST(lab.remove(2, "ann", consistency_level::majority) ==
+               "level not met: acknowledged by 1, 2; missing 3, 4");
     BOOST_TEST(is_met(lab.write(2, consistency_level::majority, 1ms)));
     BOOST_TEST_REQUIRE(lab.guests(3)->contains("ann"));
 
@@ -254,7 +257,8 @@ BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_re
 BOOST_AUTO_TEST_CASE(a_durable_write_makes_the_disks_sync_at_once_and_survives_a_power_failure) {
     levels_lab lab({.has_disks = true});
     lab.all.stall_disk(lab.machine(3), 10s);
-    BOOST_TEST(lab.write(1, consistency_level::all.durable()) == "level not met: acknowledged by 1, 2; missing 3");
+    BOOST_TEST(lab.write(1, consistency_level::all.durable()) ==
+               "level not met: acknowledged by 1, 2; missing 3");
     BOOST_TEST(is_met(lab.write(1, consistency_level::local.durable())));
     BOOST_TEST(is_met(lab.write(1, consistency_level::majority.durable())));
     lab.all.lose_power(lab.machine(1));
@@ -311,14 +315,17 @@ BOOST_AUTO_TEST_CASE(a_majority_read_does_not_count_a_node_that_is_loading) {
 BOOST_AUTO_TEST_CASE(a_read_reaches_members_through_other_nodes) {
     levels_lab lab({.count = 5, .is_line = true});
     lab.all.clog(lab.machine(3), lab.machine(2));
-    BOOST_TEST(lab.write(5, consistency_level::majority) == "level met: acknowledged by 3, 4, 5; missing 1, 2");
-    BOOST_TEST(lab.read(1, consistency_level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4, 5");
+    BOOST_TEST(lab.write(5, consistency_level::majority) ==
+               "level met: acknowledged by 3, 4, 5; missing 1, 2");
+    BOOST_TEST(lab.read(1, consistency_level::majority) ==
+               "level not met: acknowledged by 1, 2; missing 3, 4, 5");
     BOOST_TEST(lab.hits(1) == 0U);
     lab.all.unclog(lab.machine(3), lab.machine(2));
     BOOST_TEST(lab.read(1, consistency_level::majority).starts_with("level met: acknowledged by 1, 2, 3"));
     BOOST_TEST(lab.hits(1) == 1U);
     lab.all.cut(lab.machine(2), lab.machine(3));
-    BOOST_TEST(lab.read(1, consistency_level::majority) == "level not met: acknowledged by 1, 2; missing 3, 4, 5");
+    BOOST_TEST(lab.read(1, consistency_level::majority) ==
+               "level not met: acknowledged by 1, 2; missing 3, 4, 5");
 }
 
 // --- Tokens.
@@ -407,7 +414,7 @@ BOOST_AUTO_TEST_CASE(a_token_names_the_state_that_a_reloading_node_has_dropped) 
     BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
     lab.all.isolate(lab.machine(3));
     lab.all.run_for(10s);
-    BOOST_TEST(lab[1]->forget(3));
+    BOOST_TEST(lab[1]->remove_member(3));
     BOOST_TEST(guests.remove());
     lab.all.run_for(20s);
     lab.all.rejoin(lab.machine(3));

@@ -40,7 +40,8 @@ net::task<> begin_another_incarnation(node_lab& here, node_log& /*log*/) {
     here.expect("the node begins another incarnation", [&] { return after->self().incarnation > first; });
     co_await here.expected();
     // Node 2 made the write under its previous incarnation. Only node 1 has it, since node 3 was stopped.
-    const acknowledgements one = co_await after->until_acknowledged(after->mark(), consistency_level::others(1), 30s);
+    const acknowledgements one =
+        co_await after->until_acknowledged(after->mark(), consistency_level::others(1), 30s);
     BOOST_TEST(one.is_met);
     const acknowledgements holders =
         co_await after->until_acknowledged(after->mark(), consistency_level::others(2), 50ms);
@@ -61,12 +62,14 @@ net::task<> write_too_much(node_lab& here, node_log& log) {
     one.add(large);
     here.expect("the change is held back", [&] { return log.has("is not sent"); });
     co_await here.expected();
-    const acknowledgements none = co_await one->until_acknowledged(one->mark(), consistency_level::others(1), 50ms);
+    const acknowledgements none =
+        co_await one->until_acknowledged(one->mark(), consistency_level::others(1), 50ms);
     BOOST_TEST(none.others == 0U);
     BOOST_CHECK_EXCEPTION(static_cast<void>(one->token()), std::system_error,
                           [](const auto& e) { return e.code() == errc::limit_exceeded; });
     one->open<names>("guests").edit([&](auto set) { set.remove(large); });
-    const acknowledgements holders = co_await one->until_acknowledged(one->mark(), consistency_level::others(1), 30s);
+    const acknowledgements holders =
+        co_await one->until_acknowledged(one->mark(), consistency_level::others(1), 30s);
     BOOST_TEST(holders.others == 1U);
     one.add(large);
     co_await here.stop(one);

@@ -5,8 +5,8 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
 
 #include <utility>
 
@@ -42,8 +42,8 @@ net::task<> run_host(net::loop& here, host* own) {
     raft_settings.log.journal.segment_bytes = 16UL * 1024;
     raft::raft_service voting(here, own->id, raft_settings);
     const member_options settings{.address = own->address(),
-                             .directory = has_disk ? own->directory : "",
-                             .before_leaving = own->before_leaving};
+                                  .directory = has_disk ? own->directory : "",
+                                  .before_leaving = own->before_leaving};
     member_service members(here, settings, has_disk ? &voting : nullptr);
     type_registry types;
     types.add<names>("names");

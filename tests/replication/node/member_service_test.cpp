@@ -1,8 +1,8 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/cluster/list_rules.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include "../raft/frame_forger.hpp"
@@ -512,7 +512,8 @@ BOOST_AUTO_TEST_CASE(impossible_lists_and_requests_end_the_link_and_are_not_adop
     here.add(memory, &here[1]).own_protocol = &forger;
     here.restart(here[2]);
     here.all.run_for(5s);
-    codec::raft_member_list altered{.cluster_id = 7, .group = 7, .number = 1, .rows = {{.node = 2, .revision = 1}}};
+    codec::raft_member_list altered{
+        .cluster_id = 7, .group = 7, .number = 1, .rows = {{.node = 2, .revision = 1}}};
     altered.checksum = codec::checksum_of(altered);
     ++altered.rows.front().node;
     codec::raft_member_list last = altered;
@@ -545,13 +546,13 @@ BOOST_AUTO_TEST_CASE(a_delayed_request_undoes_no_later_change) {
 
 BOOST_AUTO_TEST_CASE(the_largest_list_fits_into_a_command_and_takes_no_further_node) {
     codec::raft_member_list list;
-    for (std::uint64_t node = 1; node <= list_members_max; ++node) {
+    for (node_id node = 1; node <= list_members_max; ++node) {
         put_row(
             list,
             joining_row(list, {.node = node, .address = std::string(250, 'a') + ":7000", .can_vote = true}));
     }
     BOOST_TEST(!is_applicable(list, joining_row(list, {.node = 9'999})));
-    for (std::uint64_t node = list_members_max + 1; node <= list_rows_max; ++node) {
+    for (node_id node = list_members_max + 1; node <= list_rows_max; ++node) {
         put_row(list, {.node = node, .revision = 2, .listing = 1});
     }
     BOOST_TEST(codec::encode(list).payload().size() <= raft::command_bytes_max);

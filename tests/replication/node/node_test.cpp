@@ -400,7 +400,8 @@ BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option)
     refused([](node_options& options) { options.peers = {"no-port"}; }, "HOST:PORT");
     refused([](node_options& options) { options.peers = {"::1:80"}; }, "brackets");
     refused([](node_options& options) { options.peers = {"host:66000"}; }, "port");
-    refused([](node_options& options) { options.session.silence_max = options.session.ping_interval; }, "silence_max");
+    refused([](node_options& options) { options.session.silence_max = options.session.ping_interval; },
+            "silence_max");
     refused([](node_options& options) { options.delta.window_bytes = 0; }, "window_bytes");
 }
 

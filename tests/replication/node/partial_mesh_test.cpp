@@ -209,10 +209,10 @@ BOOST_AUTO_TEST_CASE(the_lag_counts_the_changes_of_all_nodes_and_the_age_of_the_
     }
     lab.all.run_for(2450ms);
     BOOST_TEST(to_string(lab[1]->lag()) == "3 of 4 other members have everything that node 1 has\n"
-                                         "node 2 is up to date\n"
-                                         "node 3 is up to date (no direct link)\n"
-                                         "node 4 is up to date (no direct link)\n"
-                                         "node 5 is 5 changes and 3.4 s behind (no direct link)\n");
+                                           "node 2 is up to date\n"
+                                           "node 3 is up to date (no direct link)\n"
+                                           "node 4 is up to date (no direct link)\n"
+                                           "node 5 is 5 changes and 3.4 s behind (no direct link)\n");
     BOOST_TEST(lab[4]->status().peers.back().lag.changes == 5U);
     BOOST_TEST(!lab[1]->lag().has_converged());
     lab.all.unclog(lab.machine(4), lab.machine(5));
@@ -317,7 +317,8 @@ BOOST_AUTO_TEST_CASE(an_update_has_its_operation_its_time_and_the_batch_that_cov
 }
 
 BOOST_AUTO_TEST_CASE(the_log_keeps_the_last_thousand_updates_unless_it_is_turned_off) {
-    partial_mesh lab(pair_of_nodes, [](node_options& options) { options.updates_kept *= options.id == 1 ? 1 : 0; });
+    partial_mesh lab(pair_of_nodes,
+                     [](node_options& options) { options.updates_kept *= options.id == 1 ? 1 : 0; });
     for (int write = 1; write <= 2500; ++write) {
         lab.count(1, std::to_string(write));
     }

@@ -55,8 +55,9 @@ net::task<> slow_callback(node_lab& here, node_log& /*log*/) {
     // A peer gets changes only after its first report. So the test waits until the peer has acknowledged a change.
     a.count();
     const write_mark first = a->mark();
-    here.expect("the peer acknowledges changes",
-                [&] { return !a->is_loading() && a->acknowledged(first, consistency_level::others(1)).is_met; });
+    here.expect("the peer acknowledges changes", [&] {
+        return !a->is_loading() && a->acknowledged(first, consistency_level::others(1)).is_met;
+    });
     co_await here.expected();
     bool was_told = false;
     const auto watching = a->open<names>("guests").on_change([&](const names&) {

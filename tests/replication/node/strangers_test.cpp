@@ -148,7 +148,7 @@ net::task<> wrong_words(node_lab& here, node_log& log) {
     check_reason(heard, close_reason::wrong_proof);
     // The stranger sends a report before it has proved that it knows the secret.
     std::vector<std::byte> impatient = hello;
-    const std::vector<std::byte> report = bytes_of(codec::encode(codec::report{}));
+    const std::vector<std::byte> report = bytes_of(codec::encode(codec::ack{}));
     impatient.insert(impatient.end(), report.begin(), report.end());
     heard = co_await say_in_time(door, impatient);
     check_reason(heard, close_reason::protocol_violation);

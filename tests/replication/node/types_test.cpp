@@ -69,9 +69,9 @@ net::task<> forget_a_node(node_lab& here, node_log& /*log*/) {
     test_node& upgraded = here.start(dialing(2, old));
     here.expect("refused", [&] { return refuses_names(upgraded, "node 1"); });
     co_await here.expected();
-    BOOST_TEST(!upgraded->forget(1));
+    BOOST_TEST(!upgraded->remove_member(1));
     co_await here.stop(old);
-    here.expect("forgotten", [&] { return upgraded->forget(1); });
+    here.expect("forgotten", [&] { return upgraded->remove_member(1); });
     co_await here.expected();
     BOOST_TEST(!refuses_names(upgraded, ""));
 }

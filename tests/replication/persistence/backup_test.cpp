@@ -6,12 +6,12 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/shard/persistence/backup.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
-#include <phoenix/replication/shard/persistence/inspection.hpp>
-#include <phoenix/replication/storage/segment.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/shard/persistence/backup.hpp>
+#include <phoenix/replication/shard/persistence/inspection.hpp>
 #include <phoenix/replication/state_compression.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
+#include <phoenix/replication/storage/segment.hpp>
 
 #include "../../net/temporary_folder.hpp"
 #include "cancellation.hpp"

@@ -32,9 +32,9 @@ struct two_nodes {
     /// Makes `from` send the reports that are due, and delivers them to `to`. Returns how many there were.
     std::size_t deliver(part_lab& from, peer_link& to_peer, part_lab& to, peer_link& from_peer) {
         from.acks.serve(now, to_peer);
-        const auto frames = from.take(frame_kind::report);
+        const auto frames = from.take(frame_kind::ack);
         for (const codec::frame& each : frames) {
-            to.acks.receive(now, from_peer, codec::decode<codec::report>(each.payload(), {}));
+            to.acks.receive(now, from_peer, codec::decode<codec::ack>(each.payload(), {}));
         }
         return frames.size();
     }
@@ -105,7 +105,7 @@ BOOST_AUTO_TEST_CASE(a_report_is_relayed_to_nodes_that_are_not_linked_to_its_sen
 
 BOOST_AUTO_TEST_CASE(a_report_that_fails_a_check_changes_nothing) {
     two_nodes nodes;
-    const codec::report wrong{{{.about = {2, 1}, .has = {{{9, 1}, 7}}}}, {}, {}, 0, 1000};
+    const codec::ack wrong{{{.about = {2, 1}, .has = {{{9, 1}, 7}}}}, {}, {}, 0, 1000};
     BOOST_CHECK_THROW(nodes.first.acks.receive(nodes.now, nodes.at_first, wrong), std::system_error);
     BOOST_TEST(nodes.at_first.has.at({9, 1}) == 0U);
     BOOST_TEST(nodes.first.acks.holders(batches_of({9, 1}, 1)) == 0U);

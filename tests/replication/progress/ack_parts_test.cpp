@@ -1,11 +1,11 @@
 // Tests each component of `ack_exchange` in isolation.
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/shard/progress/ack_writer.hpp>
 #include <phoenix/replication/shard/progress/neighbourhood.hpp>
 #include <phoenix/replication/shard/progress/peer_link.hpp>
 #include <phoenix/replication/shard/progress/probe_log.hpp>
 #include <phoenix/replication/shard/progress/relay.hpp>
-#include <phoenix/replication/shard/progress/ack_writer.hpp>
 #include <phoenix/replication/shard/progress/tracked_vector.hpp>
 #include <phoenix/replication/shard/progress/vector_ack.hpp>
 
@@ -29,7 +29,7 @@ constexpr net::monotonic_time now{1s};
 
 tracked_vector vector_of(std::uint64_t origins) {
     tracked_vector made;
-    for (std::uint64_t node = 1; node <= origins; ++node) {
+    for (node_id node = 1; node <= origins; ++node) {
         made.advance({node, 1}, 1);
     }
     return made;
@@ -128,12 +128,12 @@ BOOST_AUTO_TEST_CASE(a_row_larger_than_a_frame_is_sent_in_pieces) {
     codec::limits limits;
     limits.vector_entries_max = 10;
     protocol_output out;
-    codec::report head;
+    codec::ack head;
     head.asks = 4;
     lone_link link;
     ack_writer writer(head, limits, out, link.to.id);
     codec::peer_ack row{.about = {1, 1}, .joined_us = 99};
-    for (std::uint64_t node = 1; node <= 20; ++node) {
+    for (node_id node = 1; node <= 20; ++node) {
         row.has.push_back({{node, 1}, 1});
     }
     writer.add(row);
@@ -141,7 +141,7 @@ BOOST_AUTO_TEST_CASE(a_row_larger_than_a_frame_is_sent_in_pieces) {
     BOOST_TEST_REQUIRE(out.frames.size() == 3U);
     std::vector<codec::vector_entry> has;
     for (const protocol_output::outgoing& each : out.frames) {
-        const auto message = codec::decode<codec::report>(each.frame.payload(), limits);
+        const auto message = codec::decode<codec::ack>(each.frame.payload(), limits);
         BOOST_TEST_REQUIRE(message.peers.size() == 1U);
         has.insert(has.end(), message.peers[0].has.begin(), message.peers[0].has.end());
         // Only the last frame has the fields `asks` and `joined_us`, since the peer needs the whole row to use them.
@@ -160,7 +160,7 @@ BOOST_AUTO_TEST_CASE(a_row_sent_in_pieces_has_all_neighbours_in_the_last_piece) 
     lone_link link;
     ack_writer writer({}, limits, out, link.to.id);
     codec::peer_ack row{.about = {1, 1}, .tells_neighbours = true};
-    for (std::uint64_t node = 1; node <= 20; ++node) {
+    for (node_id node = 1; node <= 20; ++node) {
         row.has.push_back({{node, 1}, 1});
         row.neighbours.push_back(node);
     }
@@ -168,10 +168,10 @@ BOOST_AUTO_TEST_CASE(a_row_sent_in_pieces_has_all_neighbours_in_the_last_piece) 
     writer.finish(false);
     std::size_t entries = 0;
     for (const protocol_output::outgoing& each : out.frames) {
-        entries += codec::decode<codec::report>(each.frame.payload(), limits).peers.at(0).has.size();
+        entries += codec::decode<codec::ack>(each.frame.payload(), limits).peers.at(0).has.size();
     }
     BOOST_TEST(entries == 20U);
-    const auto last = codec::decode<codec::report>(out.frames.back().frame.payload(), limits);
+    const auto last = codec::decode<codec::ack>(out.frames.back().frame.payload(), limits);
     BOOST_TEST(last.peers.at(0).neighbours.size() == 20U);
 }
 
@@ -201,7 +201,7 @@ namespace {
 /// Node 1, which relays reports about other nodes to node 2.
 struct relay_lab {
     /// Adds a node that is linked to node 1 and has joined a batch of node 9.
-    void add_node(std::uint64_t node) {
+    void add_node(node_id node) {
         peers.raise_vector({node, 1}, {9, 1}, 1);
         linked.push_back({node, 1});
         around.set_linked(linked);

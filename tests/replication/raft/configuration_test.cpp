@@ -20,7 +20,7 @@ using acknowledgements = std::vector<std::uint64_t>;
 
 std::vector<member> nodes_between(std::uint64_t first, std::uint64_t last) {
     std::vector<member> made;
-    for (std::uint64_t node = first; node <= last; ++node) {
+    for (node_id node = first; node <= last; ++node) {
         made.push_back({{node, 1}});
     }
     return made;
@@ -88,7 +88,7 @@ BOOST_AUTO_TEST_CASE(trap_unsorted_commit) {
 
 BOOST_AUTO_TEST_CASE(a_group_has_at_most_32_voters_including_those_that_are_joining) {
     configuration full;
-    for (std::uint64_t node = 1; node <= configuration::members_max; ++node) {
+    for (node_id node = 1; node <= configuration::members_max; ++node) {
         full.voters.push_back({{node, 1}});
     }
     full.learners.push_back({.id = {1, 2}, .is_joining = true}); // replaces a voter

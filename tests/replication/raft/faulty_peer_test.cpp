@@ -89,7 +89,7 @@ struct forging_lab : service_lab {
 }
 
 [[nodiscard]] configuration too_many_voters() {
-    std::vector<std::uint64_t> nodes(configuration::members_max + 1);
+    std::vector<node_id> nodes(configuration::members_max + 1);
     std::iota(nodes.begin(), nodes.end(), 1);
     return members(nodes);
 }
@@ -208,7 +208,7 @@ BOOST_AUTO_TEST_CASE(one_disk_never_stands_for_two_members) {
     }
     here.all.run_for(1s);
     BOOST_TEST((here.status(1).members == before));
-    const wanted_members all{{{1}, {2}, {3}, {4}}, [](std::uint64_t /*node*/) { return false; }, 5};
+    const wanted_members all{{{1}, {2}, {3}, {4}}, [](node_id /*node*/) { return false; }, 5};
     BOOST_TEST(plan_member_changes(here.status(1), all).empty());
 }
 
@@ -347,7 +347,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
         here.restart(id);
     }
     here.all.run_for(6s);
-    const std::uint64_t leader = here.leader();
+    const node_id leader = here.leader();
     const std::uint64_t follower = leader % 3 + 1;
     here.await(follower, here.group(follower).backup("/saved"));
     service_lab restored({.nodes = 1, .is_bootstrapped = false});

@@ -14,7 +14,7 @@ namespace phoenix::replication::raft::testing {
 class frame_forger final : public protocol {
 public:
     /// Precondition: the node is linked.
-    void send(std::uint64_t node, codec::frame frame) {
+    void send(node_id node, codec::frame frame) {
         queued_.push_back({links_.at(node), std::move(frame)});
         request_tick();
     }

@@ -20,7 +20,7 @@ namespace {
 
 } // namespace
 
-configuration members(const std::vector<std::uint64_t>& voters, const std::vector<std::uint64_t>& learners) {
+configuration members(const std::vector<node_id>& voters, const std::vector<std::uint64_t>& learners) {
     configuration made;
     for (const std::uint64_t each : voters) {
         made.voters.push_back({{each, 1}, 0});
@@ -41,7 +41,7 @@ group_lab::group_lab(configuration first, const raft_options& options, std::uint
     }
 }
 
-lab_member& group_lab::add(std::uint64_t node) {
+lab_member& group_lab::add(node_id node) {
     lab_member& made = hosts[node];
     made.id = {node, 1};
     return made;

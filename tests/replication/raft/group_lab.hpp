@@ -23,7 +23,7 @@
 namespace phoenix::replication::raft::testing {
 
 /// Returns a configuration whose members have the disk id 1.
-[[nodiscard]] configuration members(const std::vector<std::uint64_t>& voters,
+[[nodiscard]] configuration members(const std::vector<node_id>& voters,
                                     const std::vector<std::uint64_t>& learners = {});
 
 struct pending_write {
@@ -62,9 +62,9 @@ public:
     group_lab(configuration first, const raft_options& options, std::uint64_t seed = 1);
 
     /// Adds a process that has no data yet. Call start() to run it.
-    lab_member& add(std::uint64_t node);
+    lab_member& add(node_id node);
 
-    [[nodiscard]] lab_member& at(std::uint64_t node) { return hosts.at(node); }
+    [[nodiscard]] lab_member& at(node_id node) { return hosts.at(node); }
 
     void start(lab_member& which);
     /// Ends a process. The first `durable` of its pending writes still reach the disk.

@@ -63,7 +63,7 @@ private:
 
     [[nodiscard]] configuration first_members() const {
         std::vector<std::uint64_t> all;
-        for (std::uint64_t node = 1; node <= size_; ++node) {
+        for (node_id node = 1; node <= size_; ++node) {
             all.push_back(node);
         }
         return members(all);
@@ -124,9 +124,9 @@ private:
         if (chosen == nullptr || chosen->core->leading() == nullptr) {
             return;
         }
-        std::vector<std::uint64_t> voters;
+        std::vector<node_id> voters;
         std::vector<std::uint64_t> learners;
-        for (std::uint64_t node = 1; node <= size_; ++node) {
+        for (node_id node = 1; node <= size_; ++node) {
             const std::uint64_t luck = below(10);
             if (luck < 7) {
                 voters.push_back(node);

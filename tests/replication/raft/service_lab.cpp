@@ -254,7 +254,7 @@ const texts& service_lab::watch(std::uint64_t on, log_index from) {
 
 // --- Observations.
 
-std::uint64_t service_lab::leader() {
+node_id service_lab::leader() {
     const auto find = [this]() -> std::uint64_t {
         const auto found = std::ranges::find_if(nodes_, [](const lab_node& each) {
             return each.is_running() && each.running->groups.front().core()->leading() != nullptr;

@@ -184,7 +184,7 @@ public:
     [[nodiscard]] const texts& watch(std::uint64_t on, log_index from = log_index(1));
 
     /// Returns the node that leads the first group; 0 if there is none within a few seconds.
-    std::uint64_t leader();
+    node_id leader();
 
     /// Returns true if, after a bounded wait, every node is a voter and holds exactly the texts in `written`.
     [[nodiscard]] bool has_converged();

@@ -38,7 +38,7 @@ net::task<> propose_briefly(raft::group to) {
 
 /// Puts an entry into the leader's log, as another process or a later release would.
 void inject(service_lab& here, entry_kind kind, std::span<const std::byte> data = {}) {
-    const std::uint64_t leader = here.leader();
+    const node_id leader = here.leader();
     const_cast<consensus*>(here.group(leader).core())
         ->propose(here.machine(leader).here().now(), {0, kind, shared_bytes::copy_of(data)});
 }

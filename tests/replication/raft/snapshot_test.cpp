@@ -55,9 +55,10 @@ net::task<std::size_t> count_stale(lab_node::process* on) {
 
 BOOST_AUTO_TEST_CASE(a_large_state_is_sent_in_parts_at_a_limited_speed_while_commands_go_on) {
     for (const bool has_disks : {false, true}) {
-        service_lab here({.has_disks = has_disks, .snapshot_after = 20, .adjust = [](service_options& options) {
-                              options.snapshot_bytes_per_second = 2'000'000;
-                          }});
+        service_lab here(
+            {.has_disks = has_disks, .snapshot_after = 20, .adjust = [](service_options& options) {
+                 options.snapshot_bytes_per_second = 2'000'000;
+             }});
         begin_to_send(here, std::string(20'000, 'x'));
         const net::nanoseconds begin = here.all.elapsed();
         while (is_sending(here)) {

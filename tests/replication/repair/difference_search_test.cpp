@@ -29,8 +29,7 @@ const type_registry& types() {
 }
 
 struct side {
-    side(std::uint64_t node, repair_method method)
-        : objects(types(), {node, 1}), index(objects, {}, method) {}
+    side(node_id node, repair_method method) : objects(types(), {node, 1}), index(objects, {}, method) {}
 
     void write(std::size_t key, const std::string& text) {
         objects.change<value>(std::to_string(key), [&](auto& state, auto& /*self*/) {

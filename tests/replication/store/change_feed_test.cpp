@@ -2,8 +2,8 @@
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/replication/shard/store/change_feed.hpp>
 #include <phoenix/replication/object.hpp>
+#include <phoenix/replication/shard/store/change_feed.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -368,7 +368,7 @@ BOOST_AUTO_TEST_CASE(a_relocated_object_does_not_reuse_the_dots_of_a_forgotten_o
     objects.remove(0);
     text_set removed = objects.read<text_set>("basket");
     send();
-    BOOST_TEST(objects.forget(0));
+    BOOST_TEST(objects.collect(0));
     objects.join(sets().id(), "basket", set_of({"rum"}));
     BOOST_TEST((objects.relocate(0) != nullptr));
     add(objects, "basket", "tea");

@@ -32,9 +32,10 @@ BOOST_AUTO_TEST_CASE(a_leader_shows_its_proposals_and_the_backlog_of_each_follow
 
 BOOST_AUTO_TEST_CASE(only_a_limited_number_of_groups_get_metrics_with_extra_room_for_leaderless_ones) {
     constexpr std::size_t groups = 6;
-    service_lab lab({.nodes = 2, .has_disks = false, .groups = groups, .adjust = [](service_options& options) {
-                         options.metrics_groups_max = 2;
-                     }});
+    service_lab lab(
+        {.nodes = 2, .has_disks = false, .groups = groups, .adjust = [](service_options& options) {
+             options.metrics_groups_max = 2;
+         }});
     for (std::size_t each = 1; each < groups; ++each) {
         lab.found(each);
     }

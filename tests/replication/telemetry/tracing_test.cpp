@@ -247,7 +247,8 @@ BOOST_AUTO_TEST_CASE(a_write_that_is_too_large_ends_its_own_span_only) {
 }
 
 BOOST_AUTO_TEST_CASE(spans_beyond_the_limit_end_at_once_and_finished_spans_make_room_for_new_ones) {
-    traced_cluster all(2, traced_cluster::shape::line, [](node_options& options) { options.tracing.writes_max = 2; });
+    traced_cluster all(2, traced_cluster::shape::line,
+                       [](node_options& options) { options.tracing.writes_max = 2; });
     for (const std::uint64_t write : {1U, 2U, 3U}) {
         all.add_traced(1, write);
     }

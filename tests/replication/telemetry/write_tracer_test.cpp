@@ -22,7 +22,7 @@ constexpr crdt::replica_id far{9, 1};
 /// A tracer with links to the nodes 2, 3 and 4. Node 4 does not support tracing.
 struct lone_tracer final : batch_progress {
     lone_tracer() {
-        for (const std::uint64_t node : {2U, 3U, 4U}) {
+        for (const node_id node : {2U, 3U, 4U}) {
             tracer.link_up(time, link_id{node},
                            {.replica = {node, 1}, .features = node == 4 ? 0 : codec::feature::tracing});
         }

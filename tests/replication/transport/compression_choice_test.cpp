@@ -154,7 +154,7 @@ BOOST_AUTO_TEST_CASE(a_forced_method_is_used_if_the_peer_has_it) {
 BOOST_AUTO_TEST_CASE(snappy_is_never_chosen_automatically) {
     connection slow{.network = 12 * mb, .plain = 300 * mb, .packing = 200 * mb};
     slow.choice = compression_choice(link_compression::automatic,
-                                 1U << static_cast<unsigned>(codec::compression::snappy), 64 * 1024);
+                                     1U << static_cast<unsigned>(codec::compression::snappy), 64 * 1024);
     slow.run_for(5s);
     BOOST_TEST(!slow.is_compressing());
 }

@@ -60,9 +60,9 @@ net::task<> compress(net::loop& here) {
         one->send(bulk("1"));
         one->send(bulk(std::string(300'000, 'x')));
         one->send(bulk("2"));
-        one->send(control("report"));
+        one->send(control("ack"));
         const std::string texts = co_await next_texts(one, 4);
-        BOOST_TEST(texts == "report 1 x300000 2 ");
+        BOOST_TEST(texts == "ack 1 x300000 2 ");
         BOOST_TEST(one.peer().unpacked_bytes() > 300'000U);
         BOOST_TEST(one->packing().raw_bytes == one.peer().unpacked_bytes());
         BOOST_TEST(10 * one->packing().packed_bytes < one->packing().raw_bytes);
@@ -111,10 +111,10 @@ net::task<> negotiate_short_forms(net::loop& here) {
     for (const link_compression own : {link_compression::automatic, link_compression::none}) {
         for (const std::uint32_t peers : {codec::short_forms_bit, codec::supported_compressions()}) {
             lone_session one(here, packing_with(own), 1 << 20, peers);
-            one->send(codec::encode(codec::report{}));
+            one->send(codec::encode(codec::ack{}));
             const codec::frame sent = co_await one.next_sent();
             const bool is_agreed = own != link_compression::none && peers == codec::short_forms_bit;
-            BOOST_TEST(codec::to_string(sent.kind()) == (is_agreed ? "compact_ack" : "report"));
+            BOOST_TEST(codec::to_string(sent.kind()) == (is_agreed ? "compact_ack" : "ack"));
             co_await one.stop();
         }
     }

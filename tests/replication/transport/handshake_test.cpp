@@ -20,7 +20,7 @@ BOOST_AUTO_TEST_SUITE(handshake_test)
 
 namespace {
 
-handshake_options options_of(std::uint64_t node) {
+handshake_options options_of(node_id node) {
     handshake_options options;
     options.self = {node, 1000 + node};
     options.cluster = "tea house";
@@ -36,7 +36,7 @@ handshake::moment moment_of(std::uint8_t seed, std::uint64_t time_us = 1'000'000
     return at;
 }
 
-std::uint64_t nothing_known(std::uint64_t /*node*/) {
+std::uint64_t nothing_known(node_id /*node*/) {
     return 0;
 }
 
@@ -322,7 +322,7 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse) {
     // low, peers refuse it and report the highest number that they know. The node can then choose a higher number.
     meeting both;
     both.dialer_moment.time_us = 0;
-    both.acceptor_knows = [](std::uint64_t node) {
+    both.acceptor_knows = [](node_id node) {
         return node == 1 ? 5000U : 0U;
     };
     both.run();
@@ -349,7 +349,7 @@ BOOST_AUTO_TEST_CASE(an_incarnation_reported_by_a_stranger_is_ignored) {
 
 BOOST_AUTO_TEST_CASE(an_older_process_with_the_same_node_id_is_accepted_if_it_has_finished_loading) {
     meeting both;
-    both.acceptor_knows = [](std::uint64_t node) {
+    both.acceptor_knows = [](node_id node) {
         return node == 1 ? 5000U : 0U;
     };
     both.run();
@@ -445,7 +445,8 @@ BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option)
     BOOST_TEST(refuses([](auto& options) { options.cluster.clear(); }, "cluster"));
     BOOST_TEST(refuses([](auto& options) { options.secret = "short"; }, "secret"));
     BOOST_TEST(refuses([](auto& options) { options.secret_fallbacks = {"short"}; }, "secret_fallbacks"));
-    BOOST_TEST(refuses([](auto& options) { options.secret_fallbacks.assign(16, options.secret); }, "secret_fallbacks"));
+    BOOST_TEST(refuses([](auto& options) { options.secret_fallbacks.assign(16, options.secret); },
+                       "secret_fallbacks"));
     BOOST_TEST(refuses([](auto& options) { options.window_bytes = 1; }, "window_bytes"));
     BOOST_TEST(refuses([](auto& options) { options.types = {{"b", 1}, {"a", 1}}; }, "types"));
     BOOST_TEST(refuses([](auto& options) { options.types = {{"a", 1}, {"a", 2}}; }, "types"));

@@ -36,7 +36,7 @@ struct lone_node final : cluster_view {
         options.unauthenticated_max = 3;
     }
 
-    [[nodiscard]] std::uint64_t highest_incarnation(std::uint64_t /*node*/) const override { return highest; }
+    [[nodiscard]] std::uint64_t highest_incarnation(node_id /*node*/) const override { return highest; }
 
     [[nodiscard]] std::uint64_t kept_time() const override { return 0; }
 

@@ -38,7 +38,7 @@ namespace phoenix::replication::testing {
 }
 
 [[nodiscard]] inline codec::frame control(std::string_view text) {
-    return frame_of(codec::frame_kind::report, text);
+    return frame_of(codec::frame_kind::ack, text);
 }
 
 [[nodiscard]] inline std::string text_of(const codec::frame& frame) {
@@ -49,8 +49,8 @@ namespace phoenix::replication::testing {
 class lone_session final : public session_receiver {
 public:
     /// `capacity` is the size of the transport's buffers. `compressions` are the methods that the peer announced.
-    explicit lone_session(net::loop& owner, const session_options& options = {}, std::size_t capacity = 1 << 20,
-                          std::uint32_t compressions = 0)
+    explicit lone_session(net::loop& owner, const session_options& options = {},
+                          std::size_t capacity = 1 << 20, std::uint32_t compressions = 0)
         : options_(options), running_(owner) {
         auto [near, far] = memory_transport::connect(capacity);
         peer_.emplace(std::move(far), codec::limits());

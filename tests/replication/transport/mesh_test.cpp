@@ -41,7 +41,7 @@ public:
 
     [[nodiscard]] bool is_running() const noexcept { return running_ != nullptr; }
 
-    [[nodiscard]] bool is_linked(std::uint64_t node) const {
+    [[nodiscard]] bool is_linked(node_id node) const {
         return running_ != nullptr && running_->find(node) != nullptr;
     }
 
@@ -78,7 +78,7 @@ private:
 
     void received(session& /*from*/, const codec::received_frame& /*frame*/) override {}
 
-    [[nodiscard]] std::uint64_t highest_incarnation(std::uint64_t /*node*/) const override { return 0; }
+    [[nodiscard]] std::uint64_t highest_incarnation(node_id /*node*/) const override { return 0; }
 
     [[nodiscard]] std::uint64_t kept_time() const override { return 0; }
 

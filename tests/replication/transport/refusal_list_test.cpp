@@ -13,11 +13,11 @@ BOOST_AUTO_TEST_SUITE(refusal_list_test)
 
 namespace {
 
-refusal_status refused(std::uint64_t node, std::string reason = "a reason") {
+refusal_status refused(node_id node, std::string reason = "a reason") {
     return {node, "10.0.0.1:5000", std::move(reason), {}};
 }
 
-bool has(const refusal_list& list, std::uint64_t node) {
+bool has(const refusal_list& list, node_id node) {
     for (const refusal_status& each : list.all()) {
         if (each.node == node) {
             return true;
@@ -51,7 +51,7 @@ BOOST_AUTO_TEST_CASE(strangers_do_not_displace_nodes_that_know_the_secret) {
     BOOST_TEST(has(list, 1));
     BOOST_TEST(has(list, 999));
     BOOST_TEST(!has(list, 100));
-    for (std::uint64_t node = 2; node <= 100; ++node) {
+    for (node_id node = 2; node <= 100; ++node) {
         list.add(refused(node), close_reason::too_slow, true);
     }
     BOOST_TEST(list.all().size() == refusal_list::size_max);

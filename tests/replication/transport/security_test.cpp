@@ -6,11 +6,11 @@
 #include <phoenix/net/tls/stream.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/admin/admin_client.hpp>
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/transport/authenticated_transport.hpp>
 #include <phoenix/replication/transport/handshake.hpp>
 #include <phoenix/replication/transport/tls_transport.hpp>
-#include <phoenix/replication/admin/admin_client.hpp>
 
 #include "../../net/test_authority.hpp"
 #include "../node/sim_client.hpp"
@@ -120,7 +120,7 @@ net::task<> write_large_data(net::loop& here) {
 
 /// One side of a handshake. Node 1 dials, and node 2 accepts.
 struct shaking_side {
-    explicit shaking_side(std::uint64_t node) : is_dialer(node == 1) {
+    explicit shaking_side(node_id node) : is_dialer(node == 1) {
         options.self = {node, 1};
         options.cluster = "lab";
         options.secret = "a secret of some length";
@@ -363,9 +363,10 @@ net::task<> cancel_large_tls_write(net::loop& here) {
 /// Ends the visit with `bye`, if there is one.
 net::task<> visit_first_node(net::loop& here, net::tls_credentials credentials,
                              std::optional<codec::frame> bye = {}) {
-    admin_client guest(here, {.cluster = "lab",
-                         .secret = {},
-                         .security = {.tls = tls_mode::required, .credentials = std::move(credentials)}});
+    admin_client guest(here,
+                       {.cluster = "lab",
+                        .secret = {},
+                        .security = {.tls = tls_mode::required, .credentials = std::move(credentials)}});
     co_await guest.connect(first_node());
     if (bye) {
         [[maybe_unused]] const codec::frame answer = co_await guest.ask(*bye, codec::frame_kind::pong);
@@ -513,7 +514,8 @@ BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_that_it_is_overtaken_or_no_mem
         here.run_beside([&](net::sim::node& self) { return visit_first_node(self.here(), guests, bye); });
         here.all.run_for(1min);
         BOOST_TEST(one->status().sessions.sessions == 1U);
-        BOOST_TEST((!one.has_event("new_incarnation") && !one.has_event("loading_blocked")), to_string(reason));
+        BOOST_TEST((!one.has_event("new_incarnation") && !one.has_event("loading_blocked")),
+                   to_string(reason));
     }
 }
 
@@ -588,7 +590,7 @@ BOOST_AUTO_TEST_CASE(a_misdirected_first_connection_delays_a_link_by_only_two_se
 }
 
 BOOST_AUTO_TEST_CASE(a_node_whose_peers_lead_back_to_it_is_a_majority_only_if_they_are_its_own_addresses) {
-    const auto is_majority = [](std::vector<std::string> peers, std::vector<std::uint64_t> members = {}) {
+    const auto is_majority = [](std::vector<std::string> peers, std::vector<node_id> members = {}) {
         tls_lab here;
         sim_peer& one = here.add(here.options(1, std::move(peers)));
         one.options.members = std::move(members);
@@ -742,7 +744,7 @@ BOOST_AUTO_TEST_CASE(a_bad_certificate_is_refused_in_both_directions_with_its_ca
             net::tls_credentials& good = nodes[2 - bad]->options.security.credentials;
             good = root.credentials_for(order_for(3 - bad));
             nodes[bad - 1]->options.security.credentials = {{identity_for(order_for(bad), good)},
-                                                        root.certificate()};
+                                                            root.certificate()};
             here.all.run_for(100ms);
             BOOST_TEST(nodes[0]->links() + nodes[1]->links() == 0U);
             check_refusal(*nodes[0], bad == 2 ? cause : "the peer has refused the connection");
@@ -898,12 +900,14 @@ BOOST_AUTO_TEST_CASE(invalid_security_options_are_named) {
         return "none";
     };
     BOOST_TEST(error_of([](node_options&) {}) == "none");
+    BOOST_TEST(contains(error_of([](node_options& options) { options.id = 2; }),
+                        "expected the URI phoenix://lab/node/2"));
+    BOOST_TEST(contains(error_of([](node_options& options) { options.security.tls = tls_mode::preferred; }),
+                        "secret"));
     BOOST_TEST(
-        contains(error_of([](node_options& options) { options.id = 2; }), "expected the URI phoenix://lab/node/2"));
+        contains(error_of([](node_options& options) { options.security.tls = tls_mode::off; }), "tls"));
     BOOST_TEST(
-        contains(error_of([](node_options& options) { options.security.tls = tls_mode::preferred; }), "secret"));
-    BOOST_TEST(contains(error_of([](node_options& options) { options.security.tls = tls_mode::off; }), "tls"));
-    BOOST_TEST(contains(error_of([](node_options& options) { options.security.credentials = {}; }), "credentials"));
+        contains(error_of([](node_options& options) { options.security.credentials = {}; }), "credentials"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

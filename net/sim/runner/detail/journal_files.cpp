@@ -2,6 +2,8 @@
 
 #include <phoenix/net/sim/diagram.hpp>
 
+#include <fmt/format.h>
+
 #include <cerrno>
 #include <chrono>
 #include <cstdio>
@@ -17,7 +19,6 @@
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
-#include <fmt/format.h>
 
 namespace phoenix::net::sim::detail {
 
@@ -95,7 +96,8 @@ private:
     std::optional<clock::time_point> listens_until_;
 };
 
-ending_status run_once_more(const scenario& what, run_options options, const seed_result& known, writer& both) {
+ending_status run_once_more(const scenario& what, run_options options, const seed_result& known,
+                            writer& both) {
     options.seed = known.seed;
     options.journal = [&both](const journal_entry& told) {
         both.take(told);
@@ -107,7 +109,9 @@ ending_status run_once_more(const scenario& what, run_options options, const see
         both.note("the journal is empty: create the world with run_options::make_world");
     }
     if (!is_same) {
-        both.note(fmt::format("this run behaved differently from the first: the hashes of their events are {} and {}", trace, known.found.trace));
+        both.note(fmt::format(
+            "this run behaved differently from the first: the hashes of their events are {} and {}", trace,
+            known.found.trace));
     }
     return !both.is_whole() ? incomplete : is_same ? as_before : differs;
 }
@@ -202,14 +206,19 @@ std::vector<std::string> journal_files::finish() {
         int status = 0;
         ::waitpid(each.number, &status, 0);
         if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM) {
-            said.push_back(fmt::format("seed {} did not end; last event: {}", each.seed, last_entry(each.log)));
+            said.push_back(
+                fmt::format("seed {} did not end; last event: {}", each.seed, last_entry(each.log)));
             std::ofstream(each.log, std::ios::app) << "the run did not end in time\n";
         } else if (WIFSIGNALED(status)) {
             std::ofstream(each.log, std::ios::app) << "died: " << ::strsignal(WTERMSIG(status)) << '\n';
         } else if (WEXITSTATUS(status) == incomplete) {
-            said.push_back(fmt::format("the files of seed {} are incomplete: is the disk of {} full?", each.seed, each.log.parent_path().string()));
+            said.push_back(fmt::format("the files of seed {} are incomplete: is the disk of {} full?",
+                                       each.seed, each.log.parent_path().string()));
         } else if (WEXITSTATUS(status) == differs) {
-            said.push_back(fmt::format("seed {} behaved differently when it ran again: does it read a clock or a random device, start a thread, or depend on the order of a hash map or of addresses?", each.seed));
+            said.push_back(
+                fmt::format("seed {} behaved differently when it ran again: does it read a clock or a random "
+                            "device, start a thread, or depend on the order of a hash map or of addresses?",
+                            each.seed));
         }
     }
     return said;

@@ -2,6 +2,8 @@
 
 #include <phoenix/net/parse_number.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <chrono>
@@ -12,7 +14,6 @@
 #include <stdexcept>
 #include <string_view>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::net::sim::detail {
 
@@ -163,7 +164,8 @@ std::string setting_names() {
 void apply(const plan_setting& setting, plan& to) {
     const auto found = all_settings().find(setting.name);
     if (found == all_settings().end()) {
-        throw std::runtime_error(fmt::format("there is no setting \"{}\": expected one of {}", setting.name, setting_names()));
+        throw std::runtime_error(
+            fmt::format("there is no setting \"{}\": expected one of {}", setting.name, setting_names()));
     }
     found->second(setting, to);
 }

@@ -1,5 +1,7 @@
 #include <phoenix/net/sim/runner/detail/seed_runner.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <cerrno>
@@ -16,7 +18,6 @@
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
-#include <fmt/format.h>
 
 namespace phoenix::net::sim::detail {
 
@@ -225,7 +226,8 @@ private:
             ::kill(one.process, SIGKILL);
         } else if (takes > options_.seed_time_max / 6 && one.said_slow != one.seed) {
             one.said_slow = one.seed;
-            std::cerr << fmt::format("seed {} is slow: it fails if it takes longer than {} s (--timeout)\n", *one.seed, options_.seed_time_max.count());
+            std::cerr << fmt::format("seed {} is slow: it fails if it takes longer than {} s (--timeout)\n",
+                                     *one.seed, options_.seed_time_max.count());
         }
     }
 
@@ -282,7 +284,8 @@ outcome run_seed(const scenario& what, const runner_options& options) {
     if (options.twice && first.failure.empty()) {
         const outcome second = what.run(options.run);
         if (second.trace != first.trace) {
-            first.failure = fmt::format("the same seed behaved differently: traces {} and {}", first.trace, second.trace);
+            first.failure =
+                fmt::format("the same seed behaved differently: traces {} and {}", first.trace, second.trace);
         }
     }
     if (first.failure.empty() && first.operations == 0) {

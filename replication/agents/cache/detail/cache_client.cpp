@@ -4,10 +4,11 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <system_error>
-#include <fmt/format.h>
 
 namespace phoenix::replication::agents::detail {
 
@@ -19,13 +20,12 @@ constexpr net::nanoseconds update_pause_max = std::chrono::milliseconds(50);
 /// This fraction of an update's time is left for the round trip.
 constexpr int round_trips_per_timeout = 8;
 
-[[nodiscard]] std::string owner_text(std::uint64_t node) {
+[[nodiscard]] std::string owner_text(node_id node) {
     return fmt::format("the key's owner, node {}, ", node);
 }
 
 /// Returns nothing for a conflict.
-[[nodiscard]] std::optional<update_result> cache_result_of(codec::cache_outcome outcome,
-                                                           std::uint64_t owner) {
+[[nodiscard]] std::optional<update_result> cache_result_of(codec::cache_outcome outcome, node_id owner) {
     switch (outcome) {
     case codec::cache_outcome::done:
         return update_result{};
@@ -97,7 +97,7 @@ net::task<std::optional<update_result>> cache_client::update(codec::cache_reques
         if (std::string defect = defect_of(request); !defect.empty()) {
             co_return update_result::rejected(std::move(defect));
         }
-        const std::uint64_t node = shared_.owner_of(request.key);
+        const node_id node = shared_.owner_of(request.key);
         const std::optional<link_id> link = link_to(node);
         if (link && has_room(*link)) {
             request.wait = std::max(last_attempt - shared_.now(), net::nanoseconds(0));
@@ -149,10 +149,12 @@ net::task<update_result> cache_client::update_unconditionally(codec::cache_reque
 
 std::string cache_client::defect_of(const codec::cache_request& request) const {
     if (request.key.size() > codec::cache_key_bytes_max) {
-        return fmt::format("expected a key of at most {} bytes, found {}", codec::cache_key_bytes_max, request.key.size());
+        return fmt::format("expected a key of at most {} bytes, found {}", codec::cache_key_bytes_max,
+                           request.key.size());
     }
     if (request.value.size() > shared_.options.value_bytes_max) {
-        return fmt::format("expected a value of at most {} bytes (cache_options::value_bytes_max), found {}", shared_.options.value_bytes_max, request.value.size());
+        return fmt::format("expected a value of at most {} bytes (cache_options::value_bytes_max), found {}",
+                           shared_.options.value_bytes_max, request.value.size());
     }
     if (request.ttl < net::nanoseconds(0)) {
         return fmt::format("expected a TTL of 0 or more, found {} ns", request.ttl.count());
@@ -160,7 +162,7 @@ std::string cache_client::defect_of(const codec::cache_request& request) const {
     return shared_.is_stopping ? fmt::format("node {} is stopping", shared_.self.node) : "";
 }
 
-std::optional<link_id> cache_client::link_to(std::uint64_t node) const noexcept {
+std::optional<link_id> cache_client::link_to(node_id node) const noexcept {
     if (node != 0 && node == shared_.self.node) {
         return own_link;
     }
@@ -212,8 +214,9 @@ net::task<> cache_client::wait_for(std::shared_ptr<exchange> open, net::monotoni
 void cache_client::receive(net::monotonic_time now, link_id link, codec::cache_reply reply) {
     const auto found = open_.extract({link, reply.id});
     if (found.empty()) {
-        throw_error(errc::protocol_violation,
-                    fmt::format("expected a cache_reply to an open request, found one to request {}", reply.id));
+        throw_error(
+            errc::protocol_violation,
+            fmt::format("expected a cache_reply to an open request, found one to request {}", reply.id));
     }
     exchange& open = *found.mapped();
     const codec::cache_reply& answer = open.reply.emplace(std::move(reply));

@@ -3,6 +3,7 @@
 // A get is sent once. An update is repeated only after a reply which says that nothing was done.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/agents/cache/detail/cache_owner.hpp>
@@ -53,7 +54,7 @@ private:
     };
 
     /// Returns the link to the latest process of a node, if that process has a cache.
-    [[nodiscard]] std::optional<link_id> link_to(std::uint64_t node) const noexcept;
+    [[nodiscard]] std::optional<link_id> link_to(node_id node) const noexcept;
     [[nodiscard]] bool has_room(link_id link) const;
     /// Returns the open get for this key, or starts one. Returns null if the owner cannot be asked now.
     [[nodiscard]] std::shared_ptr<exchange> share_get(const std::string& key);

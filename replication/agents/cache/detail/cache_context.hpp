@@ -3,12 +3,13 @@
 
 #include <phoenix/codec/cache_messages.hpp>
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/replication/agents/cache/detail/cache_store.hpp>
+#include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
-#include <phoenix/replication/agents/cache/detail/cache_store.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -55,10 +56,10 @@ struct cache_context {
     }
 
     /// Returns 0 if there are no members.
-    [[nodiscard]] std::uint64_t owner_of(std::string_view key) const noexcept {
+    [[nodiscard]] node_id owner_of(std::string_view key) const noexcept {
         const std::uint64_t hash = crdt::hash_bytes(key_bytes_of(key));
         std::pair<std::uint64_t, std::uint64_t> best;
-        for (const std::uint64_t node : members) {
+        for (const node_id node : members) {
             best = std::max(best, {placement::score_of(hash, 0, node), node});
         }
         return best.second;
@@ -81,7 +82,7 @@ struct cache_context {
 
     crdt::replica_id self{};
     /// Ascending.
-    std::vector<std::uint64_t> members;
+    std::vector<node_id> members;
     bool is_stopping = false;
 };
 

@@ -1,6 +1,5 @@
 #include <phoenix/replication/agents/cache/detail/cache_owner.hpp>
 
-
 #include <algorithm>
 #include <system_error>
 #include <utility>

@@ -6,10 +6,10 @@
 
 #include <phoenix/crdt/keyed_hash.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/agents/cache/cache_entry.hpp>
 #include <phoenix/replication/agents/cache/cache_options.hpp>
 #include <phoenix/replication/agents/cache/cache_status.hpp>
+#include <phoenix/replication/core/protocol.hpp>
 
 #include <cstddef>
 #include <cstdint>

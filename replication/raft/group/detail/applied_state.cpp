@@ -3,10 +3,11 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -111,8 +112,10 @@ std::optional<outcome> applied_state::apply(log_index index, const entry& next) 
                    index_.value);
     if (next.kind > entry_kind_max ||
         (next.kind > entry_kind::configuration && next.kind < first_group_kind)) {
-        throw_error(errc::unsupported_format,
-                    fmt::format("applying entry {} of a Raft group: its kind {} is unknown: upgrade this node", index.value, static_cast<unsigned>(next.kind)));
+        throw_error(
+            errc::unsupported_format,
+            fmt::format("applying entry {} of a Raft group: its kind {} is unknown: upgrade this node",
+                        index.value, static_cast<unsigned>(next.kind)));
     }
     index_ = index;
     const std::chrono::microseconds time_before = std::exchange(time_, next.time);

@@ -5,18 +5,21 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/raft/log/log_directory.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
 std::string absent_initial_members(const service_context& context) {
-    for (std::uint64_t node = 1; node <= context.options.bootstrap_expect; ++node) {
+    for (node_id node = 1; node <= context.options.bootstrap_expect; ++node) {
         if (node != context.self.node && context.links.greeting_of(node) == nullptr) {
-            return fmt::format("expected links to the nodes 1 to {}, found none to node {}. Start it, and add it to this node's peers", context.options.bootstrap_expect, node);
+            return fmt::format("expected links to the nodes 1 to {}, found none to node {}. Start it, and "
+                               "add it to this node's peers",
+                               context.options.bootstrap_expect, node);
         }
     }
     return {};
@@ -30,9 +33,9 @@ configuration first_configuration(const hosted_group& group) {
     }
     const std::uint64_t voters = std::min(context.options.bootstrap_expect, context.options.voters_max);
     first.cluster_id = crdt::bytes_hash(std::pair(group.id(), voters));
-    for (std::uint64_t node = 1; node <= context.options.bootstrap_expect; ++node) {
-        const member_id id(node,
-                           node == context.self.node ? context.self.disk : context.links.greeting_of(node)->disk);
+    for (node_id node = 1; node <= context.options.bootstrap_expect; ++node) {
+        const member_id id(node, node == context.self.node ? context.self.disk
+                                                           : context.links.greeting_of(node)->disk);
         (node <= voters ? first.voters : first.learners).push_back({id});
         first.cluster_id = crdt::bytes_hash(std::pair(first.cluster_id, id.disk)) | 1;
     }
@@ -51,8 +54,8 @@ net::task<> bootstrap::run() {
         if (holders_.empty() && group_.uptime() - patience > context_.options.bootstrap_delay &&
             std::exchange(logged, obstacle) != obstacle) {
             context_.loop.log(net::log_level::warning, raft_component, "raft_bootstrap_delayed",
-                           fmt::format("group {} cannot be founded yet: {}", group_.name(), obstacle),
-                           {{"node", context_.self.node}, {"group", group_.name()}, {"reason", obstacle}});
+                              fmt::format("group {} cannot be founded yet: {}", group_.name(), obstacle),
+                              {{"node", context_.self.node}, {"group", group_.name()}, {"reason", obstacle}});
         }
         const net::nanoseconds pause = holders_.empty() ? survey_interval : patience;
         co_await net::sleep_for(pause);
@@ -105,7 +108,8 @@ net::task<std::string> bootstrap::advance() {
 
 std::string bootstrap::suspicion(const survey& peers) const {
     if (!holders_.empty()) {
-        return fmt::format("node {} has the group. If a majority of its voters is lost, recover it there", *holders_.begin());
+        return fmt::format("node {} has the group. If a majority of its voters is lost, recover it there",
+                           *holders_.begin());
     }
     // A single founder has no witness of an earlier founding, so it needs the same evidence as group::found().
     const bool is_single = context_.options.bootstrap_expect == 1;
@@ -125,13 +129,17 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
     for (const auto& [node, answer] : answers) {
         if (answer.initial_members != context_.options.bootstrap_expect &&
             (answer.initial_members != 0 || context_.options.is_initial_member(node))) {
-            return fmt::format("expected bootstrap_expect to be {} on all nodes, found {} on node {}", context_.options.bootstrap_expect, answer.initial_members, node);
+            return fmt::format("expected bootstrap_expect to be {} on all nodes, found {} on node {}",
+                               context_.options.bootstrap_expect, answer.initial_members, node);
         }
     }
     for (const member& each : first.all()) {
         const auto answer = answers.find(each.id.node);
-        if (each.id != context_.self && (answer == answers.end() || answer->second.proposed != first.cluster_id)) {
-            return fmt::format("node {} is not linked to all founders, has another maximum of voters, or has not opened the group", each.id.node);
+        if (each.id != context_.self &&
+            (answer == answers.end() || answer->second.proposed != first.cluster_id)) {
+            return fmt::format("node {} is not linked to all founders, has another maximum of voters, or has "
+                               "not opened the group",
+                               each.id.node);
         }
     }
     if (group_.promised.has_quorum([&](const member_id& id) { return !first.has(id); })) {
@@ -171,9 +179,10 @@ void bootstrap::start_group() {
     if (log_ != nullptr) {
         log_->append_checkpoint(group_.id());
     }
-    context_.loop.log(net::log_level::info, raft_component, "raft_bootstrapped",
-                   fmt::format("group {} was founded by the nodes 1 to {}", group_.name(), group_.promised.all().size()),
-                   {{"node", context_.self.node}, {"group", group_.name()}});
+    context_.loop.log(
+        net::log_level::info, raft_component, "raft_bootstrapped",
+        fmt::format("group {} was founded by the nodes 1 to {}", group_.name(), group_.promised.all().size()),
+        {{"node", context_.self.node}, {"group", group_.name()}});
 }
 
 } // namespace phoenix::replication::raft

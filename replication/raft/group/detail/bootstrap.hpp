@@ -12,6 +12,7 @@
 // So once a group has committed an entry, any one of the founders' disks prevents a second group.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
 #include <phoenix/replication/raft/group/detail/survey.hpp>
@@ -53,7 +54,7 @@ private:
     service_context& context_;
     shared_log* const log_;
     /// The nodes whose latest answer has reported the group, even if their links have ended since.
-    std::set<std::uint64_t> holders_;
+    std::set<node_id> holders_;
     /// The group's uptime when a link to a founder was last missing. Until then, the network may have been down.
     net::nanoseconds unlinked_at_{0};
 };

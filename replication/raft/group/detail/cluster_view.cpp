@@ -1,10 +1,11 @@
 #include <phoenix/replication/raft/group/detail/cluster_view.hpp>
 
-#include <phoenix/replication/shard/progress/progress_queries.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -38,8 +39,8 @@ net::task<> cluster_view::refresh() {
     co_await is_fresh_.wait();
 }
 
-std::vector<std::uint64_t> cluster_view::linked_hosts() const {
-    std::vector<std::uint64_t> nodes;
+std::vector<node_id> cluster_view::linked_hosts() const {
+    std::vector<node_id> nodes;
     for (const auto& [link, peer] : links_) {
         if (peer.has_groups) {
             nodes.push_back(peer.node);
@@ -48,7 +49,7 @@ std::vector<std::uint64_t> cluster_view::linked_hosts() const {
     return nodes;
 }
 
-bool cluster_view::is_former(std::uint64_t node) const noexcept {
+bool cluster_view::is_former(node_id node) const noexcept {
     return !std::ranges::binary_search(members_, node) &&
            (is_closed_ || std::ranges::binary_search(removed_, node));
 }
@@ -62,12 +63,14 @@ std::string cluster_view::absent_peers() const {
 }
 
 std::string cluster_view::absent_members() const {
-    for (const std::uint64_t node : members_) {
+    for (const node_id node : members_) {
         const auto leads_there = [node](const auto& link) {
             return link.second.node == node;
         };
         if (node != self_ && std::ranges::none_of(links_, leads_there)) {
-            return fmt::format("expected all members to confirm that they do not have the group, found no link to node {}. Start it, or remove it from the members", node);
+            return fmt::format("expected all members to confirm that they do not have the group, found no "
+                               "link to node {}. Start it, or remove it from the members",
+                               node);
         }
     }
     return is_loading_ && !is_closed_ ? "this node is still loading, and may not know all members yet" : "";

@@ -7,6 +7,7 @@
 // on request.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/core/protocol.hpp>
@@ -38,7 +39,7 @@ public:
     }
 
     /// `has_groups` is true if the peer can take part in Raft groups, even if it is still starting.
-    void link_up(link_id link, std::uint64_t node, bool has_groups) { links_[link] = {node, has_groups}; }
+    void link_up(link_id link, node_id node, bool has_groups) { links_[link] = {node, has_groups}; }
 
     void link_down(link_id link) noexcept { links_.erase(link); }
 
@@ -47,19 +48,19 @@ public:
     // --- Queries.
 
     /// Returns the linked nodes that can take part in Raft groups. Always up to date.
-    [[nodiscard]] std::vector<std::uint64_t> linked_hosts() const;
+    [[nodiscard]] std::vector<node_id> linked_hosts() const;
 
     /// Waits until the results of the functions below are up to date. Never ends unless the node runs.
     [[nodiscard]] net::task<> refresh();
 
     /// The members, ascending.
-    [[nodiscard]] const std::vector<std::uint64_t>& members() const noexcept { return members_; }
+    [[nodiscard]] const std::vector<node_id>& members() const noexcept { return members_; }
 
     /// True if the members are those of an agreed list.
     [[nodiscard]] bool is_agreed() const noexcept { return is_agreed_; }
 
     /// True if a node is known to be no member. Not having heard of the node is not enough.
-    [[nodiscard]] bool is_former(std::uint64_t node) const noexcept;
+    [[nodiscard]] bool is_former(node_id node) const noexcept;
 
     /// Each returns an error text if some node of that kind may be unlinked, otherwise an empty string.
     [[nodiscard]] std::string absent_peers() const;
@@ -67,7 +68,7 @@ public:
 
 private:
     struct linked_node {
-        std::uint64_t node = 0;
+        node_id node = 0;
         bool has_groups = false;
     };
 
@@ -77,10 +78,10 @@ private:
     std::map<link_id, linked_node> links_;
 
     net::event is_fresh_;
-    std::uint64_t self_ = 0;
-    std::vector<std::uint64_t> members_;
+    node_id self_ = 0;
+    std::vector<node_id> members_;
     /// The nodes that were taken off the list, ascending.
-    std::vector<std::uint64_t> removed_;
+    std::vector<node_id> removed_;
     /// True if the members are configured or agreed.
     bool is_closed_ = false;
     bool is_agreed_ = false;

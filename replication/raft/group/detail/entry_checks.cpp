@@ -7,9 +7,10 @@
 #include <phoenix/replication/raft/group/detail/state_comparison.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 
+#include <fmt/format.h>
+
 #include <exception>
 #include <tuple>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -41,7 +42,8 @@ void check_layout(entry_kind kind, std::span<const std::byte> data, log_index in
         std::ignore = in.read_varint();
         in.expect_end();
     } else {
-        throw_error(errc::protocol_violation, fmt::format("expected an entry of a known kind, found kind {}", static_cast<unsigned>(kind)));
+        throw_error(errc::protocol_violation, fmt::format("expected an entry of a known kind, found kind {}",
+                                                          static_cast<unsigned>(kind)));
     }
 }
 
@@ -80,7 +82,8 @@ void check_entries(const append_request& request, const state_machine& machine, 
 
         const bool is_of_later_release = each.kind > entry_kind_max && each.kind <= kind_max;
         if (each.kind == entry_kind::configuration) {
-            expect_between("a founding id", cluster_id, cluster_id, configuration::decode(each.data).cluster_id);
+            expect_between("a founding id", cluster_id, cluster_id,
+                           configuration::decode(each.data).cluster_id);
         } else if (!is_of_later_release) {
             check_layout(each.kind, each.data.bytes(), index);
         }

@@ -5,13 +5,14 @@
 #include <phoenix/replication/raft/group/detail/entry_checks.hpp>
 #include <phoenix/replication/raft/group/detail/member_changes.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <exception>
 #include <string>
 #include <system_error>
 #include <utility>
 #include <variant>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -48,9 +49,14 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
             return;
         }
         due = net::later(now, std::chrono::minutes(1));
-        group_.context().loop.log(net::log_level::error, raft_component, "raft_founded_twice",
-                                  fmt::format("group {} was founded twice, or recovered: node {} belongs to a different group of the same name. Keep one group, and empty the Raft directories of the other group's nodes. This deletes their data of all groups, so first check that each has a majority without them", group_.name(), received.from.node),
-                                  {{"group", group_.name()}, {"peer", received.from.node}});
+        group_.context().loop.log(
+            net::log_level::error, raft_component, "raft_founded_twice",
+            fmt::format(
+                "group {} was founded twice, or recovered: node {} belongs to a different group of the same "
+                "name. Keep one group, and empty the Raft directories of the other group's nodes. This "
+                "deletes their data of all groups, so first check that each has a majority without them",
+                group_.name(), received.from.node),
+            {{"group", group_.name()}, {"peer", received.from.node}});
     } else if (foundings_ == 0 || own != 0) {
         // A founder votes only once it has started the group. The candidate may have a group whose promise was replaced.
         const bool takes_part = group_.has_data() || group_.promised.cluster_id == 0 ||
@@ -69,14 +75,15 @@ void group_driver::describe(codec::raft_survey& answer) const {
     answer.is_bootstrapping = group_.claims > 0;
 }
 
-void group_driver::receive(std::uint64_t node, const codec::raft_survey& received) {
+void group_driver::receive(node_id node, const codec::raft_survey& received) {
     const service_context& context = group_.context();
     const member_id sender(node, received.disk);
     if (received.is_answer) {
         for (survey* const each : group_.surveys) {
             each->receive(node, received);
         }
-    } else if (received.cluster_id == group_.core().log().members().cluster_id && context.links.reaches(sender)) {
+    } else if (received.cluster_id == group_.core().log().members().cluster_id &&
+               context.links.reaches(sender)) {
         group_.core().tell_if_removed(context.loop.now(), sender);
         wake();
     }
@@ -86,7 +93,8 @@ void group_driver::look_for_leader(net::monotonic_time now) {
     service_context& context = group_.context();
     const entry_log& log = group_.core().log();
     const net::monotonic_time next = net::later(now, 2 * context.options.group.election_timeout);
-    if (group_.core().leader() || (!log.members().has(context.self) && log.committed() >= log.members_since())) {
+    if (group_.core().leader() ||
+        (!log.members().has(context.self) && log.committed() >= log.members_since())) {
         leader_search_due_ = net::no_deadline;
     } else if (now < leader_search_due_) {
         leader_search_due_ = std::min(leader_search_due_, next);
@@ -95,7 +103,7 @@ void group_driver::look_for_leader(net::monotonic_time now) {
         leader_search_due_ = next;
         const codec::raft_survey question{
             .group = group_.id(), .disk = context.self.disk, .cluster_id = log.members().cluster_id};
-        for (const std::uint64_t node : context.cluster.linked_hosts()) {
+        for (const node_id node : context.cluster.linked_hosts()) {
             context.links.send(node, codec::encode(question));
         }
     }
@@ -127,23 +135,24 @@ bool group_driver::screen(const message& received, std::uint64_t cluster_id) {
         return true;
     }
     // The link stays up, since the sender may be a correct node of another release.
-    context.loop.log(net::log_level::warning, raft_component, "raft_proposal_invalid",
-                  fmt::format("group {} refuses a proposal of node {}: {}", group_.name(), received.from.node, defect),
-                  {{"group", group_.name()}, {"peer", received.from.node}, {"reason", defect}});
+    context.loop.log(
+        net::log_level::warning, raft_component, "raft_proposal_invalid",
+        fmt::format("group {} refuses a proposal of node {}: {}", group_.name(), received.from.node, defect),
+        {{"group", group_.name()}, {"peer", received.from.node}, {"reason", defect}});
     std::vector<message> answer{
         {core.self(), received.from, received.term, proposal_refused{offered->id, refusal::invalid_command}}};
     send(answer);
     return false;
 }
 
-void group_driver::reset_peer(std::uint64_t node) {
+void group_driver::reset_peer(node_id node) {
     sender_.reset_peer(node);
     group_.reset_peer(node);
     foreign_log_due_.erase(node);
     replacement_due_ = {};
 }
 
-void group_driver::repeat_doubts(std::uint64_t node) {
+void group_driver::repeat_doubts(node_id node) {
     if (const leadership* const leading = group_.core().leading()) {
         for (const replica_progress& each : leading->peers()) {
             if (each.id.node == node && each.state() == replication_state::unreliable) {
@@ -196,10 +205,11 @@ void group_driver::perform(output& work) {
     service_context& context = group_.context();
     send(work.messages);
     for (const member_id& each : work.unreliable) {
-        context.loop.log(
-            net::log_level::error, raft_component, "raft_member_unreliable",
-            fmt::format("group {}: node {} has lost entries that it had reported as durable. It is no longer counted and must join again as a new member", group_.name(), each.node),
-            {{"group", group_.name()}, {"peer", each.node}});
+        context.loop.log(net::log_level::error, raft_component, "raft_member_unreliable",
+                         fmt::format("group {}: node {} has lost entries that it had reported as durable. It "
+                                     "is no longer counted and must join again as a new member",
+                                     group_.name(), each.node),
+                         {{"group", group_.name()}, {"peer", each.node}});
         context.links.send_doubt(each);
     }
     for (const snapshot_task& each : work.snapshots) {

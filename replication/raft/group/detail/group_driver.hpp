@@ -1,6 +1,7 @@
 // Performs the I/O of one running group: sends its messages, writes its entries, and transfers its snapshots.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/raft/group/detail/bootstrap.hpp>
@@ -33,21 +34,21 @@ public:
     /// correct node can have sent the message.
     void receive(const message& received, std::uint64_t cluster_id);
 
-    void receive(std::uint64_t node, codec::raft_snapshot part) { receiver_.receive(node, std::move(part)); }
+    void receive(node_id node, codec::raft_snapshot part) { receiver_.receive(node, std::move(part)); }
 
-    void receive(std::uint64_t node, const codec::raft_snapshot_ack& ack) { sender_.receive(node, ack); }
+    void receive(node_id node, const codec::raft_snapshot_ack& ack) { sender_.receive(node, ack); }
 
     /// Fills in the fields of an answer that describe the group.
     void describe(codec::raft_survey& answer) const;
 
     /// Handles an answer to a survey, or the question of a member without a leader.
-    void receive(std::uint64_t node, const codec::raft_survey& received);
+    void receive(node_id node, const codec::raft_survey& received);
 
     /// Reports that messages to and from a node may have been lost, and that the node may have a new directory.
-    void reset_peer(std::uint64_t node);
+    void reset_peer(node_id node);
 
     /// Tells a node again that it has lost durable entries, if so. The node may have missed the first message.
-    void repeat_doubts(std::uint64_t node);
+    void repeat_doubts(node_id node);
 
     /// Writes the commit index to the log if it has advanced, so that the next process notices a contradiction.
     void record_commit();

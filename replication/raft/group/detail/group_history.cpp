@@ -1,9 +1,10 @@
 #include <phoenix/replication/raft/group/detail/group_history.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -51,10 +52,11 @@ std::span<const group_event> group_history::add(const entry_log& log, log_index 
     if (next.kind == entry_kind::no_op) {
         crdt::byte_reader in(next.data.bytes());
         const auto cause = static_cast<election_cause>(in.read_byte());
-        const std::uint64_t leader = in.read_varint();
-        added.push_back({index, next.term, cause,
-                         fmt::format("node {} leads term {}, because {}", leader, next.term.value, to_string(cause)),
-                         leader});
+        const node_id leader = in.read_varint();
+        added.push_back(
+            {index, next.term, cause,
+             fmt::format("node {} leads term {}, because {}", leader, next.term.value, to_string(cause)),
+             leader});
     } else if (next.kind == entry_kind::configuration) {
         for (std::string& each : describe_change(log.members_at(index.previous()), log.members_at(index))) {
             added.push_back({index, next.term, std::nullopt, std::move(each)});

@@ -10,10 +10,11 @@
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/group/detail/wire.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <system_error>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -33,9 +34,11 @@ void move_in(std::set<std::pair<Key, std::uint64_t>>& set, std::uint64_t group, 
 }
 
 /// Reports an error in a peer's message. `to` is null if the message is not for a group of this member.
-[[noreturn]] void blame_sender(std::uint64_t node, const std::string& sent, const group_driver* to,
+[[noreturn]] void blame_sender(node_id node, const std::string& sent, const group_driver* to,
                                const std::system_error& error) {
-    throw_error(errc::protocol_violation, fmt::format("reading {} from node {}{}: {}", sent, node, to != nullptr ? " for group " + to->group().name() : "", error.what()));
+    throw_error(errc::protocol_violation,
+                fmt::format("reading {} from node {}{}: {}", sent, node,
+                            to != nullptr ? " for group " + to->group().name() : "", error.what()));
 }
 
 } // namespace
@@ -44,8 +47,9 @@ group_runner::group_runner(service_context& context, const group_map& groups,
                            std::optional<directory_content> content)
     : context_(context), groups_(groups) {
     for (const auto& [id, each] : groups) {
-        each->promised =
-            content && context.options.is_initial_member(context.self.node) ? content->promises[id] : configuration();
+        each->promised = content && context.options.is_initial_member(context.self.node)
+                             ? content->promises[id]
+                             : configuration();
     }
     if (!content) {
         return;
@@ -55,8 +59,8 @@ group_runner::group_runner(service_context& context, const group_map& groups,
             incoming_[each.group] = each.index;
         }
     }
-    log_.emplace(context.loop, context.options.directory, context.options.log, context.self.node, std::move(*content),
-                 [this] { log_progressed(); });
+    log_.emplace(context.loop, context.options.directory, context.options.log, context.self.node,
+                 std::move(*content), [this] { log_progressed(); });
 }
 
 // --- Starting and stopping.
@@ -104,8 +108,8 @@ void group_runner::start_groups(net::scope& children) {
                                   [this, group = id] { schedule(group); });
     }
     context_.links.announce({.disk = context_.self.disk,
-                          .entry_kind_max = static_cast<std::uint8_t>(entry_kind_max),
-                          .has_directory = log_.has_value()});
+                             .entry_kind_max = static_cast<std::uint8_t>(entry_kind_max),
+                             .has_directory = log_.has_value()});
 }
 
 net::task<> group_runner::watch_contradicted_files() {
@@ -196,14 +200,14 @@ group_driver* group_runner::find(std::uint64_t group, std::uint64_t to_disk) noe
     return found != slots_.end() && to_disk == context_.self.disk ? &*found->second.driver : nullptr;
 }
 
-void group_runner::reset_peer(std::uint64_t node) {
+void group_runner::reset_peer(node_id node) {
     doubters_.erase(node);
     for (auto& [id, each] : slots_) {
         each.driver->reset_peer(node);
     }
 }
 
-void group_runner::receive(std::uint64_t node, const codec::raft_hello& greeting) {
+void group_runner::receive(node_id node, const codec::raft_hello& greeting) {
     // The peer ignored all messages until it sent its greeting, so these messages count as lost.
     reset_peer(node);
     if (greeting.doubted == 0) {
@@ -215,7 +219,7 @@ void group_runner::receive(std::uint64_t node, const codec::raft_hello& greeting
     }
 }
 
-void group_runner::receive(std::uint64_t node, const codec::raft_survey& received) {
+void group_runner::receive(node_id node, const codec::raft_survey& received) {
     group_driver* const driver = find(received.group, context_.self.disk);
     if (!received.is_answer && received.number != 0) {
         codec::raft_survey answer{.group = received.group,
@@ -234,7 +238,7 @@ void group_runner::receive(std::uint64_t node, const codec::raft_survey& receive
     }
 }
 
-void group_runner::receive(std::uint64_t node, const codec::raft_steps& all) {
+void group_runner::receive(node_id node, const codec::raft_steps& all) {
     const codec::raft_hello* const greeting = context_.links.greeting_of(node);
     step_reader reader(all);
     for (const codec::raft_step& each : all.steps) {
@@ -252,7 +256,7 @@ void group_runner::receive(std::uint64_t node, const codec::raft_steps& all) {
     }
 }
 
-void group_runner::receive(std::uint64_t node, codec::raft_snapshot part) {
+void group_runner::receive(node_id node, codec::raft_snapshot part) {
     if (group_driver* const to = find(part.group, part.to_disk)) {
         try {
             to->receive(node, std::move(part));
@@ -262,7 +266,7 @@ void group_runner::receive(std::uint64_t node, codec::raft_snapshot part) {
     }
 }
 
-void group_runner::receive(std::uint64_t node, const codec::raft_snapshot_ack& ack) {
+void group_runner::receive(node_id node, const codec::raft_snapshot_ack& ack) {
     if (group_driver* const to = find(ack.group, ack.to_disk)) {
         to->receive(node, ack);
     }
@@ -309,9 +313,10 @@ void group_runner::run_group(std::uint64_t group) {
         renew(hosted.doubt);
     }
     // A claim of lost entries counts only if it comes from the leader, and this member's log does not refute it.
-    if (const std::uint64_t leader = hosted.core().leader().node;
+    if (const node_id leader = hosted.core().leader().node;
         doubters_.contains(leader) && !hosted.core().matches_leader() && doubt_.empty()) {
-        renew(fmt::format("node {} has found that this node lacks entries which it had reported as durable", leader));
+        renew(fmt::format("node {} has found that this node lacks entries which it had reported as durable",
+                          leader));
     }
     if (hosted.is_discarded) {
         stop_requested_.set();

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
@@ -40,14 +41,14 @@ public:
     [[nodiscard]] bool is_stopping() const noexcept { return stop_requested_.is_set(); }
 
     /// Reports that messages to and from a node may have been lost.
-    void reset_peer(std::uint64_t node);
+    void reset_peer(node_id node);
 
-    void receive(std::uint64_t node, const codec::raft_hello& greeting);
-    void receive(std::uint64_t node, const codec::raft_survey& received);
+    void receive(node_id node, const codec::raft_hello& greeting);
+    void receive(node_id node, const codec::raft_survey& received);
     /// Throws errc::protocol_violation.
-    void receive(std::uint64_t node, const codec::raft_steps& all);
-    void receive(std::uint64_t node, codec::raft_snapshot part);
-    void receive(std::uint64_t node, const codec::raft_snapshot_ack& ack);
+    void receive(node_id node, const codec::raft_steps& all);
+    void receive(node_id node, codec::raft_snapshot part);
+    void receive(node_id node, const codec::raft_snapshot_ack& ack);
 
     void tick(net::monotonic_time now);
 

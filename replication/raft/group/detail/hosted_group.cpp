@@ -1,25 +1,27 @@
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
 
 #include <phoenix/crdt/bytes.hpp>
-
-#include <algorithm>
-#include <chrono>
-#include <new>
-#include <utility>
 #include <phoenix/net/event_timer.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/group/detail/entry_checks.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
+
 #include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <new>
+#include <utility>
 
 namespace phoenix::replication::raft {
 
 using namespace std::chrono_literals;
 
 hosted_group::hosted_group(service_context& context, std::string name, state_machine& machine)
-    : context_(context), options_(context.options.group), name_(std::move(name)), id_(crdt::bytes_hash(name_)),
-      state_(machine), proposals_(context.loop, options_), reads_(context.loop.random(), options_) {}
+    : context_(context), options_(context.options.group), name_(std::move(name)),
+      id_(crdt::bytes_hash(name_)), state_(machine), proposals_(context.loop, options_),
+      reads_(context.loop.random(), options_) {}
 
 // --- Starting and stopping.
 
@@ -57,9 +59,10 @@ void hosted_group::wake() {
 
 void hosted_group::discard(const std::string& why) {
     if (!std::exchange(is_discarded, true)) {
-        context_.loop.log(net::log_level::warning, raft_component, "raft_group_discarded",
-                       fmt::format("group {}: this node discards its data of the group, because {}", name_, why),
-                       {{"node", context_.self.node}, {"group", name_}, {"reason", why}});
+        context_.loop.log(
+            net::log_level::warning, raft_component, "raft_group_discarded",
+            fmt::format("group {}: this node discards its data of the group, because {}", name_, why),
+            {{"node", context_.self.node}, {"group", name_}, {"reason", why}});
         wake();
     }
 }
@@ -85,15 +88,18 @@ void hosted_group::step(const message& received) {
 
 std::string hosted_group::describe_contradiction() const {
     const contradiction& found = *core_->contradicted();
-    return fmt::format("node {} leads term {} of group {} with a log that contradicts this node's at entry {}, although the entries up to {} were committed", found.leader.node, found.term.value, name_, found.index.value, core_->log().ever_committed().value);
+    return fmt::format("node {} leads term {} of group {} with a log that contradicts this node's at entry "
+                       "{}, although the entries up to {} were committed",
+                       found.leader.node, found.term.value, name_, found.index.value,
+                       core_->log().ever_committed().value);
 }
 
 void hosted_group::report_contradiction() {
     const contradiction& found = *core_->contradicted();
     if (std::exchange(contradicted_in_, found.term) != found.term) {
         context_.loop.log(net::log_level::error, raft_component, "raft_log_contradicted",
-                       describe_contradiction() + ". Check whether the disk of a voter was rolled back",
-                       {{"node", context_.self.node}, {"group", name_}, {"peer", found.leader.node}});
+                          describe_contradiction() + ". Check whether the disk of a voter was rolled back",
+                          {{"node", context_.self.node}, {"group", name_}, {"peer", found.leader.node}});
     }
     if (found.is_confirmed && doubt.empty()) {
         doubt = describe_contradiction();
@@ -101,7 +107,7 @@ void hosted_group::report_contradiction() {
     }
 }
 
-void hosted_group::reset_peer(std::uint64_t node) {
+void hosted_group::reset_peer(node_id node) {
     const net::monotonic_time now = context_.loop.now();
     if (const member_id leader = core_->leader(); leader.node == node) {
         proposals_.retry();
@@ -159,9 +165,9 @@ void hosted_group::notice_leader() {
     if (leader_seen_ == core_->self() && core_->vote().term == led_term_ && !leader &&
         core_->log().members().is_voter(core_->self())) {
         context_.loop.log(net::log_level::warning, raft_component, "raft_quorum_lost",
-                       "group " + name_ +
-                           ": this node is no longer the leader, since the majority does not answer",
-                       {{"node", context_.self.node}, {"group", name_}, {"term", led_term_.value}});
+                          "group " + name_ +
+                              ": this node is no longer the leader, since the majority does not answer",
+                          {{"node", context_.self.node}, {"group", name_}, {"term", led_term_.value}});
     }
     leader_seen_ = leader;
     leader_seen_at_ = context_.loop.now();
@@ -250,9 +256,10 @@ void hosted_group::apply_or_skip(log_index index) {
         }
         state_.skip(index, core_->log().at(index));
         skipped_.insert(index);
-        context_.loop.log(net::log_level::error, raft_component, "raft_entry_skipped",
-                       fmt::format("group {}: the recovery skips entry {}: {}", name_, index.value, e.what()),
-                       {{"node", context_.self.node}, {"group", name_}, {"reason", e.what()}});
+        context_.loop.log(
+            net::log_level::error, raft_component, "raft_entry_skipped",
+            fmt::format("group {}: the recovery skips entry {}: {}", name_, index.value, e.what()),
+            {{"node", context_.self.node}, {"group", name_}, {"reason", e.what()}});
     }
 }
 
@@ -309,22 +316,24 @@ void hosted_group::log_event(const group_event& event) const {
     const std::string text = fmt::format("group {}: {}", name_, event.text);
     if (event.cause) {
         context_.loop.log(net::log_level::info, raft_component, "raft_leader_elected", text,
-                       {{"node", context_.self.node},
-                        {"group", name_},
-                        {"term", event.term.value},
-                        {"leader", event.leader},
-                        {"reason", to_string(*event.cause)}});
+                          {{"node", context_.self.node},
+                           {"group", name_},
+                           {"term", event.term.value},
+                           {"leader", event.leader},
+                           {"reason", to_string(*event.cause)}});
     } else {
         context_.loop.log(net::log_level::info, raft_component, "raft_members_changed", text,
-                       {{"node", context_.self.node}, {"group", name_}, {"term", event.term.value}});
+                          {{"node", context_.self.node}, {"group", name_}, {"term", event.term.value}});
     }
 }
 
 void hosted_group::compare(const state_report& next) {
     for (const member_id& each : comparison_.add(next, core_->log().members())) {
-        context_.loop.log(net::log_level::error, raft_component, "raft_state_differs",
-                       fmt::format("group {}: the state of node {} after entry {} differs from that of the majority", name_, each.node, next.at.value),
-                       {{"node", context_.self.node}, {"group", name_}, {"peer", each.node}});
+        context_.loop.log(
+            net::log_level::error, raft_component, "raft_state_differs",
+            fmt::format("group {}: the state of node {} after entry {} differs from that of the majority",
+                        name_, each.node, next.at.value),
+            {{"node", context_.self.node}, {"group", name_}, {"peer", each.node}});
         if (each == core_->self()) {
             doubt = "its state of group " + name_ + " differs from that of the majority";
         }
@@ -349,8 +358,8 @@ void hosted_group::stop_applying(const std::string& why) {
     if (failure_.empty()) {
         failure_ = why;
         context_.loop.log(net::log_level::error, raft_component, "raft_apply_stopped",
-                       fmt::format("group {} applies no further entries here: {}", name_, why),
-                       {{"node", context_.self.node}, {"group", name_}, {"reason", why}});
+                          fmt::format("group {} applies no further entries here: {}", name_, why),
+                          {{"node", context_.self.node}, {"group", name_}, {"reason", why}});
         end_requests(why);
         core_->set_unfit(true);
         wake();
@@ -402,13 +411,13 @@ group_status hosted_group::status() const {
     return now;
 }
 
-
 net::task<outcome> hosted_group::run(entry_kind kind, std::vector<std::byte> data, net::nanoseconds timeout) {
     waiting_operation own(kind, std::move(data), context_.loop.now());
     const std::string defect =
         kind == command_entry ? find_defect(state_.machine(), own.data) : std::string();
     if (own.data.size() > command_bytes_max) {
-        own.result = own.abandoned(fmt::format("expected a command of at most {} bytes, found {}", command_bytes_max, own.data.size()));
+        own.result = own.abandoned(fmt::format("expected a command of at most {} bytes, found {}",
+                                               command_bytes_max, own.data.size()));
     } else if (!defect.empty()) {
         own.result = own.abandoned(defect);
     } else if (!failure_.empty()) {
@@ -529,7 +538,8 @@ std::string hosted_group::diagnose() const {
     std::string missing;
     for (const member& each : members.all()) {
         // Learners get no messages from other followers, so they check their links instead.
-        const bool answers = members.is_voter(core_->self()) ? hears(each.id) : context_.links.reaches(each.id);
+        const bool answers =
+            members.is_voter(core_->self()) ? hears(each.id) : context_.links.reaches(each.id);
         if (members.is_voter(each.id) && !answers) {
             missing += (missing.empty() ? "no answer from node " : ", ") + std::to_string(each.id.node);
         }

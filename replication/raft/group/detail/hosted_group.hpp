@@ -4,6 +4,7 @@
 // messages to the group, and does the work that tick() returns.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/task.hpp>
@@ -121,7 +122,7 @@ public:
     void step(const message& received);
 
     /// Reports that messages to and from a node may have been lost.
-    void reset_peer(std::uint64_t node);
+    void reset_peer(node_id node);
 
     /// Applies entries, and returns the messages and writes that are due. The result is valid until the next call.
     output& tick();

@@ -8,6 +8,8 @@
 #include <phoenix/replication/raft/group/detail/survey.hpp>
 #include <phoenix/replication/raft/group/member_plan.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <functional>
@@ -15,7 +17,6 @@
 #include <optional>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -41,7 +42,8 @@ public:
         const std::optional<refusal> why = std::exchange(*refused_, std::nullopt);
         if (why == refusal::invalid_members) {
             refuse_request(group_, action_,
-                           fmt::format("expected from 1 to {} voters, and at most as many learners", configuration::members_max));
+                           fmt::format("expected from 1 to {} voters, and at most as many learners",
+                                       configuration::members_max));
         }
         if (why == refusal::no_new_quorum) {
             refuse_request(group_, action_, std::string(to_string(*why)));
@@ -80,8 +82,9 @@ private:
 }
 
 /// The `member_edit` that adds a node.
-[[nodiscard]] std::string add_node(configuration& to, const service_context& context, member added, bool votes) {
-    const std::uint64_t node = added.id.node;
+[[nodiscard]] std::string add_node(configuration& to, const service_context& context, member added,
+                                   bool votes) {
+    const node_id node = added.id.node;
     const member* const voter = find_node(to.voters, node);
     const member* const learner = find_node(to.learners, node);
     if (const member* const present = learner != nullptr ? learner : voter) {
@@ -98,7 +101,9 @@ private:
     added.is_joining = votes;
     place_member(to.learners, added);
     if (votes) {
-        return fmt::format("node {} is a learner, and becomes a voter once it has received the state. If it stays a learner, see its log", node);
+        return fmt::format("node {} is a learner, and becomes a voter once it has received the state. If it "
+                           "stays a learner, see its log",
+                           node);
     }
     remove_node(to.voters, node);
     return {};
@@ -133,11 +138,11 @@ public:
 
     /// Returns a node that has the group or has promised it. Returns 0 once this node may found the group.
     [[nodiscard]] net::task<std::uint64_t> settle() {
-        const std::uint64_t self = group_.context().self.node;
+        const node_id self = group_.context().self.node;
         while (!exists_here()) {
             survey peers(group_);
             co_await peers.complete(&obstacle_);
-            if (const std::uint64_t holder = exists_here() ? self : find_holder(peers)) {
+            if (const node_id holder = exists_here() ? self : find_holder(peers)) {
                 co_return holder;
             }
             const std::uint64_t rival = peers.find(&codec::raft_survey::is_bootstrapping);
@@ -147,8 +152,7 @@ public:
             }
             set_claimed(absent.empty() && (rival == 0 || rival > self));
             if (rival != 0 || !absent.empty()) {
-                obstacle_ =
-                    absent.empty() ? fmt::format("node {} is founding it, too", rival) : absent;
+                obstacle_ = absent.empty() ? fmt::format("node {} is founding it, too", rival) : absent;
                 co_await net::sleep_for(survey_interval);
             }
         }
@@ -168,9 +172,9 @@ private:
         return group_.has_data() || group_.promised.cluster_id != 0;
     }
 
-    [[nodiscard]] static std::uint64_t find_holder(const survey& peers) noexcept {
-        const std::uint64_t holder = peers.find(&codec::raft_survey::has_group);
-        return holder != 0 ? holder : peers.find(&codec::raft_survey::promised);
+    [[nodiscard]] static node_id find_holder(const survey& peers) noexcept {
+        const node_id holder = peers.find(&codec::raft_survey::has_group);
+        return holder != 0 ? holder : node_id(peers.find(&codec::raft_survey::promised));
     }
 
     [[nodiscard]] std::string absent_nodes() const {
@@ -192,10 +196,10 @@ private:
     const service_context& context = group.context();
     wanted_members wanted;
     wanted.voters_max = group.voters_wanted;
-    wanted.is_former = [&context](std::uint64_t node) {
+    wanted.is_former = [&context](node_id node) {
         return context.cluster.is_former(node);
     };
-    for (const std::uint64_t node : context.cluster.members()) {
+    for (const node_id node : context.cluster.members()) {
         const codec::raft_hello* const greeting =
             node == context.self.node ? &context.links.own_greeting() : context.links.greeting_of(node);
         if (greeting != nullptr) {
@@ -315,7 +319,7 @@ bool may_be_voter(hosted_group& group) {
         return true;
     }
     const entry_log& log = group.core().log();
-    const std::uint64_t self = group.context().self.node;
+    const node_id self = group.context().self.node;
     const member* const learner = find_node(log.members().learners, self);
     return log.committed() < log.members_since() || log.members().is_joint() ||
            find_node(log.members().voters, self) != nullptr || (learner != nullptr && learner->is_joining);
@@ -329,7 +333,7 @@ net::task<> found_group(hosted_group* group, std::string backup, bool may_exist,
     };
     co_await group->wait_while(none, "founding", timeout);
     bootstrap_claim claim(*group);
-    std::uint64_t holder = 0;
+    node_id holder = 0;
     try {
         holder = co_await net::with_deadline(claim.settle(), deadline);
     } catch (const std::system_error& e) {
@@ -382,7 +386,7 @@ net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {
     co_await group->wait_while(discarding, "discarding", timeout);
 }
 
-net::task<> add_to_group(hosted_group* group, std::uint64_t node, bool votes, std::uint32_t priority,
+net::task<> add_to_group(hosted_group* group, node_id node, bool votes, std::uint32_t priority,
                          net::nanoseconds timeout) {
     const auto edit = [group, node, votes, priority](configuration& members) {
         return add_node(members, group->context(), {{node, 0}, priority}, votes);
@@ -390,7 +394,7 @@ net::task<> add_to_group(hosted_group* group, std::uint64_t node, bool votes, st
     return change_members(group, fmt::format("adding node {} to", node), edit, timeout);
 }
 
-net::task<> remove_from_group(hosted_group* group, std::uint64_t node, net::nanoseconds timeout) {
+net::task<> remove_from_group(hosted_group* group, node_id node, net::nanoseconds timeout) {
     const auto edit = [node](configuration& members) {
         remove_node(members.voters, node);
         remove_node(members.learners, node);
@@ -399,7 +403,7 @@ net::task<> remove_from_group(hosted_group* group, std::uint64_t node, net::nano
     return change_members(group, fmt::format("removing node {} from", node), edit, timeout);
 }
 
-net::task<> transfer_leadership(hosted_group* group, std::uint64_t node, net::nanoseconds timeout) {
+net::task<> transfer_leadership(hosted_group* group, node_id node, net::nanoseconds timeout) {
     const service_context& context = group->context();
     const std::string action = fmt::format("making node {} the leader of", node);
     const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
@@ -419,8 +423,8 @@ net::task<> transfer_leadership(hosted_group* group, std::uint64_t node, net::na
         }
         return "the node did not take over";
     };
-    co_await group->wait_while(asking, action,
-                               std::min(deadline - context.loop.now(), 4 * context.options.group.election_timeout));
+    co_await group->wait_while(
+        asking, action, std::min(deadline - context.loop.now(), 4 * context.options.group.election_timeout));
 }
 
 void recover_alone(hosted_group& group) {
@@ -440,8 +444,9 @@ void recover_alone(hosted_group& group) {
     if (find_node(members.all(), context.self.node) == nullptr) {
         refuse_request(group, action, "this node has no data for the group");
     }
-    if (!leads_stuck_group(group) &&
-        members.has_quorum([&](const member_id& id) { return id == context.self || context.links.reaches(id); })) {
+    if (!leads_stuck_group(group) && members.has_quorum([&](const member_id& id) {
+            return id == context.self || context.links.reaches(id);
+        })) {
         refuse_request(group, action,
                        group.is_stuck()
                            ? "other members may be able to apply the entry that fails here. If all have "
@@ -452,9 +457,11 @@ void recover_alone(hosted_group& group) {
         leader && leader != context.self && context.links.reaches(leader)) {
         refuse_request(group, action, fmt::format("node {} still leads the group", leader.node));
     }
-    context.loop.log(net::log_level::warning, raft_component, "raft_recovered",
-                  fmt::format("group {}: this node continues as the only member, at an operator's request: {}", group.name(), group.is_stuck() ? group.failure() : group.diagnose()),
-                  {{"group", group.name()}});
+    context.loop.log(
+        net::log_level::warning, raft_component, "raft_recovered",
+        fmt::format("group {}: this node continues as the only member, at an operator's request: {}",
+                    group.name(), group.is_stuck() ? group.failure() : group.diagnose()),
+        {{"group", group.name()}});
     group.recover();
 }
 

@@ -1,6 +1,7 @@
 // The administration of a group: its founding, its members and its leader. See group.hpp for the contracts.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
@@ -25,14 +26,12 @@ namespace phoenix::replication::raft {
 /// True unless a committed configuration shows that this node is no voter, and is not about to become one.
 [[nodiscard]] bool may_be_voter(hosted_group& group);
 
-[[nodiscard]] net::task<> add_to_group(hosted_group* group, std::uint64_t node, bool votes,
-                                       std::uint32_t priority, net::nanoseconds timeout);
+[[nodiscard]] net::task<> add_to_group(hosted_group* group, node_id node, bool votes, std::uint32_t priority,
+                                       net::nanoseconds timeout);
 
-[[nodiscard]] net::task<> remove_from_group(hosted_group* group, std::uint64_t node,
-                                            net::nanoseconds timeout);
+[[nodiscard]] net::task<> remove_from_group(hosted_group* group, node_id node, net::nanoseconds timeout);
 
-[[nodiscard]] net::task<> transfer_leadership(hosted_group* group, std::uint64_t node,
-                                              net::nanoseconds timeout);
+[[nodiscard]] net::task<> transfer_leadership(hosted_group* group, node_id node, net::nanoseconds timeout);
 
 void recover_alone(hosted_group& group);
 

@@ -6,13 +6,13 @@
 
 namespace phoenix::replication::raft {
 
-std::optional<std::uint64_t> peer_links::node_of(link_id link) const noexcept {
+std::optional<node_id> peer_links::node_of(link_id link) const noexcept {
     const auto found = std::ranges::find(peers_, link, &peer::link);
     return found != peers_.end() ? std::optional(found->process.node) : std::nullopt;
 }
 
-std::optional<std::uint64_t> peer_links::remove(link_id link) noexcept {
-    const std::optional<std::uint64_t> node = node_of(link);
+std::optional<node_id> peer_links::remove(link_id link) noexcept {
+    const std::optional<node_id> node = node_of(link);
     std::erase_if(peers_, [link](const peer& each) { return each.link == link; });
     return node;
 }
@@ -21,7 +21,7 @@ void peer_links::set_greeting(link_id link, const codec::raft_hello& greeting) n
     std::ranges::find(peers_, link, &peer::link)->theirs = greeting;
 }
 
-std::optional<std::size_t> peer_links::index_of(std::uint64_t node) const noexcept {
+std::optional<std::size_t> peer_links::index_of(node_id node) const noexcept {
     // Do not rely on the order of the links. If a process has exited and was replaced, the handshake with the old
     // process can still finish after the handshake with the new one.
     std::optional<std::size_t> best;
@@ -34,7 +34,7 @@ std::optional<std::size_t> peer_links::index_of(std::uint64_t node) const noexce
     return best;
 }
 
-const codec::raft_hello* peer_links::greeting_of(std::uint64_t node) const noexcept {
+const codec::raft_hello* peer_links::greeting_of(node_id node) const noexcept {
     const std::optional<std::size_t> index = index_of(node);
     return index && peers_[*index].theirs.disk != 0 ? &peers_[*index].theirs : nullptr;
 }
@@ -44,8 +44,8 @@ bool peer_links::reaches(const member_id& who) const noexcept {
     return greeting != nullptr && greeting->disk == who.disk;
 }
 
-std::vector<std::uint64_t> peer_links::aliases_in(const configuration& members) const {
-    std::vector<std::uint64_t> nodes;
+std::vector<node_id> peer_links::aliases_in(const configuration& members) const {
+    std::vector<node_id> nodes;
     for (const member& listed : members.all()) {
         for (const peer& each : peers_) {
             if (each.theirs.disk == listed.id.disk && each.process.node != listed.id.node) {
@@ -82,7 +82,7 @@ void peer_links::send(std::uint64_t group, std::uint64_t cluster_id, std::vector
     messages.clear();
 }
 
-void peer_links::send(std::uint64_t node, codec::frame frame) {
+void peer_links::send(node_id node, codec::frame frame) {
     if (const std::optional<std::size_t> index = index_of(node)) {
         peers_[*index].frames.push_back(std::move(frame));
         request_tick_();

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/raft/core/configuration.hpp>
 #include <phoenix/replication/raft/core/message.hpp>
@@ -27,22 +28,22 @@ public:
     void add(link_id link, const link_peer& to) { peers_.push_back({link, to.replica, to.backlog}); }
 
     /// Removes a link, and returns its node. Returns nullopt if the link is unknown.
-    std::optional<std::uint64_t> remove(link_id link) noexcept;
+    std::optional<node_id> remove(link_id link) noexcept;
 
     /// Returns nullopt if the link is unknown.
-    [[nodiscard]] std::optional<std::uint64_t> node_of(link_id link) const noexcept;
+    [[nodiscard]] std::optional<node_id> node_of(link_id link) const noexcept;
 
     /// Precondition: the link is known.
     void set_greeting(link_id link, const codec::raft_hello& greeting) noexcept;
 
     /// Returns null unless the node is linked and is running its groups.
-    [[nodiscard]] const codec::raft_hello* greeting_of(std::uint64_t node) const noexcept;
+    [[nodiscard]] const codec::raft_hello* greeting_of(node_id node) const noexcept;
 
     /// True if the node of `who` is linked, and has announced the disk id of `who`.
     [[nodiscard]] bool reaches(const member_id& who) const noexcept;
 
     /// See group_status::aliases.
-    [[nodiscard]] std::vector<std::uint64_t> aliases_in(const configuration& members) const;
+    [[nodiscard]] std::vector<node_id> aliases_in(const configuration& members) const;
 
     /// Sets the greeting for all current and future links. A default-constructed greeting means that this node takes
     /// part in no group.
@@ -60,7 +61,7 @@ public:
     void send(std::uint64_t group, std::uint64_t cluster_id, std::vector<message>& messages);
 
     /// Sends a frame with the next flush(), if the node is linked.
-    void send(std::uint64_t node, codec::frame frame);
+    void send(node_id node, codec::frame frame);
 
     void flush(protocol_output& out);
 
@@ -83,7 +84,7 @@ private:
     };
 
     /// Returns the position in `peers_` of the link that is used for a node; nullopt if there is none.
-    [[nodiscard]] std::optional<std::size_t> index_of(std::uint64_t node) const noexcept;
+    [[nodiscard]] std::optional<std::size_t> index_of(node_id node) const noexcept;
     static void flush_messages(peer& to, protocol_output& out);
 
     const std::function<void()> request_tick_;

@@ -1,6 +1,7 @@
 // The objects that all groups of a raft_service share.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -22,7 +23,7 @@ namespace phoenix::replication::raft {
 
 class service_context {
 public:
-    service_context(net::loop& owner, std::uint64_t node, service_options settings, std::function<void()> wake)
+    service_context(net::loop& owner, node_id node, service_options settings, std::function<void()> wake)
         : loop(owner), options(std::move(settings)), self(node, 0), request_tick(std::move(wake)),
           links(request_tick), cluster(request_tick) {}
 
@@ -61,7 +62,7 @@ public:
     }
 
     /// Limits the number of snapshots that are sent to one node at a time.
-    [[nodiscard]] net::semaphore& transfers_to(std::uint64_t node) {
+    [[nodiscard]] net::semaphore& transfers_to(node_id node) {
         return transfers_.try_emplace(node, 4).first->second;
     }
 

@@ -6,14 +6,15 @@
 #include <phoenix/replication/raft/core/input_checks.hpp>
 #include <phoenix/replication/raft/log/group_file.hpp>
 
+#include <fmt/format.h>
+
 #include <chrono>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
-void snapshot_receiver::receive(std::uint64_t node, codec::raft_snapshot part) {
+void snapshot_receiver::receive(node_id node, codec::raft_snapshot part) {
     // Enough for the parts that several leaders can have in flight.
     constexpr std::size_t parts_max = 32;
     arrived_part arrived{node, std::move(part)};
@@ -62,7 +63,8 @@ net::task<> snapshot_receiver::run() {
                 throw;
             }
             group_.context().loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
-                                      fmt::format("receiving a snapshot of group {} from node {}: {}", group_.name(), parts_.front().node, e.what()),
+                                      fmt::format("receiving a snapshot of group {} from node {}: {}",
+                                                  group_.name(), parts_.front().node, e.what()),
                                       {{"group", group_.name()}, {"reason", e.what()}});
         }
         if (!offset) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
@@ -24,14 +25,14 @@ public:
         : group_(group), store_(store), work_(work), incoming_(incoming) {}
 
     /// Accepts parts only from the leader. Throws std::system_error if the first record of a snapshot is invalid.
-    void receive(std::uint64_t node, codec::raft_snapshot part);
+    void receive(node_id node, codec::raft_snapshot part);
 
     /// Removes the incomplete snapshot if this member has meanwhile committed all entries that the snapshot covers.
     void drop_if_obsolete();
 
 private:
     struct arrived_part {
-        std::uint64_t node;
+        node_id node;
         codec::raft_snapshot part;
     };
 

@@ -6,9 +6,10 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
+#include <fmt/format.h>
+
 #include <chrono>
 #include <system_error>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -16,7 +17,7 @@ void snapshot_sender::begin(const snapshot_task& task) {
     work_.spawn(run(transfers_.emplace(transfers_.end(), task)));
 }
 
-void snapshot_sender::receive(std::uint64_t node, const codec::raft_snapshot_ack& ack) {
+void snapshot_sender::receive(node_id node, const codec::raft_snapshot_ack& ack) {
     for (transfer& each : transfers_) {
         if (each.task.to.node == node && each.task.session == ack.session && !each.in_flight.empty()) {
             each.is_over = each.is_over || ack.offset < each.in_flight.front() ||
@@ -28,7 +29,7 @@ void snapshot_sender::receive(std::uint64_t node, const codec::raft_snapshot_ack
     }
 }
 
-void snapshot_sender::reset_peer(std::uint64_t node) {
+void snapshot_sender::reset_peer(node_id node) {
     for (transfer& each : transfers_) {
         if (each.task.to.node == node) {
             each.is_lost = true;
@@ -57,8 +58,8 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
             throw;
         }
         context.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
-                      fmt::format("sending a snapshot of group {}: {}", group_.name(), e.what()),
-                      {{"group", group_.name()}, {"reason", e.what()}});
+                         fmt::format("sending a snapshot of group {}: {}", group_.name(), e.what()),
+                         {{"group", group_.name()}, {"reason", e.what()}});
     }
     store_.save(false); // save a new snapshot, since the file may be damaged or missing
     co_await net::sleep_for(std::chrono::seconds(1));

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
@@ -25,10 +26,10 @@ public:
 
     void begin(const snapshot_task& task);
 
-    void receive(std::uint64_t node, const codec::raft_snapshot_ack& ack);
+    void receive(node_id node, const codec::raft_snapshot_ack& ack);
 
     /// Ends the transfers to a node.
-    void reset_peer(std::uint64_t node);
+    void reset_peer(node_id node);
 
 private:
     struct transfer {

@@ -3,15 +3,16 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/raft/log/group_file.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
 #include <exception>
 #include <system_error>
 #include <utility>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -45,7 +46,7 @@ namespace {
 
 /// Opens a snapshot file, and retries after transient errors. Throws errc::unreadable_data if it is missing.
 [[nodiscard]] net::task<std::unique_ptr<record_source>> open_with_retry(const service_context* context,
-                                                                       std::string path) {
+                                                                        std::string path) {
     for (;;) {
         try {
             file_records saved = co_await file_records::open(path);
@@ -58,8 +59,8 @@ namespace {
                 throw_error(errc::unreadable_data, path + " is missing");
             }
             context->loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
-                           std::string("a snapshot cannot be restored at the moment: ") + e.what(),
-                           {{"reason", e.what()}});
+                              std::string("a snapshot cannot be restored at the moment: ") + e.what(),
+                              {{"reason", e.what()}});
         }
         co_await net::sleep_for(context->options.group.heartbeat_interval);
     }
@@ -153,8 +154,8 @@ net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder re
     }
     if (!failure.empty()) {
         context.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
-                      fmt::format("saving a snapshot of group {}: {}", group_.name(), failure),
-                      {{"group", group_.name()}, {"reason", failure}});
+                         fmt::format("saving a snapshot of group {}: {}", group_.name(), failure),
+                         {{"group", group_.name()}, {"reason", failure}});
         co_await net::sleep_for(std::chrono::seconds(1)); // the disk may be full
         co_return;
     }
@@ -186,7 +187,8 @@ net::task<> write_backup(hosted_group* of, std::string to, net::nanoseconds time
     const net::semaphore::permit only = co_await of->backups.acquire();
     if (of->is_stuck()) {
         of->context().loop.log(net::log_level::warning, raft_component, "raft_backup_incomplete",
-                               fmt::format("the backup of group {} ends where this node has failed, {}", of->name(), of->failure()),
+                               fmt::format("the backup of group {} ends where this node has failed, {}",
+                                           of->name(), of->failure()),
                                {{"group", of->name()}, {"reason", of->failure()}});
     } else {
         co_await of->catch_up(timeout);
@@ -294,7 +296,9 @@ net::task<> snapshot_store::found(std::string backup) {
     }
     if (context.has_damaged_files && backup.empty()) {
         throw_error(errc::invalid_request,
-                    fmt::format("founding group {}: its data may be in the files {}/damaged-*. Restore a backup, or remove these files and start this node again", group_.name(), context.options.directory));
+                    fmt::format("founding group {}: its data may be in the files {}/damaged-*. Restore a "
+                                "backup, or remove these files and start this node again",
+                                group_.name(), context.options.directory));
     }
     saved_state first;
     if (!backup.empty()) {

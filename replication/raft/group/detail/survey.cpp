@@ -2,9 +2,10 @@
 
 #include <phoenix/net/event_timer.hpp>
 
+#include <fmt/format.h>
+
 #include <optional>
 #include <vector>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -16,7 +17,7 @@ survey::~survey() {
     std::erase(group_.surveys, this);
 }
 
-void survey::receive(std::uint64_t node, const codec::raft_survey& answer) {
+void survey::receive(node_id node, const codec::raft_survey& answer) {
     if (answer.number == number_) {
         answers_[node] = answer;
         changed_.set();
@@ -28,20 +29,23 @@ net::task<> survey::complete(std::string* obstacle) {
     net::event_timer timer(context.loop, changed_);
     for (std::optional<net::monotonic_time> retry_due;;) {
         co_await context.cluster.refresh();
-        std::erase_if(answers_,
-                      [&](const auto& each) { return !context.links.reaches({each.first, each.second.disk}); });
-        std::vector<std::uint64_t> silent = context.cluster.linked_hosts();
-        std::erase_if(silent, [this](std::uint64_t node) { return answers_.contains(node); });
+        std::erase_if(answers_, [&](const auto& each) {
+            return !context.links.reaches({each.first, each.second.disk});
+        });
+        std::vector<node_id> silent = context.cluster.linked_hosts();
+        std::erase_if(silent, [this](node_id node) { return answers_.contains(node); });
         if (silent.empty() || find(&codec::raft_survey::has_group) != 0) {
             co_return;
         }
         if (!retry_due || context.loop.now() >= *retry_due) {
             if (retry_due) {
-                *obstacle = fmt::format("node {} has not said whether it has the group: check that its Raft service runs", silent.front());
+                *obstacle = fmt::format(
+                    "node {} has not said whether it has the group: check that its Raft service runs",
+                    silent.front());
             }
-            for (const std::uint64_t node : silent) {
-                context.links.send(node,
-                                codec::encode(codec::raft_survey{.group = group_.id(), .number = number_}));
+            for (const node_id node : silent) {
+                context.links.send(
+                    node, codec::encode(codec::raft_survey{.group = group_.id(), .number = number_}));
             }
             retry_due = net::later(context.loop.now(), survey_interval);
             timer.set(*retry_due);

@@ -2,12 +2,13 @@
 //
 //   survey peers(group);
 //   co_await peers.complete(&obstacle);
-//   if (const std::uint64_t node = peers.find(&codec::raft_survey::has_group)) { ... }
+//   if (const node_id node = peers.find(&codec::raft_survey::has_group)) { ... }
 //
 // All answers were given after the survey was constructed. They tell nothing about nodes without a link.
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
@@ -35,7 +36,7 @@ public:
     /// up to date afterwards. Meanwhile, `*obstacle` names a node whose answer is overdue.
     [[nodiscard]] net::task<> complete(std::string* obstacle);
 
-    void receive(std::uint64_t node, const codec::raft_survey& answer);
+    void receive(node_id node, const codec::raft_survey& answer);
 
     /// The answers by node. When complete() returns, each is from a directory that is still linked.
     [[nodiscard]] const std::map<std::uint64_t, codec::raft_survey>& answers() const noexcept {

@@ -4,12 +4,13 @@
 #include <phoenix/replication/raft/core/configuration.hpp>
 #include <phoenix/replication/raft/core/input_checks.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <memory>
 #include <string>
 #include <utility>
 #include <variant>
-#include <fmt/format.h>
 
 namespace phoenix::replication::raft {
 
@@ -146,8 +147,10 @@ struct step_writer {
 
 void expect_one(const std::vector<entry>& entries, bool is_suitable) {
     if (!is_suitable) {
-        throw_error(errc::protocol_violation,
-                    fmt::format("a request to a Raft leader: expected one entry of a suitable kind, found {} entries", entries.size()));
+        throw_error(
+            errc::protocol_violation,
+            fmt::format("a request to a Raft leader: expected one entry of a suitable kind, found {} entries",
+                        entries.size()));
     }
 }
 
@@ -203,7 +206,7 @@ std::vector<entry> step_reader::take_entries(std::uint32_t count) {
     return taken;
 }
 
-message step_reader::next(std::uint64_t sender, std::uint64_t receiver) {
+message step_reader::next(node_id sender, node_id receiver) {
     const raft_step& from = all_.steps[step_++];
     if (from.kind != raft_kind::append_request && from.kind != raft_kind::proposal &&
         from.kind != raft_kind::change_request) {

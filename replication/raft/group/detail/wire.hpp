@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/core/message.hpp>
 
 #include <cstdint>
@@ -24,7 +25,7 @@ public:
 
     /// Returns the next message. `sender` and `receiver` are the nodes at the ends of the link. Throws
     /// errc::protocol_violation. Precondition: the frame has an unread message.
-    [[nodiscard]] message next(std::uint64_t sender, std::uint64_t receiver);
+    [[nodiscard]] message next(node_id sender, node_id receiver);
 
 private:
     [[nodiscard]] std::vector<entry> take_entries(std::uint32_t count);
