@@ -72,7 +72,7 @@ net::task<> move_to(agent<worker_state>* worker, std::string region) {
         next.region = region;
     };
     // The first update waits until a new cluster has formed its Raft group, which can take several seconds.
-    const update_result result = co_await worker->settings.update(change, level::local, 30s);
+    const update_result result = co_await worker->settings.update(change, consistency_level::local, 30s);
     report("move " + region, result);
 }
 
@@ -83,7 +83,7 @@ net::task<> cache_prices(agent<worker_state>* worker, std::string prices) {
 
 net::task<> count_everywhere(server* at) {
     // A call can ask for more than the field's policy promises.
-    const pn_counter requests = co_await at->worker.request_count.read(level::all, 20s);
+    const pn_counter requests = co_await at->worker.request_count.read(consistency_level::all, 20s);
     std::cout << "  node " << at->self.base().self().node << " asks all nodes: requests " << requests.value()
               << std::endl;
 }

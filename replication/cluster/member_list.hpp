@@ -114,7 +114,7 @@ public:
 private:
     /// Lists that follow from the rows, as of change number `changes`.
     struct derived_lists {
-        std::optional<node_id> changes;
+        std::optional<std::uint64_t> changes;
         std::vector<node_id> named;
         std::vector<node_id> electorate;
         std::vector<node_id> excluded;

@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <phoenix/replication/core/identity.hpp>
 
 namespace phoenix::replication::placement {
 
@@ -35,8 +36,8 @@ namespace {
                                                node_id self) {
     const auto own = static_cast<std::size_t>(std::ranges::count(reply.nodes, self));
     return {.is_met = reply.status == codec::reply_status::done && reply.nodes.size() >= copies,
-            .nodes = reply.nodes,
-            .missing = reply.missing,
+            .nodes = from_wire(reply.nodes),
+            .missing = from_wire(reply.missing),
             .others = reply.nodes.size() - own};
 }
 

@@ -46,7 +46,7 @@ void members_judge::observer::tick(net::monotonic_time /*now*/, replication::pro
 }
 
 void members_judge::record_list(node_id node, const replication::members_status& status) {
-    std::map<std::uint64_t, std::string> addresses;
+    std::map<node_id, std::string> addresses;
     for (const replication::members_status::member& each : status.members) {
         addresses[each.node] = each.address;
     }

@@ -78,7 +78,7 @@ private:
 
     std::map<std::uint64_t, const observer*> observers_;
     /// The members and addresses of each list, by its number.
-    std::map<std::uint64_t, std::map<std::uint64_t, std::string>> lists_{{0, {}}};
+    std::map<std::uint64_t, std::map<node_id, std::string>> lists_{{0, {}}};
     /// By node and list: the batches that any process of the node has had while it used the list.
     std::map<std::pair<std::uint64_t, std::uint64_t>, crdt::version_vector> had_;
     /// The join of all watermarks that were checked.

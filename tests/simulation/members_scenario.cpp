@@ -489,7 +489,7 @@ private:
     // --- The final checks.
 
     [[nodiscard]] std::string judge_convergence() {
-        std::map<std::uint64_t, std::string> wanted;
+        std::map<node_id, std::string> wanted;
         std::size_t disks = 0;
         for (const member_machine& each : machines_) {
             if (!each.is_wanted && each.id != 1) {

@@ -201,7 +201,7 @@ net::task<unit_ledger::units> tiers_clients::read_units(process* own, tiers::fie
     const auto inspect = [](const T& value) {
         return tiers::units_of(value);
     };
-    const unit_ledger::units present = co_await target->read(inspect, tiers::level::local, own->timeout());
+    const unit_ledger::units present = co_await target->read(inspect, replication::consistency_level::local, own->timeout());
     call.end = witness_.now();
     const tiers::field_status after = target->status();
     own->machine.note(ledger->name() + ": read " + std::to_string(present.count()) + " units in epoch " +
@@ -243,7 +243,7 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
     };
     // A majority of 3 to 5 nodes has at least two disks.
     const bool asks_for_more = own->random(8) == 0;
-    const tiers::level wanted = asks_for_more ? tiers::level::majority.durable() : tiers::level::local;
+    const replication::consistency_level wanted = asks_for_more ? replication::consistency_level::majority.durable() : replication::consistency_level::local;
     const tiers::field_status before = target->status();
     const tiers::update_result result = co_await target->update(change, wanted, own->timeout());
     const std::size_t disks = std::max<std::size_t>(tiers::disks_of(*target, before), asks_for_more ? 2 : 0);

@@ -35,6 +35,7 @@
 #include <string_view>
 #include <utility>
 #include <vector>
+#include <peer/protocol/command_error.hpp>
 
 namespace resp {
 

@@ -17,8 +17,11 @@
 #include <string>
 #include <string_view>
 #include <vector>
+#include <phoenix/crdt/replica.hpp>
 
 namespace resp {
+
+using phoenix::node_id;
 
 struct peer_options {
     std::uint64_t id = 0;

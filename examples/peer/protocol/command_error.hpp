@@ -5,8 +5,11 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <phoenix/crdt/replica.hpp>
 
 namespace resp {
+
+using phoenix::node_id;
 
 /// An error reply, which begins with its code, such as ERR.
 class command_error : public std::runtime_error {

@@ -31,7 +31,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-using ids = std::vector<std::uint64_t>;
+using ids = std::vector<node_id>;
 
 bool has_text(std::string_view text, std::string_view part) {
     return text.find(part) != std::string_view::npos;

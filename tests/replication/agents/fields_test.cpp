@@ -673,7 +673,7 @@ BOOST_AUTO_TEST_CASE(no_strategy_returns_a_stale_result) {
 }
 
 BOOST_AUTO_TEST_CASE(the_replicas_of_a_field_follow_its_tier) {
-    using ids = std::vector<std::uint64_t>;
+    using ids = std::vector<node_id>;
     BOOST_TEST((on(2).name.replicas() == ids{1, 2, 3}));
     BOOST_TEST((on(2).sequence.replicas() == ids{1, 2, 3}));
     BOOST_TEST(on(2).page.replicas().size() == 1U);

@@ -60,7 +60,7 @@ struct machine {
 struct clock_lab {
     clock_lab(std::size_t size, std::size_t reach) {
         types.add<visits>("visits");
-        std::vector<std::uint64_t> ids(size);
+        std::vector<node_id> ids(size);
         std::iota(ids.begin(), ids.end(), 1);
         for (const std::uint64_t id : ids) {
             machine& added = all.emplace_back(types, id, ids);
@@ -84,7 +84,7 @@ struct clock_lab {
             machine& to = (*this)[static_cast<std::uint64_t>(each.link)];
             const codec::frame sent = codec::encode(message);
             codec::frame_reader(to.frames).feed(sent.bytes(), [&](const codec::received_frame& frame) {
-                to.clocks.receive(to.now, link_id{from.objects.self().node}, frame);
+                to.clocks.receive(to.now, link_id{std::uint64_t{from.objects.self().node}}, frame);
             });
         }
         from.out.clear();

@@ -25,7 +25,7 @@ codec::member row(node_id node, std::uint64_t listing = 0) {
 struct member_lab {
     explicit member_lab(node_id node) : self(node), members(node, {}) { exchange.merge(row(node)); }
 
-    void link(node_id node) { exchange.link_up(now, link_id{node}, {{node, 1}, 1000, 0, row(node)}); }
+    void link(node_id node) { exchange.link_up(now, link_id{std::uint64_t{node}}, {{node, 1}, 1000, 0, row(node)}); }
 
     void receive(const codec::members& message) { exchange.receive(now, link_id{2}, codec::encode(message)); }
 
@@ -34,7 +34,7 @@ struct member_lab {
         protocol_output out;
         exchange.tick(now, out);
         for (const protocol_output::outgoing& each : out.frames) {
-            other.exchange.receive(now, link_id{self}, each.frame);
+            other.exchange.receive(now, link_id{std::uint64_t{self}}, each.frame);
         }
         return out.frames.size();
     }

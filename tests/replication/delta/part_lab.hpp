@@ -29,7 +29,7 @@ struct part_lab {
         : options(settings), objects(lab_types(), {node, 1}, {settings.frames.key_bytes_max, {}}) {}
 
     /// Adds a link to the peer with the id `node`. The link gets the same id.
-    peer_link& link(node_id node) { return acks.link_up(now, link_id{node}, {node, 1}); }
+    peer_link& link(node_id node) { return acks.link_up(now, link_id{std::uint64_t{node}}, {node, 1}); }
 
     /// Like link(), but the peer has already reported that it has no batches.
     void link_empty_peer(node_id node) {

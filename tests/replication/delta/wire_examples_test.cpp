@@ -120,7 +120,7 @@ constexpr std::string_view block_mark = "```hex ";
 /// Node 1 dials, and node 2 accepts.
 [[nodiscard]] handshake handshake_of(const handshake_options& options) {
     handshake::moment fresh{.time_us = 1'000'000};
-    fresh.nonce.fill(static_cast<std::byte>(options.self.node));
+    fresh.nonce.fill(static_cast<std::byte>(std::uint64_t{options.self.node}));
     return {options.self.node == 1 ? handshake::side::dialer : handshake::side::acceptor, options, fresh,
             [](node_id /*node*/) -> std::uint64_t {
                 return 0;

@@ -23,7 +23,7 @@ BOOST_AUTO_TEST_SUITE(absence_test)
 namespace {
 
 using namespace std::chrono_literals;
-using ids = std::vector<std::uint64_t>;
+using ids = std::vector<node_id>;
 using names = crdt::or_set<std::string>;
 using page = crdt::expiring<names>;
 using tally = crdt::folding_counter;

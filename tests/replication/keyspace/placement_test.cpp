@@ -19,7 +19,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using ids = std::vector<std::uint64_t>;
+using ids = std::vector<node_id>;
 using hit_counter = crdt::grow_counter;
 using word_set = crdt::or_set<std::string>;
 

@@ -122,7 +122,7 @@ struct buggy_trio {
             write(*writer, "more");
             BOOST_TEST(
                 std::ranges::count((*writer)->acknowledged((*writer)->mark(), consistency_level::all).nodes,
-                                   other) == 1);
+                                   other) == node_id(1));
         }
     }
 
@@ -145,7 +145,7 @@ BOOST_FIXTURE_TEST_CASE(wire_ack_one_too_high, buggy_trio) {
     two->cut(3);
     write(one, "second");
     BOOST_TEST(one->acknowledged(one->mark(), consistency_level::all).missing ==
-               std::vector<std::uint64_t>{3});
+               std::vector<node_id>{3});
     BOOST_TEST((one->self() == before));
     BOOST_TEST(!two.has_said("reported batch"));
     expect_service();

@@ -22,7 +22,7 @@ namespace phoenix::replication::listed {
 
 using namespace std::chrono_literals;
 using names = crdt::or_set<std::string>;
-using ids = std::vector<std::uint64_t>;
+using ids = std::vector<node_id>;
 
 /// `disk` is a disk for the list and its Raft group. With `disk_with_data`, the objects are on disk, too.
 enum class equipment : std::uint8_t { disk, disk_with_data, memory, no_service };

@@ -22,7 +22,7 @@ struct loading_node : part_lab {
         peer.has_reported = true;
         peer.has_more = false;
         peer.phase = codec::node_phase::open;
-        peer.questions.receive_answer(peer.questions.take_probe());
+        peer.probes.receive_answer(peer.probes.take_probe());
     }
 
     /// Calls `act` ten times a second until loading ends, for at most 100 s. Returns the number of seconds, rounded.

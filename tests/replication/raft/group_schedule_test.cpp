@@ -62,7 +62,7 @@ private:
     std::uint64_t below(std::uint64_t end) { return random_() % end; }
 
     [[nodiscard]] configuration first_members() const {
-        std::vector<std::uint64_t> all;
+        std::vector<node_id> all;
         for (node_id node = 1; node <= size_; ++node) {
             all.push_back(node);
         }

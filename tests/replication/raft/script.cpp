@@ -370,7 +370,7 @@ private:
          [this](const words& /*given*/) {
              for (const pending_snapshot& each : std::exchange(lab_->snapshots, {})) {
                  print(number(each.from.node) + "->" + number(each.task.to.node) + " snapshot " +
-                       index(each.point.index, each.point.term));
+                       describe_entry(each.point.index, each.point.term));
                  lab_->deliver(each);
              }
          }},

@@ -10,21 +10,21 @@ namespace {
 
 struct body_text {
     std::string operator()(const append_request& body) const {
-        return "append after " + index(body.previous, body.previous_term) + " entries " +
+        return "append after " + describe_entry(body.previous, body.previous_term) + " entries " +
                number(body.entries.size()) + " commit " + number(body.committed.value) +
                (body.round != 0 ? " round " + number(body.round) : "") + (body.is_last ? " last" : "");
     }
 
     std::string operator()(const append_reply& body) const {
         return body.is_refused
-                   ? "refused after " + number(body.index.value) + " hint " + index(body.hint, body.hint_term)
+                   ? "refused after " + number(body.index.value) + " hint " + describe_entry(body.hint, body.hint_term)
                    : "accepted " + number(body.index.value) +
                          (body.round != 0 ? " round " + number(body.round) : "");
     }
 
     std::string operator()(const vote_request& body) const {
         return std::string(body.is_pre_vote ? "pre-vote?" : "vote?") + " last " +
-               index(body.last, body.last_term) + (body.is_transfer ? " transfer" : "");
+               describe_entry(body.last, body.last_term) + (body.is_transfer ? " transfer" : "");
     }
 
     std::string operator()(const vote_reply& body) const {
@@ -70,7 +70,7 @@ struct body_text {
 
 } // namespace
 
-std::string position(log_index index, term in) {
+std::string describe_entry(log_index index, term in) {
     return number(index.value) + "/" + number(in.value);
 }
 
@@ -96,7 +96,7 @@ std::string status_text(const lab_member& of) {
     std::string text = name_of(of.id) + " " + std::string(to_string(of.core->role())) + " t" +
                        number(of.core->vote().term.value) + " voted " + name_of(of.core->vote().voted_for) +
                        " leader " + name_of(of.core->leader()) + " log " +
-                       index(log.last(), log.last_term()) + " durable " + number(log.durable().value) +
+                       describe_entry(log.last(), log.last_term()) + " durable " + number(log.durable().value) +
                        " commit " + number(log.committed().value) + " applied " + number(of.applied.value) +
                        " " + members_text(log.members());
     if (of.core->leading() != nullptr) {
@@ -113,7 +113,7 @@ std::string disk_text(const lab_member& of) {
     const log_index last(disk.snapshot.index.value + disk.entries.size());
     return name_of(of.id) + " disk t" + number(disk.vote.term.value) + " voted " +
            name_of(disk.vote.voted_for) + " log " +
-           index(last, disk.entries.empty() ? disk.snapshot.term : disk.entries.back().term);
+           describe_entry(last, disk.entries.empty() ? disk.snapshot.term : disk.entries.back().term);
 }
 
 std::string entry_text(const entry_log& log, log_index at) {
@@ -125,7 +125,7 @@ std::string entry_text(const entry_log& log, log_index at) {
     } else if (found.kind == entry_kind::configuration) {
         text = "(" + members_text(log.members_at(at)) + ")";
     }
-    return index(at, found.term) + " " + text;
+    return describe_entry(at, found.term) + " " + text;
 }
 
 } // namespace phoenix::replication::raft::testing

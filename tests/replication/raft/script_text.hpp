@@ -13,7 +13,7 @@ namespace phoenix::replication::raft::testing {
 }
 
 /// Returns "index/term".
-[[nodiscard]] std::string position(log_index index, term in);
+[[nodiscard]] std::string describe_entry(log_index index, term in);
 
 /// Returns a text such as "1->2 t1 vote granted". Script commands select messages by words in this text.
 [[nodiscard]] std::string message_text(const message& from);

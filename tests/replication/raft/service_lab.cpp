@@ -259,7 +259,7 @@ node_id service_lab::leader() {
         const auto found = std::ranges::find_if(nodes_, [](const lab_node& each) {
             return each.is_running() && each.running->groups.front().core()->leading() != nullptr;
         });
-        return found != nodes_.end() ? found->node_settings.id : 0;
+        return found != nodes_.end() ? found->node_settings.id : node_id();
     };
     static_cast<void>(all.run_until([&] { return find() != 0; }, 5s));
     return find();

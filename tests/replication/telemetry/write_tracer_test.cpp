@@ -23,7 +23,7 @@ constexpr crdt::replica_id far{9, 1};
 struct lone_tracer final : batch_progress {
     lone_tracer() {
         for (const node_id node : {2U, 3U, 4U}) {
-            tracer.link_up(time, link_id{node},
+            tracer.link_up(time, link_id{std::uint64_t{node}},
                            {.replica = {node, 1}, .features = node == 4 ? 0 : codec::feature::tracing});
         }
     }
