@@ -122,7 +122,7 @@ struct buggy_trio {
             write(*writer, "more");
             BOOST_TEST(
                 std::ranges::count((*writer)->acknowledged((*writer)->mark(), consistency_level::all).nodes,
-                                   other) == node_id(1));
+                                   node_id(other)) == 1);
         }
     }
 
