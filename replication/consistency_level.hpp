@@ -19,6 +19,12 @@
 
 namespace phoenix::replication {
 
+/// Identifies the writes that a node made before a call of node::mark().
+struct write_mark {
+    crdt::replica_id origin;
+    std::uint64_t number = 0;
+};
+
 /// The nodes that must acknowledge a write or a read. Only members count (BEHAVIOUR.md), whether linked or not.
 class consistency_level {
 public:

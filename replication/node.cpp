@@ -77,12 +77,12 @@ void node_options::validate() const {
 node::node(net::loop& owner, type_registry types, const node_options& options)
     : impl_(
           std::make_unique<detail::node_impl>(owner, std::move(types), detail::with_memory_shares(options))),
-      objects_(impl_->objects()), changes_(impl_->changes()) {}
+      objects_(impl_->data().objects()), changes_(impl_->data().subscribers().changes()) {}
 
 node::~node() = default;
 
 crdt::buffer_allocator& node::buffers() noexcept {
-    return impl_->buffers();
+    return impl_->data().buffers();
 }
 
 void node::add(protocol& added) {
@@ -107,11 +107,11 @@ net::task<> node::run() {
 }
 
 bool node::is_loading() const noexcept {
-    return impl_->is_loading();
+    return impl_->data().is_loading();
 }
 
 net::task<> node::caught_up() {
-    return impl_->caught_up();
+    return impl_->data().caught_up();
 }
 
 std::uint64_t node::cluster_time() const {
@@ -119,19 +119,19 @@ std::uint64_t node::cluster_time() const {
 }
 
 std::vector<node_id> node::absent_members() const {
-    return impl_->absences().absent();
+    return impl_->data().absences().absent();
 }
 
 void node::set_memory_gauge(std::function<std::size_t()> gauge) {
-    impl_->absences().set_memory_gauge(std::move(gauge));
+    impl_->data().absences().set_memory_gauge(std::move(gauge));
 }
 
 bool node::is_time_provisional() const noexcept {
-    return impl_->objects().is_time_provisional();
+    return impl_->data().objects().is_time_provisional();
 }
 
 std::uint64_t node::stable_time() const noexcept {
-    return impl_->others().stable_time();
+    return impl_->data().progress().stable_time();
 }
 
 subscription node::on_change(change_callback callback) {
@@ -143,15 +143,15 @@ subscription node::on_remote_change(change_callback callback) {
 }
 
 subscription node::on_peer(std::function<void(const peer_event&)> callback) {
-    return impl_->peer_events().subscribe(std::move(callback));
+    return impl_->data().subscribers().peers().subscribe(std::move(callback));
 }
 
 subscription node::on_trace(std::function<void(const trace_event&)> hook) {
-    return impl_->tracing().subscribe(std::move(hook));
+    return impl_->data().tracing().subscribe(std::move(hook));
 }
 
 void node::trace(const trace_context& context, const std::function<void()>& change) {
-    impl_->tracing().trace(context, change);
+    impl_->data().tracing().trace(context, change);
 }
 
 std::optional<net::endpoint> node::local_endpoint() const {
@@ -160,56 +160,56 @@ std::optional<net::endpoint> node::local_endpoint() const {
 }
 
 write_mark node::mark() {
-    return impl_->mark();
+    return impl_->data().mark();
 }
 
 acknowledgements node::acknowledged(const write_mark& mark, const consistency_level& wanted) const {
-    return impl_->writes().acknowledged(mark, wanted);
+    return impl_->data().writes().acknowledged(mark, wanted);
 }
 
 net::task<acknowledgements> node::until_acknowledged(write_mark mark, const consistency_level& wanted,
                                                      net::nanoseconds timeout) {
-    return impl_->writes().until_acknowledged(mark, wanted, timeout);
+    return impl_->data().writes().until_acknowledged(mark, wanted, timeout);
 }
 
 net::task<acknowledgements> node::write_barrier(const consistency_level& wanted, net::nanoseconds timeout) {
-    return impl_->writes().write_barrier(mark(), wanted, timeout);
+    return impl_->data().writes().write_barrier(mark(), wanted, timeout);
 }
 
 net::task<acknowledgements> node::read_barrier(const consistency_level& wanted, net::nanoseconds timeout) {
-    return impl_->reads().read_barrier(wanted, timeout);
+    return impl_->data().reads().read_barrier(wanted, timeout);
 }
 
 causal_token node::token() {
-    return impl_->token();
+    return impl_->data().token();
 }
 
 bool node::has_reached(const causal_token& token) const {
-    return impl_->tokens().has_reached(token);
+    return impl_->data().tokens().has_reached(token);
 }
 
 net::task<> node::reach(const causal_token& token, net::nanoseconds timeout) {
-    return impl_->tokens().reach(token, timeout);
+    return impl_->data().tokens().reach(token, timeout);
 }
 
 net::task<> node::until_durable() {
-    return impl_->until_durable();
+    return impl_->data().until_durable();
 }
 
 bool node::is_disk_behind() const noexcept {
-    return impl_->is_disk_behind();
+    return impl_->data().is_disk_behind();
 }
 
 net::task<full_sync_result> node::request_full_sync(node_id peer) {
-    return impl_->request_full_sync(peer);
+    return impl_->data().request_full_sync(peer);
 }
 
 void node::repair_now() {
-    impl_->repairs().repair_now();
+    impl_->data().repairs().repair_now();
 }
 
 bool node::repair_now(node_id peer) {
-    return impl_->repairs().repair_now(peer);
+    return impl_->data().repairs().repair_now(peer);
 }
 
 bool node::remove_member(node_id node, departure kind) {
@@ -253,11 +253,11 @@ cluster_lag node::lag() const {
 }
 
 std::vector<logged_update> node::recent_updates(std::size_t count) const {
-    return impl_->recent_updates(count);
+    return impl_->data().recent_updates(count);
 }
 
 update_log& node::updates() noexcept {
-    return impl_->updates();
+    return impl_->data().updates();
 }
 
 telemetry::registry& node::metrics() noexcept {

@@ -37,6 +37,7 @@
 #include <phoenix/replication/change.hpp>
 #include <phoenix/replication/cluster/departure.hpp>
 #include <phoenix/replication/cluster/failure_detector_options.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/peer_event.hpp>
 #include <phoenix/replication/presence/presence_options.hpp>
@@ -162,12 +163,6 @@ struct node_options {
     /// Throws errc::invalid_options with the name of the invalid field. Does not check addresses and types. Throws
     /// net::tls_errc::invalid_credentials if the TLS credentials are malformed, or are not those of this node.
     void validate() const;
-};
-
-/// Identifies the writes that a node made before a call of node::mark().
-struct write_mark {
-    crdt::replica_id origin;
-    std::uint64_t number = 0;
 };
 
 class node {

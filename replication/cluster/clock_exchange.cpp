@@ -1,7 +1,8 @@
 #include <phoenix/replication/cluster/clock_exchange.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/shard/progress/progress_queries.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
 
 #include <fmt/format.h>
 
@@ -56,13 +57,10 @@ constexpr std::chrono::microseconds start_error_min = std::chrono::seconds(30);
 
 } // namespace
 
-clock_exchange::clock_exchange(object_store& objects, ack_exchange& acks, const codec::limits& frames,
-                               net::monotonic_time now, surroundings around)
-    : objects_(objects), acks_(acks), frames_(frames), around_(std::move(around)),
-      clock_(now, around_.wall_us()), started_(now), started_wall_us_(at(now)), watched_at_(now),
-      watched_wall_us_(at(now)), warning_due_(net::later(now, first_clock_warning)) {
-    objects_.deadlines().set_trust(time_trust::provisional);
-}
+clock_exchange::clock_exchange(const codec::limits& frames, net::monotonic_time now, surroundings around)
+    : frames_(frames), around_(std::move(around)), clock_(now, around_.wall_us()), started_(now),
+      started_wall_us_(at(now)), watched_at_(now), watched_wall_us_(at(now)),
+      warning_due_(net::later(now, first_clock_warning)) {}
 
 // --- The clocks of this machine.
 
@@ -73,7 +71,7 @@ void clock_exchange::restore(net::monotonic_time now, const saved_clock& saved) 
     offset_ = saved.offset();
     floor_.emplace(now, saved.time_us);
     step(now, own_vote(now).ahead);
-    update_store(now, {});
+    update_trust(now, {});
 }
 
 void clock_exchange::renew_record(net::monotonic_time now) {
@@ -105,7 +103,7 @@ void clock_exchange::watch_wall_clock(net::monotonic_time now) {
             link.question = 0;
         }
     }
-    announce(now, objects_.self().node);
+    announce(now, cluster_->members().self());
     judge_due_ = now;
 }
 
@@ -136,11 +134,11 @@ std::optional<std::uint64_t> clock_exchange::corrected_start(net::monotonic_time
 // --- Verdicts.
 
 clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) const {
-    std::set<node_id> first_hand{objects_.self().node};
+    std::set<node_id> first_hand{cluster_->members().self()};
     for (const auto& [id, link] : links_) {
         first_hand.insert(link.peer.node);
     }
-    const member_list& members = acks_.members();
+    const member_list& members = cluster_->members();
     vote_map votes;
     for (const auto& [id, link] : links_) {
         if (now - link.read_at > clock_reading_lifetime) {
@@ -173,7 +171,7 @@ clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) 
 
 clock_poll clock_exchange::make_poll(net::monotonic_time now, const vote_map& votes) const {
     clock_poll poll{.own = own_vote(now),
-                    .may_decide = !is_provisional() || (acks_.has_opened() && acks_.knows_members()),
+                    .may_decide = !is_provisional() || (cluster_->has_opened() && cluster_->knows_members()),
                     .gain = gain_,
                     .is_urgent = around_.is_urgent && around_.is_urgent()};
     for (const auto& [node, vote] : votes) {
@@ -184,18 +182,18 @@ clock_poll clock_exchange::make_poll(net::monotonic_time now, const vote_map& vo
     poll.expected = poll.members;
     if (floor_) {
         poll.floor = lead_of(floor_->at(now), at(now));
-    } else if (standing_ != clock_standing::agreed && acks_.members().configured().empty()) {
+    } else if (standing_ != clock_standing::agreed && cluster_->members().configured().empty()) {
         poll.expected = std::max(poll.members, 1 + around_.named_nodes());
     }
     return poll;
 }
 
 void clock_exchange::update_quorum() {
-    const member_list& members = acks_.members();
+    const member_list& members = cluster_->members();
     const std::array<std::uint64_t, 3> revision{members.changes().count(), members.number(),
-                                                acks_.peers().all().size()};
+                                                cluster_->known_nodes()};
     if (revision != quorum_revision_) {
-        quorum_ = quorum_members(acks_.peers(), members);
+        quorum_ = cluster_->quorum_members();
         quorum_revision_ = revision;
     }
 }
@@ -213,14 +211,14 @@ void clock_exchange::judge(net::monotonic_time now) {
     }
     const clock_poll poll = make_poll(now, votes);
     apply(now, poll, judge_clocks(poll));
-    was_open_ = acks_.has_opened();
+    was_open_ = cluster_->has_opened();
     if (!record_ ||
         std::chrono::abs(lead_of(at(now), record_->time_us)) >= whole_microseconds(clock_record_interval) ||
         std::chrono::abs(lead_of(at(now), watched_wall_us_) - record_->offset()) >
             whole_microseconds(clock_record_error_max)) {
         renew_record(now);
     }
-    update_store(now, poll);
+    update_trust(now, poll);
     warn_if_provisional(now, poll);
 }
 
@@ -245,16 +243,13 @@ void clock_exchange::apply(net::monotonic_time now, const clock_poll& poll, cons
             warn_of_adoption(verdict.ahead - poll.own.ahead);
         }
         standing_ = verdict.standing;
-        announce(now, objects_.self().node);
+        announce(now, cluster_->members().self());
     }
 }
 
 void clock_exchange::step(net::monotonic_time now, microseconds amount) {
     clock_.step(now, amount);
-    objects_.deadlines().time_stepped(amount);
-    if (amount < microseconds(0)) {
-        acks_.time_stepped_back();
-    }
+    listener_->time_stepped(amount);
     dissent_.ahead -= amount;
     if (dissent_.restored) {
         *dissent_.restored -= amount;
@@ -263,13 +258,13 @@ void clock_exchange::step(net::monotonic_time now, microseconds amount) {
         gain_ = {};
         may_lag_ = false;
         warn_of_adoption(amount);
-        announce(now, objects_.self().node);
+        announce(now, cluster_->members().self());
     } else if (was_open_) {
         late_steps_ += amount;
     }
 }
 
-void clock_exchange::update_store(net::monotonic_time now, const clock_poll& poll) {
+void clock_exchange::update_trust(net::monotonic_time now, const clock_poll& poll) {
     const auto agreeing = 1 + std::ranges::count_if(poll.others, [](const clock_vote& each) {
                               return std::chrono::abs(each.ahead) <= clock_tolerance;
                           });
@@ -278,14 +273,8 @@ void clock_exchange::update_store(net::monotonic_time now, const clock_poll& pol
         gain_ = {};
     }
     const time_trust trust = may_lag_ ? time_trust::may_lag : time_trust::confirmed;
-    objects_.deadlines().set_trust(is_provisional() || disputed_since_ ? time_trust::provisional : trust);
-    // A stamp from the future would win against later writes of other nodes. Those accept stamps up to this limit.
-    const microseconds margin = objects_.timestamps().options().future_max / 2;
-    objects_.limit_stamps(is_provisional() && floor_
-                              ? std::optional(floor_->at(now) + static_cast<std::uint64_t>(margin.count()))
-                              : std::nullopt);
-    // A node that loads again may not have the objects yet.
-    if (acks_.has_opened() && objects_.deadlines().correct()) {
+    if (listener_->time_judged(is_provisional() || disputed_since_ ? time_trust::provisional : trust,
+                               is_provisional() && floor_ ? std::optional(floor_->at(now)) : std::nullopt)) {
         judge_due_ = now;
     }
 }
@@ -305,7 +294,7 @@ void clock_exchange::warn_of_adoption(microseconds amount) {
 }
 
 void clock_exchange::warn_if_provisional(net::monotonic_time now, const clock_poll& poll) {
-    if (!is_provisional() || !acks_.has_opened() || now < warning_due_) {
+    if (!is_provisional() || !cluster_->has_opened() || now < warning_due_) {
         return;
     }
     warning_due_ = net::later(now, clock_warning_interval);
@@ -375,9 +364,8 @@ void clock_exchange::receive(net::monotonic_time now, link_id link, const codec:
 }
 
 bool clock_exchange::needs_reading(const link_state& link, node_id node) const noexcept {
-    const known_peer* const known = acks_.peers().find(link.peer);
-    return node == objects_.self().node ||
-           (node != link.peer.node && (known == nullptr || !known->is_neighbour(node)));
+    return node == cluster_->members().self() ||
+           (node != link.peer.node && !cluster_->are_linked(link.peer, node));
 }
 
 void clock_exchange::announce(net::monotonic_time due, node_id node) noexcept {
@@ -393,9 +381,9 @@ std::vector<codec::clock_reading>
 clock_exchange::readings_for(net::monotonic_time now, const link_state& link, const vote_map& votes) const {
     clock_vote own = own_vote(now);
     own.ahead = is_provisional() ? own.ahead : microseconds(0);
-    std::vector readings{to_reading(objects_.self().node, own, at(now))};
-    const std::size_t rows_max =
-        codec::clock_readings::rows_max(acks_.members().limits_for(link.peer.node, frames_).frame_bytes_max);
+    std::vector readings{to_reading(cluster_->members().self(), own, at(now))};
+    const std::size_t rows_max = codec::clock_readings::rows_max(
+        cluster_->members().limits_for(link.peer.node, frames_).frame_bytes_max);
     for (const auto& [node, vote] : votes) {
         const auto theirs = std::ranges::lower_bound(link.readings, node, {}, &codec::clock_reading::node);
         const bool is_peer_closer =

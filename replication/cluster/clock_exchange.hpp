@@ -1,9 +1,9 @@
 // The protocol that keeps the cluster time: it reads the clocks of the members, and adjusts the clock of this node.
 //
-//   clock_exchange clocks(objects, reports, frames, now, {wall_us, named_nodes});
+//   clock_exchange clocks(frames, now, {wall_us, named_nodes});
+//   clocks.connect(cluster, listener);
 //   clocks.restore(now, saved);                       // if the disk has a record
 //   clocks.at(now);                                   // microseconds since 1970
-//   objects.is_time_provisional();
 //
 // A node asks each peer for its time. Half of the round trip bounds the error of the answer (F. Cristian, Probabilistic
 // Clock Synchronization, 1989). An answer also has the readings of the nodes to which the asker has no link, and
@@ -14,9 +14,8 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/cluster/clock_rules.hpp>
 #include <phoenix/replication/cluster/cluster_clock.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/shard/progress/ack_exchange.hpp>
-#include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <algorithm>
 #include <array>
@@ -42,6 +41,16 @@ struct saved_clock {
     friend bool operator==(const saved_clock&, const saved_clock&) = default;
 };
 
+/// The data that depends on the cluster time.
+class clock_listener {
+public:
+    virtual ~clock_listener() = default;
+    virtual void time_stepped(std::chrono::microseconds amount) = 0;
+    /// Called after each verdict. While the time is provisional, `floor_us` is the time that the disk vouches for, if
+    /// any. Returns true to be called again at once.
+    [[nodiscard]] virtual bool time_judged(time_trust trust, std::optional<std::uint64_t> floor_us) = 0;
+};
+
 class clock_exchange final : public protocol {
 public:
     struct surroundings {
@@ -53,9 +62,13 @@ public:
         std::function<bool()> is_urgent = {};
     };
 
-    /// `objects` and `reports` must outlive the exchange. The time of `objects` becomes provisional.
-    clock_exchange(object_store& objects, ack_exchange& acks, const codec::limits& frames,
-                   net::monotonic_time now, surroundings around);
+    clock_exchange(const codec::limits& frames, net::monotonic_time now, surroundings around);
+
+    /// Must be called first. Both arguments must exist for as long as the exchange is used.
+    void connect(const membership& cluster, clock_listener& listener) noexcept {
+        cluster_ = &cluster;
+        listener_ = &listener;
+    }
 
     /// Returns the cluster time, in microseconds since 1970.
     [[nodiscard]] std::uint64_t at(net::monotonic_time now) const noexcept { return clock_.at(now); }
@@ -123,7 +136,7 @@ private:
     void update_quorum();
     void apply(net::monotonic_time now, const clock_poll& poll, const clock_verdict& verdict);
     void step(net::monotonic_time now, microseconds amount);
-    void update_store(net::monotonic_time now, const clock_poll& poll);
+    void update_trust(net::monotonic_time now, const clock_poll& poll);
     void warn_of_adoption(microseconds amount);
     void warn_if_provisional(net::monotonic_time now, const clock_poll& poll);
     /// True if the peer depends on this node for the reading of `node`.
@@ -134,8 +147,8 @@ private:
     readings_for(net::monotonic_time now, const link_state& link, const vote_map& votes) const;
     void send_due_frames(net::monotonic_time now, protocol_output& out);
 
-    object_store& objects_;
-    ack_exchange& acks_;
+    const membership* cluster_ = nullptr;
+    clock_listener* listener_ = nullptr;
     const codec::limits frames_;
     const surroundings around_;
     cluster_clock clock_;

@@ -16,6 +16,12 @@
 
 namespace phoenix::replication {
 
+enum class time_trust : std::uint8_t {
+    provisional, ///< the time may be ahead or behind
+    may_lag,     ///< the time may be behind, because the machine may have been suspended
+    confirmed,
+};
+
 class cluster_clock {
 public:
     /// Slewing changes the speed of the clock by one part in this many.

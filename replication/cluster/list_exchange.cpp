@@ -5,7 +5,6 @@
 #include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/number_max.hpp>
-#include <phoenix/replication/shard/progress/progress_queries.hpp>
 #include <phoenix/replication/transport/close_reason.hpp>
 
 #include <fmt/format.h>
@@ -134,7 +133,7 @@ std::string list_exchange::bootstrap_obstacle() const {
     if (const std::string missing = node_->missing_peers(); !missing.empty()) {
         return "expected links to all peers, found none to " + missing;
     }
-    std::vector<node_id> all = other_members(others_->peers(), others_->members());
+    std::vector<node_id> all = others_->other_members();
     for (const auto& [id, link] : links_) {
         all.push_back(link.node);
     }
@@ -494,10 +493,8 @@ bool list_exchange::try_hand_over() {
     if (!to_hand_over_ || !has_member(current_, self_)) {
         return false;
     }
-    return is_held_by(other_members(others_->peers(), others_->members()), [this](node_id node) {
-        const known_peer* const known = others_->peers().find(node);
-        return known != nullptr && to_hand_over_->leq(known->has.entries());
-    });
+    return is_held_by(others_->other_members(),
+                      [this](node_id node) { return others_->has_joined(node, *to_hand_over_); });
 }
 
 bool list_exchange::is_held_by(const std::vector<node_id>& members,
@@ -520,8 +517,7 @@ std::vector<node_id> list_exchange::other_disks() const {
 }
 
 bool list_exchange::is_on_disk_of(node_id node) const noexcept {
-    const known_peer* const known = others_->peers().find(node);
-    return known != nullptr && node_->is_durable_at(known->replica, *to_hand_over_);
+    return node_->is_durable_at({node, others_->incarnation_of(node)}, *to_hand_over_);
 }
 
 std::string list_exchange::handover_obstacle() const {
@@ -530,7 +526,7 @@ std::string list_exchange::handover_obstacle() const {
         return text;
     }
     text = "too few members have all data of this node";
-    for (const node_id node : other_members(others_->peers(), others_->members())) {
+    for (const node_id node : others_->other_members()) {
         if (!others_->members().has_all_for(node, self_)) {
             text += fmt::format("; node {} lacks a type or has lower limits", node);
         }

@@ -4,7 +4,6 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/number_max.hpp>
-#include <phoenix/replication/shard/progress/progress_queries.hpp>
 
 #include <fmt/format.h>
 
@@ -98,7 +97,7 @@ codec::raft_member_list first_list(const membership& known) {
                 {.node = node, .revision = 1, .listing = row.listing, .is_dismissed = row.is_dismissed});
         }
     }
-    for (const node_id node : other_members(known.peers(), members)) {
+    for (const node_id node : known.other_members()) {
         if (!has_member(first, node)) {
             put_row(first, joining_row(first, {.node = node}));
         }

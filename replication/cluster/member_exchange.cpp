@@ -3,7 +3,6 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/number_max.hpp>
-#include <phoenix/replication/shard/progress/ack_guard.hpp>
 
 #include <fmt/format.h>
 
@@ -124,8 +123,8 @@ void member_exchange::apply(std::span<const codec::member> rows) {
 }
 
 void member_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    if (guard_ != nullptr) {
-        guard_->check_incarnation(peer.replica, peer.replica);
+    if (check_incarnation_) {
+        check_incarnation_(peer.replica, peer.replica);
     }
     check_rows({&peer.capabilities, 1});
     links_[link] = {peer.replica.node, 0, peer.replica.incarnation};
@@ -141,8 +140,8 @@ void member_exchange::receive(net::monotonic_time /*now*/, link_id link, const c
     check_rows(message.rows);
     link_state& from = links_.at(link);
     for (codec::member& each : message.rows) {
-        if (guard_ != nullptr) {
-            guard_->check_incarnation({from.node, from.incarnation}, {each.node, each.incarnation});
+        if (check_incarnation_) {
+            check_incarnation_({from.node, from.incarnation}, {each.node, each.incarnation});
         }
         discount(from, each);
     }

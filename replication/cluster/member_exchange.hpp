@@ -20,8 +20,6 @@
 
 namespace phoenix::replication {
 
-class ack_guard;
-
 class member_exchange final : public protocol {
 public:
     /// `changed` is called after the list has changed. At most `nodes_max` other nodes are accepted.
@@ -36,8 +34,13 @@ public:
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
     void tick(net::monotonic_time now, protocol_output& out) override;
 
-    /// Makes `guard` check the incarnations in the rows of peers. It must outlive the exchange.
-    void set_guard(const ack_guard& guard) noexcept { guard_ = &guard; }
+    /// Throws if a peer names a replica with an impossible incarnation.
+    using incarnation_check =
+        std::function<void(const crdt::replica_id& peer, const crdt::replica_id& named)>;
+
+    void set_incarnation_check(incarnation_check check) noexcept { check_incarnation_ = std::move(check); }
+
+    [[nodiscard]] member_list& list() noexcept { return members_; }
 
     void merge(const codec::member& row) { apply({&row, 1}); }
 
@@ -69,7 +72,7 @@ private:
     void check() const noexcept;
 
     member_list& members_;
-    const ack_guard* guard_ = nullptr;
+    incarnation_check check_incarnation_;
     codec::limits frames_;
     std::size_t nodes_max_;
     std::function<void()> changed_;

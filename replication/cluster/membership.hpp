@@ -5,8 +5,8 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
-#include <phoenix/replication/shard/progress/peer_table.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 
@@ -22,8 +22,8 @@ public:
     /// The phase of this node.
     [[nodiscard]] virtual codec::node_phase phase() const noexcept = 0;
 
-    /// All other nodes ever heard of, each in its latest incarnation.
-    [[nodiscard]] virtual const peer_table& peers() const noexcept = 0;
+    /// The number of other nodes ever heard of.
+    [[nodiscard]] virtual std::size_t known_nodes() const noexcept = 0;
 
     /// The members, and what each of them supports.
     [[nodiscard]] virtual const member_list& members() const noexcept = 0;
@@ -32,18 +32,31 @@ public:
     /// this is so while the node is loading, and while it dials other nodes but has never met one.
     [[nodiscard]] virtual bool knows_members() const = 0;
 
-    /// Returns how many other nodes have joined all batches in `batches`. A node counts even if it lacks objects that
-    /// exceed its limits. A node does not count if it lacks a type that this node knows, and has skipped changes of
-    /// that type.
-    [[nodiscard]] virtual std::size_t holders(const crdt::version_vector& batches) const noexcept = 0;
+    /// True once this node has finished loading. Stays false if the node stops while it is loading.
+    [[nodiscard]] virtual bool has_opened() const noexcept = 0;
 
-    /// Returns a cluster time, in microseconds since 1970, such that all earlier changes have reached every member.
-    /// Returns 0 if unknown, for example while a member restarts.
-    [[nodiscard]] virtual std::uint64_t stable_time() const noexcept = 0;
+    /// Returns the ids of all other members, ascending.
+    [[nodiscard]] virtual std::vector<node_id> other_members() const = 0;
 
-    /// Returns the number of the last change (object_store::changes) that `peer` is known to have. The peer may also
-    /// have later changes, since this node records change numbers only about once a second.
-    [[nodiscard]] virtual std::uint64_t last_change_at(const crdt::replica_id& peer) const noexcept = 0;
+    /// Returns the ids of the other members that count when majorities are computed, ascending.
+    [[nodiscard]] std::vector<node_id> quorum_members() const {
+        std::vector<node_id> all = other_members();
+        std::erase_if(all, [this](node_id node) {
+            return members().rows().contains(node) &&
+                   !std::ranges::binary_search(members().electorate(), node);
+        });
+        return all;
+    }
+
+    /// Returns the latest incarnation of another node that has appeared in an ack; 0 if there is none.
+    [[nodiscard]] virtual std::uint64_t incarnation_of(node_id node) const noexcept = 0;
+
+    /// True if another node has acknowledged all of these batches.
+    [[nodiscard]] virtual bool has_joined(node_id node,
+                                          const crdt::version_vector& batches) const noexcept = 0;
+
+    /// True if `peer` has announced a link to `node`.
+    [[nodiscard]] virtual bool are_linked(const crdt::replica_id& peer, node_id node) const noexcept = 0;
 };
 
 } // namespace phoenix::replication

@@ -140,7 +140,7 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta, std
     // Peers also relay the last news of a node that has died. But every route without a direct link has a second hop.
     const bool has_relays = !second_hop_of(acks).empty();
     crdt::version_vector anywhere;
-    for (const node_id node : other_members(acks.peers(), acks.members())) {
+    for (const node_id node : acks.other_members()) {
         const known_peer* const known = acks.peers().find(node);
         const lag_status backlog = backlog_of(now, delta, known);
         member_lag& row = all.members.emplace_back();

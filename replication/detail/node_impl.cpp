@@ -1,5 +1,6 @@
 #include <phoenix/replication/detail/node_impl.hpp>
 
+#include <phoenix/codec/messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/shielded.hpp>
@@ -9,17 +10,27 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/detail/lag.hpp>
 #include <phoenix/replication/detail/memory_shares.hpp>
+#include <phoenix/replication/detail/node_metrics.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
+#include <phoenix/replication/transport/mac.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
 #include <exception>
 #include <functional>
+#include <memory>
+#include <new>
+#include <set>
 #include <span>
+#include <string>
 #include <utility>
+#include <vector>
 
 namespace phoenix::replication::detail {
 
@@ -32,32 +43,30 @@ namespace {
 
 /// Returns the identity of this process. By default, its incarnation is the start time, which is higher than all
 /// earlier incarnations unless the clock was set back.
-[[nodiscard]] crdt::replica_id begin_life(net::loop& owner, const node_options& options) {
-    options.validate();
+[[nodiscard]] crdt::replica_id first_identity(net::loop& owner, const node_options& options) {
     return {options.id, options.incarnation != 0 ? options.incarnation : incarnation_at(wall_us(owner))};
 }
 
-/// A guard that keeps a flag set while run() is active. Its destructor freezes the store: nothing is sent later.
-class running_mark {
-public:
-    running_mark(bool& mark, object_store& objects) noexcept : mark_(mark), objects_(objects) {
-        mark_ = true;
-    }
+[[nodiscard]] const node_options& validated(const node_options& options) {
+    options.validate();
+    return options;
+}
 
-    running_mark(const running_mark&) = delete;
-    running_mark& operator=(const running_mark&) = delete;
-
-    ~running_mark() {
-        mark_ = false;
-        if (!objects_.is_frozen()) {
-            objects_.freeze(errc::stopping);
-        }
-    }
-
-private:
-    bool& mark_;
-    object_store& objects_;
-};
+[[nodiscard]] shard_options shard_options_of(const node_options& options) {
+    return {options.cluster,
+            options.directory,
+            repair_key_of(options.cluster, options.secret),
+            options.memory_max,
+            options.session.client_bytes_max,
+            options.updates_kept,
+            options.store,
+            options.delta,
+            options.repair,
+            options.durability,
+            options.gc,
+            options.life,
+            options.tracing};
+}
 
 [[nodiscard]] codec::recording_start recording_start_of(std::uint64_t id, const type_registry& types) {
     codec::recording_start start{id};
@@ -70,64 +79,37 @@ private:
 } // namespace
 
 node_impl::node_impl(net::loop& owner, type_registry types, const node_options& options)
-    : loop_(owner), cluster_(options.cluster), types_(std::move(types)),
-      objects_(types_, begin_life(owner, options), options.store),
-      delta_(objects_, options.delta, options.members), domains_(domain_settings_of(options)),
-      repair_(objects_, delta_.acks(), options.repair, options.delta.frames, domains_.repair_key,
-              options.session.client_bytes_max / 2),
-      timed_repair_(owner, repair_), durable_(objects_.self(), delta_.acks().guard(), options.delta.frames),
-      quorum_(delta_.acks()), writes_(owner, delta_, durable_, quorum_),
-      tokens_(owner, delta_, options.cluster), life_(delta_.acks(), options.life),
-      clocks_(objects_, delta_.acks(), options.delta.frames, owner.now(),
+    : loop_(owner), cluster_(validated(options).cluster), types_(std::move(types)),
+      list_(options.id, options.members),
+      members_(list_, options.delta.frames, options.delta.acks.nodes_max, [this] { members_changed(); }),
+      clocks_(options.delta.frames, owner.now(),
               {std::bind_front(wall_us, std::ref(owner)), std::bind_front(&node_impl::named_nodes, this),
                [this] {
-                   return absences().needs_exclusion();
+                   return shard_.absences().needs_exclusion();
                }}),
-      mesh_(owner, handshake_of(options, types_, objects_.self()), options.session, *this),
-      members_(delta_.acks().members(), options.delta.frames, options.delta.acks.nodes_max,
-               [this] { members_changed(); }),
-      barriers_(objects_.self(), delta_.acks(), delta_.lowest_limits(), delta_.options().acks),
-      gc_({objects_, delta_, barriers_, members_, options.gc, options.memory_max,
-           [this] { return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()); },
-           [this] {
-               return loop_.backend().now();
-           }}),
-      tracing_(owner, objects_, delta_, options.tracing),
+      shard_({owner, types_, members_, clocks_, work_, *this}, first_identity(owner, options),
+             shard_options_of(options)),
+      domains_(domain_settings_of(options)),
+      mesh_(owner, handshake_of(options, types_, self()), options.session, *this),
       detector_(options.detector, options.session.ping_interval),
       presence_(std::make_shared<presence_service>(
           options.presence, options.delta.frames,
           [this, timeout = options.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
-      clients_(objects_, *this, options.delta.frames, options.session.client_bytes_max),
-      protocols_(owner, options.id), subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
-      reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(options)),
-      updates_(options.updates_kept), admits_restrictive_nodes_(options.admits_restrictive_nodes) {
-    objects_.set_wall_clock([this] { return cluster_time(); });
-    delta_.acks().set_expects_peers([this] { return expects_peers(); });
-    delta_.set_corruption_check(
-        [this](const stored_object& object) { return repair_.is_corrupt(object.index()); });
+      clients_(shard_.objects(), *this, options.delta.frames, options.session.client_bytes_max),
+      protocols_(owner, options.id), memory_(memory_shares_of(options)),
+      admits_restrictive_nodes_(options.admits_restrictive_nodes) {
     collectors_.push_back(
         metrics_.add_collector([this](telemetry::metric_writer& out) { write_metrics(out); }));
-    delta_.acks().guard().limit_incarnations([this] { return cluster_time(); });
-    members_.set_guard(delta_.acks().guard());
+    members_.set_incarnation_check(std::bind_front(&ack_guard::check_incarnation, &shard_.guard()));
     add(members_);
-    // Added before `delta_`, so that a peer's time arrives before the report that ends loading.
+    // Added before the shard, so that a peer's time arrives before the ack that ends loading.
     add(clocks_);
-    add(delta_.marks());
-    add(tracing_.tracer());
-    add(delta_);
-    add(timed_repair_);
-    add(durable_);
-    add(barriers_);
-    add(gc_);
+    for (protocol* const each : shard_.protocols()) {
+        add(*each);
+    }
     add(*presence_);
     add(clients_);
-    publish_capabilities();
-    if (!options.directory.empty()) {
-        disk_.emplace(owner, objects_, delta_, members_, clocks_, options.cluster, options.directory,
-                      options.durability, [this] { work_.set(); });
-        durable_.set_own(&disk_->durable());
-        gc_.set_disk(*disk_);
-    }
+    shard_.publish_capabilities();
     if (!options.recording.path.empty()) {
         mesh_.set_recorder(
             recorder_.emplace(owner, options.recording, recording_start_of(options.id, types_)));
@@ -138,15 +120,13 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     for (const net::endpoint& each : options.listen) {
         mesh_.listen(each);
     }
-    objects_.add_observer(*this);
 }
 
 node_impl::~node_impl() {
     PHOENIX_ASSERT(
         !is_running_,
         "a node was destroyed before its run() ended: stop the loop, and wait until loop::run() returns");
-    tracing_.stop();
-    objects_.remove_observer(*this);
+    shard_.tracing().stop();
 }
 
 void node_impl::add(protocol& added) {
@@ -155,7 +135,7 @@ void node_impl::add(protocol& added) {
     protocols_.add(added);
     added.set_host([this] { work_.set(); });
     if (auto* const client = dynamic_cast<membership_client*>(&added)) {
-        client->attach(objects_.self(), others());
+        client->attach(self(), others());
         client->attach_detector(detector_);
         client->attach_dialler([this] { return missing_peers(); });
     }
@@ -174,44 +154,29 @@ void node_impl::add(protocol& added) {
     }
 }
 
-void node_impl::publish_capabilities() {
-    const codec::limits& accepted = delta_.options().frames;
-    skipped_types_ = objects_.skipped_types().size();
-    members_.merge({.node = objects_.self().node,
-                    .incarnation = objects_.self().incarnation,
-                    .object_bytes_max = accepted.object_bytes_max,
-                    .frame_bytes_max = accepted.frame_bytes_max,
-                    .entries_max = accepted.entries_max,
-                    .key_bytes_max = accepted.key_bytes_max,
-                    .types = types_.ids(),
-                    .skipped = objects_.skipped_types()});
-}
-
 void node_impl::members_changed() {
-    const member_list& members = delta_.acks().members();
-    objects_.select_versions([&](std::uint64_t type) { return members.find_without(type); });
-    const codec::limits lowest = members.lowest_limits(delta_.options().frames);
-    objects_.limit_keys(lowest.key_bytes_max);
-    objects_.set_delta_bytes_max(lowest.object_bytes_max);
-    gc_.members_changed();
-    have_targets_changed_ = true;
-    work_.set();
+    shard_.members_changed();
+    targets_changed();
 }
 
 // --- Running and stopping.
 
 net::task<> node_impl::run() {
     PHOENIX_ASSERT(!is_running_, "a node runs once: run() is under way already");
-    const running_mark mark(is_running_, objects_);
-    const ending_mark at_end(*this);
-    if (disk_) {
+    is_running_ = true;
+    const scope_exit at_end([this] {
+        presence_->close();
+        shard_.close();
+        is_running_ = false;
+    });
+    if (shard_.has_disk()) {
         co_await recover();
     }
     if (!is_non_member_) {
-        life_.begin(loop_.now());
+        shard_.life().begin(loop_.now());
     }
     loop_.log(net::log_level::debug, node_component, "loading", "catching up with the peers",
-              {{"node", objects_.self().node}, {"incarnation", objects_.self().incarnation}});
+              {{"node", self().node}, {"incarnation", self().incarnation}});
     // Triggers the first tick(), which starts the loading timeout. Without peers, nothing else would trigger a tick.
     work_.set();
     net::task<> serving = net::with_scope(&node_impl::serve, this);
@@ -223,79 +188,33 @@ net::task<> node_impl::run() {
 }
 
 net::task<> node_impl::recover() {
-    const net::monotonic_time began = loop_.now();
-    co_await disk_->recover(!mesh_.targets().empty());
-    publish_capabilities();
-    const std::uint64_t highest = highest_incarnation(objects_.self().node);
-    if (highest >= objects_.self().incarnation) {
+    co_await shard_.recover(!mesh_.targets().empty());
+    const std::uint64_t highest = highest_incarnation(self().node);
+    if (highest >= self().incarnation) {
         overtake(highest);
     }
-    has_past_ =
-        others().members().rows().size() > 1 || (highest != 0 && highest != objects_.self().incarnation);
+    has_past_ = list_.rows().size() > 1 || (highest != 0 && highest != self().incarnation);
     if (has_past_) {
-        absences().await_unknown_nodes([this] { return named_nodes(); });
+        shard_.absences().await_unknown_nodes([this] { return named_nodes(); });
     }
-    const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(loop_.now() - began);
-    loop_.log(net::log_level::info, node_component, "restored",
-              fmt::format("restored {} objects from disk in {} ms", objects_.size(), took.count()),
-              {{"node", objects_.self().node}, {"objects", objects_.size()}, {"milliseconds", took.count()}});
-}
-
-net::task<> node_impl::until_durable() {
-    if (!disk_) {
-        throw_error(errc::invalid_options,
-                    "waiting until changes are durable: expected node_options::directory to be set");
-    }
-    co_await disk_->until_durable();
 }
 
 net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     children.spawn(self->synchronize());
-    children.spawn(self->close_full_batches());
-    children.spawn(self->subscribers_.run());
+    self->shard_.start(children);
     children.spawn(self->mesh_.run());
-    if (self->disk_) {
-        children.spawn(self->disk_->run());
-    }
     co_await self->stop_requested_.wait();
-    self->begin_stop();
-    co_await self->is_over_.wait();
+    self->shard_.begin_stop();
+    self->presence_->stop();
+    const bool has_left = self->is_non_member_ && self->source_->has_handed_over();
+    if (!has_left) {
+        co_await self->shard_.until_handed_over();
+    }
     const net::monotonic_time deadline = net::later(self->loop_.now(), std::chrono::seconds(1));
     while (self->protocols_.delays_stop() && self->loop_.now() < deadline) {
         co_await net::sleep_for(std::chrono::milliseconds(1));
     }
-    if (self->disk_) {
-        co_await self->disk_->finish();
-    }
-}
-
-net::task<> node_impl::caught_up() {
-    // Check again after waking up: the node may have begun a reload before this task resumed.
-    do {
-        co_await has_loaded_.wait();
-    } while (!has_loaded_.is_set());
-    if (!delta_.acks().has_opened()) {
-        throw_error(errc::stopping, fmt::format("node {} stops before it has caught up with its peers",
-                                                objects_.self().node));
-    }
-}
-
-void node_impl::begin_stop() {
-    if (!objects_.is_frozen()) {
-        objects_.freeze(errc::stopping);
-    }
-    delta_.close_batch(loop_.now());
-    const bool has_leftovers = !disk_ && !delta_.try_publish_leftovers(loop_.now());
-    delta_.request_acks();
-    life_.stop(loop_.now(), has_leftovers);
-    presence_->stop();
-    if (source_ != nullptr && source_->has_handed_over() && is_non_member_) {
-        is_over_.set();
-    }
-    has_loaded_.set();
-    work_.set();
-    loop_.log(net::log_level::info, node_component, "stopping",
-              "stopping once a peer has everything that this node has", {{"node", objects_.self().node}});
+    co_await self->shard_.finish();
 }
 
 net::task<> node_impl::synchronize() {
@@ -303,21 +222,6 @@ net::task<> node_impl::synchronize() {
         co_await work_.wait();
         work_.reset();
         tick();
-    }
-}
-
-net::task<> node_impl::close_full_batches() {
-    for (;;) {
-        co_await batch_filled_.wait();
-        batch_filled_.reset();
-        if (is_batch_full()) {
-            work_.set();
-            try {
-                delta_.close_batch(loop_.now());
-            } catch (const std::exception&) { // NOLINT(bugprone-empty-catch)
-                // The changes stay pending. The next tick tries again, and logs the error if it persists.
-            }
-        }
     }
 }
 
@@ -329,92 +233,503 @@ void node_impl::tick() {
     if (std::exchange(have_targets_changed_, false)) {
         mark_named_members();
     }
-    if (disk_) {
-        disk_->tick();
-        if (durable_.is_sync_wanted()) {
-            disk_->sync();
-        }
-    }
-    const bool has_sent = protocols_.tick(loop_.now(), close);
-    is_collecting_ = !disk_ && delta_.has_open_batch() &&
-                     delta_.next_tick() <= net::later(loop_.now(), delta_.options().batch_interval_min);
-    tracing_.notify();
-    subscribers_.notify(has_sent);
+    shard_.before_tick();
+    shard_.notify(protocols_.tick(loop_.now(), close));
     renew_if_due();
-    advance_reload();
-    advance_life();
-    next_tick_.set(std::min({protocols_.next_tick(), life_.next(), renewal_due()}));
-    writes_.update();
-    reads_.update();
-    tokens_.update();
+    shard_.advance();
+    next_tick_.set(std::min({protocols_.next_tick(), shard_.life().next(), renewal_due()}));
 }
 
-void node_impl::advance_life() {
-    if (life_.next() == net::no_deadline && life_.phase() == codec::node_phase::open) {
-        return;
-    }
-    if (life_.awaits_leftovers() && delta_.try_publish_leftovers(loop_.now())) {
-        life_.leftovers_published();
-        delta_.request_acks();
-        work_.set();
-    }
-    const std::vector<target_status> targets = mesh_.targets();
+named_peers node_impl::expected_peers() const {
     named_peers named;
-    for (const target_status& each : targets) {
+    for (const target_status& each : mesh_.targets()) {
         if (!each.is_self && !each.is_spare) {
             named.push_back({each.node, each.is_linked && !is_held_back(each.node)});
         }
     }
-    if (is_handing_over_) {
-        // The peers send a stale node nothing before it has dropped its state.
-        life_.record_progress(0);
+    return named;
+}
+
+std::string node_impl::loading_obstacle() const {
+    if (!needs_open_peer()) {
+        return {};
     }
-    const bool was_blocked = life_.is_blocked();
-    if (!life_.advance(loop_.now(), named, needs_open_peer())) {
-        if (life_.is_blocked() && !was_blocked) {
-            log_blocked_loading(targets);
+    const std::string missing = missing_peers();
+    return source_ == nullptr
+               ? fmt::format("node {} has refused it as a non-member", refused_by_)
+               : "it has no member list, and these peers may have one: " +
+                     (missing.empty() ? "those whose addresses lead back to this node" : missing) +
+                     "; start them, or remove them from this node's peers";
+}
+
+// --- Links.
+
+namespace {
+
+[[nodiscard]] bool is_part(codec::frame_kind kind) noexcept {
+    return kind == codec::frame_kind::batch_part || kind == codec::frame_kind::transfer_part ||
+           kind == codec::frame_kind::transfer_objects;
+}
+
+} // namespace
+
+void node_impl::received(session& from, const codec::received_frame& frame) {
+    try {
+        if (loop_.log_messages().enabled(net::log_level::trace)) {
+            trace(from, frame);
         }
-        return;
+        protocols_.receive(loop_.now(), from, frame, held_back_.contains(protocol_host::link_of(from)));
+        if (is_part(frame.kind()) && loop_.buggify("replication.breaks_between_parts")) {
+            net::throw_error(net::make_error(ECONNRESET), "the simulation breaks the connection here");
+        }
+    } catch (...) {
+        shard_.life().link_down(protocol_host::link_of(from));
+        protocols_.link_down(loop_.now(), from);
+        work_.set();
+        check_fenced();
+        throw;
+    }
+    shard_.frame_received(protocol_host::link_of(from), from.peer().replica, frame.kind());
+    if (frame.kind() == codec::frame_kind::ack) {
+        refused_by_ = refused_by_ == from.peer().replica.node ? node_id() : refused_by_;
     }
     work_.set();
-    if (!life_.is_over()) {
-        clocks_.judge(loop_.now());
-        has_loaded_.set();
-        log_stalled_peers();
-        std::string missing = describe_missing(targets);
-        for (const auto& [node, fault] : life_.skipped_peers()) {
-            missing += (missing.empty() ? "node " : ", node ") + std::to_string(node);
+    check_fenced();
+}
+
+void node_impl::ping_received(const session& from) noexcept {
+    if (!from.peer().is_admin_client()) {
+        detector_.heartbeat_received(loop_.now(), from.peer().replica);
+    }
+}
+
+void node_impl::ping_sent(const session& to) noexcept {
+    if (!to.peer().is_admin_client()) {
+        detector_.heartbeat_sent(loop_.now(), to.peer().replica);
+    }
+}
+
+bool node_impl::expects_peers() const {
+    // An address may have been meant for a peer even if it leads back to this node: the network can misdirect a
+    // connection that leaves the machine, and DNS can give this node's address for the names of others.
+    std::set<std::string> host_names;
+    for (const target_status& each : mesh_.targets()) {
+        if (!each.is_local && !each.is_spare) {
+            return true;
         }
-        const bool is_complete = missing.empty();
-        loop_.log(is_complete ? net::log_level::info : net::log_level::warning, node_component, "caught_up",
-                  is_complete
-                      ? "this node has caught up with its peers"
-                      : "this node has finished loading without these peers, which may have more data: " +
-                            missing,
-                  {{"node", objects_.self().node}, {"complete", is_complete}, {"missing", missing}});
+        if (!net::endpoint::try_parse(each.name)) {
+            host_names.insert(each.name);
+        }
+    }
+    return host_names.size() > 1;
+}
+
+std::size_t node_impl::named_nodes() const {
+    std::set<node_id> known;
+    std::size_t unknown = 0;
+    for (const target_status& each : mesh_.targets()) {
+        if (each.is_self || each.is_spare) {
+            continue;
+        }
+        if (each.node != 0) {
+            known.insert(each.node);
+        } else {
+            ++unknown;
+        }
+    }
+    return known.size() + unknown;
+}
+
+void node_impl::check_fenced() {
+    ack_guard& guard = shard_.guard();
+    if (const node_id peer = guard.take_disputer()) {
+        identity_.dispute(loop_.now(), peer);
+    }
+    if (shard_.progress().has_opened() && clocks_.awaits_answer()) {
+        // The answer may show that this process is the later one.
         return;
     }
-    if (const std::uint64_t left = life_.undelivered()) {
-        loop_.log(
-            disk_ ? net::log_level::info : net::log_level::warning, node_component, "undelivered",
-            fmt::format("stopping with {}{} of changes that no linked peer has: {}", left,
-                        left == 1 ? " batch" : " batches",
-                        disk_ ? "peers get them when this node returns" : "they may be lost with this node"),
-            {{"node", objects_.self().node}, {"batches", left}});
+    if (const std::uint64_t later = guard.fenced_by()) {
+        fenced(later);
     }
-    if (delta_.has_unsendable_changes() || delta_.has_unpublished_state()) {
-        loop_.log(
-            net::log_level::warning, node_component, "undelivered_too_large",
-            "stopping with changes that are larger than a member accepts: they may be lost with this node",
-            {{"node", objects_.self().node}});
+    // The member list may know of a short-lived incarnation that no report has mentioned.
+    const auto& rows = list_.rows();
+    const auto own = rows.find(self().node);
+    if (own != rows.end() && own->second.incarnation > self().incarnation) {
+        fenced(own->second.incarnation);
     }
-    if (delta_.has_truncated_changes()) {
-        loop_.log(net::log_level::warning, node_component, "undelivered_version",
-                  "stopping with changes that a member's version of their type cannot express: they may be "
-                  "lost with this node",
-                  {{"node", objects_.self().node}});
+    // A true rival appears in both the member list and the reports.
+    const bool is_listed = own != rows.end() && own->second.incarnation == guard.fenced_by();
+    if (is_listed && guard.take_sign_of_life()) {
+        identity_.see_rival(loop_.now());
+        stop_writing(identity_.rival());
     }
-    is_over_.set();
+}
+
+void node_impl::trace(const session& from, const codec::received_frame& frame) {
+    const std::string sender = fmt::format(" from node {}", from.peer().replica.node);
+    if (frame.kind() == codec::frame_kind::batch) {
+        const codec::batch_head head =
+            codec::batch_view::read(frame.payload(), shard_.delta().options().frames).head();
+        loop_.log(net::log_level::trace, node_component, "batch_received",
+                  fmt::format("batch {}:{}..{}{}", to_string(from_wire(head.origin)), head.first, head.last,
+                              sender));
+    } else if (frame.kind() != codec::frame_kind::batch_ack && frame.kind() != codec::frame_kind::ack) {
+        loop_.log(net::log_level::trace, node_component, "frame_received",
+                  std::string(codec::to_string(frame.kind())) + sender);
+    }
+}
+
+void node_impl::session_up(session& added) {
+    if (added.peer().is_admin_client()) {
+        protocols_.link_up(loop_.now(), added);
+        return;
+    }
+    const bool waits = source_ != nullptr && (added.peer().features & codec::feature::raft_member_list) != 0;
+    protocols_.link_up(loop_.now(), added, waits);
+    try {
+        if (waits) {
+            held_back_.insert(protocol_host::link_of(added));
+            return work_.set();
+        }
+        shard_.life().link_up(added.peer().replica.node);
+        detector_.link_up(loop_.now(), added.peer().replica);
+    } catch (...) {
+        protocols_.link_down(loop_.now(), added);
+        throw;
+    }
+    record_peer(added.peer().replica, true, {});
+    work_.set();
+}
+
+void node_impl::session_down(session& gone, const std::string& why) noexcept {
+    if (held_back_.erase(protocol_host::link_of(gone)) == 0 && !gone.peer().is_admin_client()) {
+        record_peer(gone.peer().replica, false, why);
+        detector_.link_down(loop_.now(), gone.peer().replica);
+    }
+    const bool may_have_list = (gone.peer().features & codec::feature::raft_member_list) != 0;
+    if (const node_id node = gone.peer().replica.node;
+        source_ == nullptr && may_have_list &&
+        mesh_.history_of(node).last_reason == close_reason::not_member) {
+        refused_by_ = node;
+    }
+    shard_.life().link_down(protocol_host::link_of(gone));
+    protocols_.link_down(loop_.now(), gone);
+    work_.set();
+}
+
+void node_impl::record_peer(const crdt::replica_id& peer, bool is_up, const std::string& reason) noexcept {
+    try {
+        shard_.subscribers().peers().add({peer, is_up, reason});
+    } catch (const std::bad_alloc&) {
+        loop_.log(net::log_level::error, node_component, "out_of_memory",
+                  "out of memory: subscribers were not told that a peer joined or left");
+    }
+}
+
+std::uint64_t node_impl::kept_time() const {
+    return shard_.progress().has_opened() ? cluster_time() : 0;
+}
+
+void node_impl::fenced(std::uint64_t highest) {
+    if (highest <= self().incarnation || !shard_.guard().is_valid_incarnation(highest)) {
+        return;
+    }
+    // Despite its lower incarnation, this process may have started after the other one, if its clock was behind.
+    const bool is_latest = clocks_.corrected_start(loop_.now()).value_or(0) > highest;
+    if ((shard_.progress().has_opened() && !is_latest) || is_fenced()) {
+        identity_.hear_of(loop_.now(), highest);
+        return work_.set();
+    }
+    overtake(highest);
+}
+
+net::monotonic_time node_impl::renewal_due() const noexcept {
+    return !shard_.is_stopping() ? identity_.renewal_due() : net::no_deadline;
+}
+
+void node_impl::renew_if_due() {
+    identity_.set_linked(loop_.now(), !shard_.delta().links().empty());
+    if (renewal_due() > loop_.now()) {
+        return;
+    }
+    const std::string why =
+        identity_.rival() != 0
+            ? fmt::format(
+                  "peers have named incarnation {} of this node, but no such process shows signs of life",
+                  identity_.rival())
+            : "peers have reported batches that this process has not made: one of them "
+              "is faulty, or this machine was reverted to a snapshot";
+    begin_incarnation(incarnation_above(identity_.rival()));
+    if (is_fenced()) {
+        shard_.set_fenced(false);
+        presence_->set_fenced(false);
+    }
+    work_.set();
+    loop_.log(net::log_level::warning, node_component, "new_incarnation",
+              fmt::format("{}; the node continues in incarnation {}", why, self().incarnation),
+              {{"node", self().node}, {"incarnation", self().incarnation}});
+}
+
+std::uint64_t node_impl::incarnation_above(std::uint64_t highest) {
+    highest = std::max({highest, self().incarnation, incarnation_at(wall_us(loop_))});
+    // A random offset makes sure that a second process with the same node id chooses a different incarnation. It is
+    // small where the limit for incarnations leaves little room.
+    const std::uint64_t spread_us = highest <= usual_incarnation_max ? 10'000'000 : 10'000;
+    return highest + 1 + loop_.random() % spread_us;
+}
+
+void node_impl::overtake(std::uint64_t highest) {
+    begin_incarnation(incarnation_above(highest));
+    loop_.log(net::log_level::warning, node_component, "new_incarnation",
+              fmt::format("node {} already ran in incarnation {}: the clock may have been set back; the node "
+                          "continues in incarnation {}",
+                          self().node, highest, self().incarnation),
+              {{"node", self().node}, {"incarnation", self().incarnation}});
+}
+
+void node_impl::begin_incarnation(std::uint64_t incarnation) {
+    identity_.renewed(loop_.now());
+    shard_.begin_incarnation(incarnation, [this] { mesh_.set_self(self()); });
+}
+
+void node_impl::renew_incarnation() {
+    begin_incarnation(std::max(self().incarnation + 1, incarnation_at(wall_us(loop_))));
+}
+
+void node_impl::stop_writing(std::uint64_t later) {
+    if (is_fenced()) {
+        return;
+    }
+    shard_.set_fenced(true);
+    presence_->set_fenced(true);
+    loop_.log(
+        net::log_level::error, node_component, "overtaken",
+        fmt::format(
+            "another process runs as node {} in incarnation {}: this process accepts no writes while the "
+            "other one runs, but its peers still get the earlier ones; give each process an id of its own",
+            self().node, later),
+        {{"node", self().node}, {"incarnation", later}});
+}
+
+bool node_impl::is_established() const noexcept {
+    const ack_exchange& acks = shard_.progress();
+    return has_past_ || acks.has_opened() || std::ranges::any_of(acks.links(), [](const auto& each) {
+               return each.second.has_reported && each.second.phase == codec::node_phase::open;
+           });
+}
+
+codec::admission_terms node_impl::terms_for(node_id node, handshake::side side) const {
+    using codec::admission_terms;
+    const member_list& members = list_;
+    const codec::limits lowest = members.lowest_limits(shard_.delta().options().frames);
+    admission_terms terms;
+    terms.shared = {types_.ids(), lowest.object_bytes_max, lowest.frame_bytes_max, lowest.entries_max,
+                    lowest.key_bytes_max};
+    std::erase_if(terms.shared.types, [&](std::uint64_t id) { return members.find_without(id) != 0; });
+
+    const auto row = members.rows().find(node);
+    const bool is_known = row != members.rows().end() && row->second.frame_bytes_max != 0;
+    const bool is_member = members.is_listed(node) && (is_known || !members.configured().empty());
+    const bool is_dialer = side == handshake::side::dialer;
+    const bool is_blank = members.rows().size() <= 1 && shard_.objects().size() == 0;
+    // A starting node looks for its cluster at the addresses that it was given, if there are any.
+    const bool seeks_cluster = is_established() ? is_dialer && is_blank : is_dialer || !expects_peers();
+    terms.flags = (is_known ? admission_terms::knows_receiver : 0) |
+                  (is_established() ? admission_terms::is_established : 0) |
+                  (seeks_cluster ? admission_terms::seeks_cluster : 0);
+    if (admits_restrictive_nodes_) {
+        return terms;
+    }
+    terms.flags |= is_member ? 0 : admission_terms::checks_receiver;
+    for (const auto& type : types_.all()) {
+        for (const std::uint64_t id : {type->id(), type->previous_id()}) {
+            if (std::ranges::binary_search(terms.shared.types, id)) {
+                terms.written_types.push_back(id);
+                break;
+            }
+        }
+    }
+    std::ranges::sort(terms.written_types);
+    return terms;
+}
+
+namespace {
+
+/// True if this node and its linked peers are a majority of the members and `opponent`, which need not be a member.
+[[nodiscard]] bool linked_members_outvote(const ack_exchange& acks, node_id opponent) {
+    std::vector<node_id> voters = acks.members().electorate();
+    std::erase(voters, opponent);
+    const auto linked = std::ranges::count_if(voters, [&](node_id node) {
+        return node == acks.members().self() || std::ranges::any_of(acks.links(), [node](const auto& each) {
+                   return each.second.peer.node == node && each.second.has_reported;
+               });
+    });
+    return std::cmp_greater(2 * linked, voters.size() + 1);
+}
+
+} // namespace
+
+bool node_impl::remove_member(node_id node, departure kind) {
+    const ack_exchange& acks = shard_.progress();
+    const bool is_linked_elsewhere = std::ranges::any_of(acks.links(), [&](const auto& each) {
+        const known_peer* const peer = acks.peers().find(each.second.peer);
+        return peer != nullptr && peer->is_neighbour(node);
+    });
+    return !is_linked_elsewhere &&
+           members_.remove_member(node, acks.peers().find(node) != nullptr, kind == departure::for_good);
+}
+
+void node_impl::mark_named_members() {
+    const auto& rows = list_.rows();
+    for (const target_status& each : mesh_.targets()) {
+        if (const auto row = rows.find(each.node); row != rows.end() && !row->second.is_named) {
+            members_.merge({.node = each.node, .is_named = true});
+        }
+    }
+}
+
+void node_impl::set_source(member_source& source) {
+    source_ = &source;
+    is_non_member_ = true;
+    mesh_.announce_feature(codec::feature::raft_member_list);
+    source.set_node(*this);
+}
+
+void node_impl::adopt(const codec::raft_member_list& list) {
+    if (list.number != 0) {
+        list_.adopt(list);
+        members_changed();
+    }
+    const bool was_non_member = std::exchange(is_non_member_, !list_.is_listed(self().node));
+    if (was_non_member == is_non_member_ || shard_.is_stopping()) {
+        return;
+    }
+    if (is_non_member_) {
+        shard_.suspend();
+    } else {
+        shard_.life().load_again(loop_.now());
+    }
+    work_.set();
+}
+
+bool node_impl::is_held_back(node_id node) const noexcept {
+    const session* const found = mesh_.find(node);
+    return found != nullptr && held_back_.contains(protocol_host::link_of(*found));
+}
+
+bool node_impl::needs_open_peer() const {
+    if (source_ == nullptr) {
+        // Newcomers do not know the members, so they cannot tell whether they are a majority.
+        if (refused_by_ == 0 || (has_past_ && linked_members_outvote(shard_.progress(), refused_by_))) {
+            return false;
+        }
+        // The refusal of a node that was removed since has no weight.
+        const auto row = list_.rows().find(refused_by_);
+        return row == list_.rows().end() || row->second.listing % 2 == 0;
+    }
+    const member_list& members = list_;
+    // A supervisor may start the other founders only once this one has opened.
+    if (members.number() != 0 || shard_.has_reloaded() || source_->is_initial_member()) {
+        return false;
+    }
+    // The peers may have a list. This node cannot tell, unless it has met one of them, now or before a restart.
+    if (members.rows().size() <= 1 && is_alone()) {
+        return expects_peers();
+    }
+    // The linked nodes may be newcomers, too. They are not if they have the data of some other process.
+    const auto is_self_or_linked = [this](const auto& origin) {
+        return origin.replica == self() ||
+               std::ranges::any_of(shard_.progress().links(),
+                                   [&](const auto& link) { return link.second.peer == origin.replica; });
+    };
+    return std::ranges::all_of(shard_.delta().joined(), is_self_or_linked) &&
+           std::ranges::any_of(mesh_.targets(), &target_status::is_missing);
+}
+
+void node_impl::open_link(link_id link) {
+    session* const opened = protocols_.find(link);
+    PHOENIX_ASSERT(opened != nullptr && held_back_.contains(link), "only a link that is held back is opened",
+                   link);
+    protocols_.open(loop_.now(), *opened);
+    shard_.life().link_up(opened->peer().replica.node);
+    detector_.link_up(loop_.now(), opened->peer().replica);
+    held_back_.erase(link);
+    record_peer(opened->peer().replica, true, {});
+    work_.set();
+}
+
+void node_impl::close_link(link_id link, const std::string& why) {
+    if (session* const closed = protocols_.find(link)) {
+        mesh_.close(*closed, close_reason::not_member, why);
+    }
+}
+
+void node_impl::set_leaving(leaving_step step) {
+    protocols_.set_leaving(step);
+    work_.set();
+}
+
+void node_impl::write_metrics(telemetry::metric_writer& out) {
+    const node_status now = status(status_scope::brief);
+    write_node_metrics(out, now);
+    write_peer_metrics(out, now);
+    write_consistency_metrics(out, shard_.writes().waits(), shard_.reads().waits(), shard_.tokens().waits(),
+                              shard_.tokens().issued());
+    write_loop_metrics(out, loop_.statistics());
+    protocols_.write_metrics(out);
+}
+
+node_status node_impl::status(status_scope scope) const {
+    node_status now;
+    now.memory = memory_;
+    shard_.add_status(now);
+    now.cluster = cluster_;
+    now.driver = loop_.driver_name();
+    now.listens = mesh_.local_endpoints();
+    now.cluster_time = cluster_time();
+    now.clock_offset = saved_clock{now.cluster_time, wall_us(loop_)}.offset();
+    now.links = link_rows(loop_.now(), shard_.delta(), protocols_, mesh_);
+    add_peer_rows(now, scope, loop_.now(), shard_.delta(), mesh_, detector_);
+    now.targets = mesh_.targets();
+    now.refusals = mesh_.refusals();
+    if (scope == status_scope::full) {
+        now.has = shard_.delta().joined();
+    } else {
+        now.gc.watermark = {};
+    }
+    now.sessions = mesh_.counters();
+    now.clients = {clients_.clients(), clients_.applied_writes(), clients_.rejected_writes()};
+    return now;
+}
+
+digest256 repair_key_of(const std::string& cluster, const std::string& secret) {
+    return hmac_sha256(secret, "state index", std::as_bytes(std::span(cluster)));
+}
+
+placement::domain_settings node_impl::domain_settings_of(const node_options& options) {
+    const auto key = repair_key_of(options.cluster, options.secret);
+    placement::domain_settings made{&loop_, types_, options.store, shard_.delta().options(), options.repair};
+    made.repair_key.assign(key.begin(), key.end());
+    made.cluster_time = [this] {
+        return cluster_time();
+    };
+    made.is_fenced = [this] {
+        return is_fenced();
+    };
+    return made;
+}
+
+void node_impl::share_settings(protocol& added) const {
+    if (auto* const host = dynamic_cast<placement::domain_host*>(&added)) {
+        host->configure(domains_);
+    }
+}
+
+cluster_lag node_impl::lag() {
+    const std::size_t unbatched =
+        shard_.objects().pending() + (shard_.delta().has_unsendable_changes() ? 1 : 0);
+    return lag_of_cluster(loop_.now(), shard_.delta(), unbatched, shard_.repairs().status());
 }
 
 } // namespace phoenix::replication::detail

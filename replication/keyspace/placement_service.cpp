@@ -5,7 +5,6 @@
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
-#include <phoenix/replication/shard/progress/progress_queries.hpp>
 
 #include <fmt/format.h>
 
@@ -104,12 +103,12 @@ void placement_service::attach_detector(const failure_detector& detector) {
 void placement_service::observe_node(net::monotonic_time now) {
     detail::service_state& shared = parts_->shared;
     const member_list& list = others_->members();
-    const std::tuple condition(list.changes().count(), others_->peers().all().size(), *node_self_,
-                               others_->phase(), shared.node.is_fenced(), parts_->leaving);
+    const std::tuple condition(list.changes().count(), others_->known_nodes(), *node_self_, others_->phase(),
+                               shared.node.is_fenced(), parts_->leaving);
     if (parts_->observed == condition) {
         return;
     }
-    std::vector<node_id> members = other_members(others_->peers(), list);
+    std::vector<node_id> members = others_->other_members();
     if (list.is_listed(node_self_->node)) {
         members.insert(std::ranges::lower_bound(members, node_self_->node), node_self_->node);
     }

@@ -35,7 +35,7 @@ net::task<> notifier::run() {
         co_await is_due_.wait();
         is_due_.reset();
         // Waits for the kernel to take the frames. Gives up after three turns, so a slow peer cannot delay callbacks.
-        for (int turns = 3; turns > 0 && frames_.has_unsent(); --turns) {
+        for (int turns = 3; turns > 0 && has_unsent_(); --turns) {
             co_await net::sleep_for(net::nanoseconds(1));
         }
         is_postponed_ = false;

@@ -1,6 +1,6 @@
 // Notifies a node's subscribers without delaying the node's outgoing frames.
 //
-//   notifier subscribers(loop, objects, protocols);
+//   notifier subscribers(loop, objects, has_unsent);
 //   children.spawn(subscribers.run());
 //   subscribers.notify(has_sent);          // at the end of each tick
 //
@@ -21,9 +21,9 @@ namespace phoenix::replication::detail {
 
 class notifier {
 public:
-    /// All arguments must outlive the notifier. `frames` sends the frames that callbacks must not delay.
-    notifier(net::loop& owner, object_store& objects, const protocol_host& frames)
-        : loop_(owner), frames_(frames), changes_(objects), next_turn_(owner, is_due_) {}
+    /// `owner` and `objects` must outlive the notifier. `has_unsent` returns true while frames wait for the kernel.
+    notifier(net::loop& owner, object_store& objects, std::function<bool()> has_unsent)
+        : loop_(owner), has_unsent_(std::move(has_unsent)), changes_(objects), next_turn_(owner, is_due_) {}
 
     [[nodiscard]] change_feed& changes() noexcept { return changes_; }
 
@@ -39,7 +39,7 @@ private:
     void deliver();
 
     net::loop& loop_;
-    const protocol_host& frames_;
+    const std::function<bool()> has_unsent_;
     change_feed changes_;
     peer_feed peers_;
     /// True from notify(true) until run() delivers.

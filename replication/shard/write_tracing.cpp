@@ -42,7 +42,7 @@ private:
 
 } // namespace
 
-void node_tracing::trace(const trace_context& context, const std::function<void()>& change) {
+void write_tracing::trace(const trace_context& context, const std::function<void()>& change) {
     if (!context.is_sampled()) {
         return change();
     }
@@ -74,7 +74,7 @@ void node_tracing::trace(const trace_context& context, const std::function<void(
     }
 }
 
-void node_tracing::deliver() {
+void write_tracing::deliver() {
     if (std::exchange(is_in_callback_, true)) {
         return;
     }
@@ -87,7 +87,7 @@ void node_tracing::deliver() {
     tracer_.deliver([&](const trace_event& event) { hooks_.call(event, log_failure); });
 }
 
-void node_tracing::stop() noexcept {
+void write_tracing::stop() noexcept {
     try {
         tracer_.stop();
         notify();
@@ -97,8 +97,8 @@ void node_tracing::stop() noexcept {
     }
 }
 
-std::uint64_t node_tracing::acknowledged(link_id link, const crdt::replica_id& peer,
-                                         const crdt::replica_id& origin) const noexcept {
+std::uint64_t write_tracing::acknowledged(link_id link, const crdt::replica_id& peer,
+                                          const crdt::replica_id& origin) const noexcept {
     // The table of peers outlasts a link, but knows only the latest process of each node.
     const known_peer* const known = delta_.acks().peers().find(peer);
     const auto linked = delta_.links().find(link);
@@ -106,7 +106,7 @@ std::uint64_t node_tracing::acknowledged(link_id link, const crdt::replica_id& p
                     linked != delta_.links().end() ? linked->second.peer.has.at(origin) : 0);
 }
 
-std::uint64_t node_tracing::in_transfer(link_id link, const crdt::replica_id& origin) const noexcept {
+std::uint64_t write_tracing::in_transfer(link_id link, const crdt::replica_id& origin) const noexcept {
     const auto linked = delta_.links().find(link);
     return linked != delta_.links().end() ? linked->second.transfer.covered(origin) : 0;
 }

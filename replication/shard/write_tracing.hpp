@@ -13,10 +13,10 @@
 
 namespace phoenix::replication::detail {
 
-class node_tracing final : private batch_progress {
+class write_tracing final : private batch_progress {
 public:
     /// `owner`, `objects` and `delta` must outlive this object.
-    node_tracing(net::loop& owner, object_store& objects, replicator& delta, const trace_options& options)
+    write_tracing(net::loop& owner, object_store& objects, replicator& delta, const trace_options& options)
         : loop_(owner), objects_(objects), delta_(delta), tracer_(*this, options, delta.options().frames) {}
 
     /// The protocol, which must be added to the node before the delta machine.

@@ -209,7 +209,7 @@ delta_options small() {
 struct node {
     explicit node(const crdt::replica_id& self)
         : objects(types(), self, {.key_bytes_max = bounds.key_bytes_max, .clock = {}}),
-          machine(objects, small()) {
+          machine(objects, members, small()) {
         objects.set_wall_time(wall_us);
     }
 
@@ -225,6 +225,7 @@ struct node {
     }
 
     object_store objects;
+    member_list members{objects.self().node, {}};
     replicator machine;
 };
 

@@ -19,17 +19,23 @@ GROUND = ("net", "crdt", "codec")
 REPLICATION = (
     ("core",),
     ("telemetry",),
-    ("session", "store", "journal"),
-    ("membership",),
-    ("delta", "anti_entropy", "causal", "presence", "events"),
-    ("durability", "client"),
-    ("forgetting",),
-    ("raft", "placement"),
-    ("state",),
+    ("transport", "storage"),
+    ("cluster",),
+    ("shard/store",),
+    ("shard/progress",),
+    ("shard/delta", "shard/repair"),
+    ("shard/persistence",),
+    ("shard/gc", "shard/consistency"),
+    ("shard",),
+    ("raft",),
+    ("keyspace",),
+    ("presence", "causal", "admin", "client"),
+    ("agents",),
 )
 TOP = len(REPLICATION)
-# Headers beside node.hpp that every layer may include. They count as a part of core/.
-VOCABULARY = ("replication/consistency_level.hpp",)
+# Public headers beside node.hpp that belong to a layer, with their sources.
+VOCABULARY = {"result": "core", "consistency_level": "core", "causal_token": "core", "peer_event": "core",
+              "change": "shard/store", "update_log": "shard", "node_status": "shard", "lag_status": "shard"}
 DRIVERS = ("uring", "asio", "sim")
 DRIVER_FACTORY = "net/default_driver.cpp"
 # Headers of other libraries, each with the only folder that may include them.
@@ -43,14 +49,13 @@ INCLUDE = re.compile(r"^[ \t]*#[ \t]*(?:include|import)[ \t]*([<\"])([^>\"\n]+)[
 
 def replication_layer(path):
     parts = path.split("/")
-    if path in VOCABULARY:
-        return 0, "core"
     if len(parts) == 2 or parts[1] == "detail":
-        return TOP, "node"
-    for layer, names in enumerate(REPLICATION):
-        if parts[1] in names:
-            return layer, parts[1]
-    return None, parts[1]
+        name = VOCABULARY.get(parts[1].partition(".")[0])
+        if name is None:
+            return TOP, "node"
+    else:
+        name = "/".join(parts[1:3]) if parts[1] == "shard" and len(parts) > 3 else parts[1]
+    return next((layer for layer, names in enumerate(REPLICATION) if name in names), None), name
 
 
 def driver_of(path):

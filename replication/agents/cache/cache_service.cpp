@@ -22,9 +22,8 @@ struct cache_service::parts {
     [[nodiscard]] bool is_replaced(const crdt::replica_id& process) const noexcept {
         const auto& rows = others->members().rows();
         const auto row = rows.find(process.node);
-        const known_peer* const peer = others->peers().find(process.node);
         return (row != rows.end() && row->second.incarnation > process.incarnation) ||
-               (peer != nullptr && peer->replica.incarnation > process.incarnation);
+               others->incarnation_of(process.node) > process.incarnation;
     }
 
     /// Follows the node's identity, phase and member list. Call it only during calls from the node.

@@ -2,7 +2,6 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
-#include <phoenix/replication/shard/progress/progress_queries.hpp>
 
 #include <algorithm>
 
@@ -18,12 +17,12 @@ void member_view::attach(const membership& others) {
 bool member_view::refresh() {
     PHOENIX_ASSERT(others_ != nullptr, "a protocol is attached before its node calls it");
     const member_list& list = others_->members();
-    const version now{list.changes().count(), list.number(), others_->peers().all().size(), others_->phase(),
+    const version now{list.changes().count(), list.number(), others_->known_nodes(), others_->phase(),
                       others_->knows_members()};
     if (now == copied_ && !all_.empty()) {
         return false;
     }
-    all_ = other_members(others_->peers(), list);
+    all_ = others_->other_members();
     all_.insert(std::ranges::lower_bound(all_, self_), self_);
     copied_ = now;
     return true;

@@ -34,8 +34,8 @@ delta_options group_domain::options_for(delta_options node, const placement_opti
 // The domain's own member list has only this node, so its log keeps batches for linked copies alone. A copy that
 // returns gets the objects that have changed meanwhile.
 group_domain::group_domain(const service_state& shared, const crdt::replica_id& self)
-    : shared_(shared), objects_(shared.node.types, self, shared.node.store),
-      delta_(objects_, options_for(shared.node.delta, shared.options), {self.node}),
+    : shared_(shared), objects_(shared.node.types, self, shared.node.store), members_(self.node, {self.node}),
+      delta_(objects_, members_, options_for(shared.node.delta, shared.options)),
       repair_(objects_, delta_.acks(), shared.node.repair, delta_.options().frames, shared.node.repair_key) {
     objects_.set_wall_clock(shared.node.cluster_time);
     delta_.set_corruption_check(
@@ -60,7 +60,7 @@ void group_domain::link_up(net::monotonic_time now, link_id link, link_peer proc
     process.capabilities.frame_bytes_max = inner_frame_bytes(process.capabilities.frame_bytes_max);
     // Types that the peer has skipped in its node's own domain say nothing about this group.
     process.capabilities.skipped.clear();
-    delta_.acks().members().merge(process.capabilities);
+    members_.merge(process.capabilities);
     delta_.marks().link_up(now, link, process);
     delta_.link_up(now, link, process);
     repair_.link_up(now, link, process);

@@ -52,6 +52,7 @@ public:
 private:
     const service_state& shared_;
     object_store objects_;
+    member_list members_;
     replicator delta_;
     anti_entropy repair_;
 };

@@ -13,7 +13,7 @@ namespace phoenix::replication::detail {
 acknowledgements quorum::count(consistency_level wanted, bool has_self,
                                const std::function<bool(const known_peer&)>& has_acknowledged) const {
     acknowledgements found;
-    for (const node_id node : other_members(acks_.peers(), acks_.members())) {
+    for (const node_id node : acks_.other_members()) {
         const known_peer* const known = find_latest(node);
         (known != nullptr && has_acknowledged(*known) ? found.nodes : found.missing).push_back(node);
     }

@@ -10,7 +10,6 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/consistency_level.hpp>
-#include <phoenix/replication/node.hpp>
 #include <phoenix/replication/shard/consistency/quorum.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/shard/persistence/durable_vectors.hpp>

@@ -27,10 +27,10 @@ constexpr net::nanoseconds between_releases = std::chrono::seconds(1);
 
 } // namespace
 
-replicator::replicator(object_store& objects, const delta_options& options, std::vector<node_id> members)
+replicator::replicator(object_store& objects, member_list& members, const delta_options& options)
     : objects_(objects), options_(options), lowest_(options.frames),
       joined_(options.buffer_bytes_max, options.buffer_batches_max),
-      acks_(objects, joined_.vector, options_.acks, lowest_, out_, std::move(members)),
+      acks_(objects, joined_.vector, options_.acks, lowest_, out_, members),
       marks_(acks_, joined_.sources, lowest_),
       context_{objects_, options_, lowest_, joined_, acks_, marks_, out_, counters_}, own_(context_),
       uncovered_(context_), removals_(context_), incoming_(context_, uncovered_) {

@@ -1,6 +1,6 @@
 // Delta synchronization of one node with its peers, as a pure state machine: no socket, no clock, no coroutine.
 //
-//   replicator sync(objects);
+//   replicator sync(objects, members);
 //   sync.link_up(now, link, {peer});                // a session is authenticated
 //   sync.receive(now, link, frame);                 // a frame that came on this link
 //   objects.edit<...>(...);                         // changes made here
@@ -63,10 +63,9 @@ public:
         outgoing_transfer transfer;
     };
 
-    /// `objects` must outlive the machine, and only the machine may take the store's pending changes. For
-    /// `members`, see member_list. Throws errc::invalid_options.
-    explicit replicator(object_store& objects, const delta_options& options = {},
-                        std::vector<node_id> members = {});
+    /// `objects` and `members` must outlive the replicator, which alone may take the store's pending changes.
+    /// Throws errc::invalid_options.
+    replicator(object_store& objects, member_list& members, const delta_options& options = {});
 
     ~replicator() override;
 

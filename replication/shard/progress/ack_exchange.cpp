@@ -14,10 +14,9 @@
 namespace phoenix::replication {
 
 ack_exchange::ack_exchange(object_store& objects, const tracked_vector& joined, const ack_options& options,
-                           const codec::limits& frames, protocol_output& out, std::vector<node_id> members)
-    : objects_(objects), joined_(joined), options_(options), frames_(frames), out_(out),
-      members_(objects.self().node, std::move(members)), peers_(objects.self().node), around_(peers_),
-      guard_(objects.self(), joined, peers_, options) {}
+                           const codec::limits& frames, protocol_output& out, member_list& members)
+    : objects_(objects), joined_(joined), options_(options), frames_(frames), out_(out), members_(members),
+      peers_(objects.self().node), around_(peers_), guard_(objects.self(), joined, peers_, options) {}
 
 // --- Links.
 

@@ -49,10 +49,9 @@ namespace phoenix::replication {
 
 class ack_exchange final : public membership {
 public:
-    /// `joined` is this node's version vector. `members` contains the configured members, as in member_list. All
-    /// arguments except `members` must outlive the exchange.
+    /// `joined` is this node's version vector. All arguments must outlive the exchange.
     ack_exchange(object_store& objects, const tracked_vector& joined, const ack_options& options,
-                 const codec::limits& frames, protocol_output& out, std::vector<node_id> members);
+                 const codec::limits& frames, protocol_output& out, member_list& members);
 
     /// Adds a link, or throws errc::limit_exceeded if there are too many nodes. The result is valid until link_down().
     peer_link& link_up(net::monotonic_time now, link_id link, const crdt::replica_id& peer);
@@ -129,9 +128,6 @@ public:
     /// Sets the phase, which is reported to peers. It is `open` at first.
     void set_phase(codec::node_phase phase) noexcept;
 
-    /// True once the node has finished loading (phase `open`). Stays false if the node stops while it is loading.
-    [[nodiscard]] bool has_opened() const noexcept { return has_opened_; }
-
     /// While this is set, no time counts as settled.
     void set_may_miss_members(bool may_miss) noexcept { may_miss_members_ = may_miss; }
 
@@ -156,7 +152,28 @@ public:
 
     [[nodiscard]] codec::node_phase phase() const noexcept override { return phase_; }
 
-    [[nodiscard]] const peer_table& peers() const noexcept override { return peers_; }
+    [[nodiscard]] bool has_opened() const noexcept override { return has_opened_; }
+
+    [[nodiscard]] std::size_t known_nodes() const noexcept override { return peers_.all().size(); }
+
+    [[nodiscard]] std::vector<node_id> other_members() const override {
+        return replication::other_members(peers_, members_);
+    }
+
+    [[nodiscard]] std::uint64_t incarnation_of(node_id node) const noexcept override {
+        const known_peer* const known = peers_.find(node);
+        return known != nullptr ? known->replica.incarnation : 0;
+    }
+
+    [[nodiscard]] bool has_joined(node_id node, const crdt::version_vector& batches) const noexcept override {
+        const known_peer* const known = peers_.find(node);
+        return known != nullptr && batches.leq(known->has.entries());
+    }
+
+    [[nodiscard]] bool are_linked(const crdt::replica_id& peer, node_id node) const noexcept override {
+        const known_peer* const known = peers_.find(peer);
+        return known != nullptr && known->is_neighbour(node);
+    }
 
     [[nodiscard]] const member_list& members() const noexcept override { return members_; }
 
@@ -167,12 +184,19 @@ public:
                (has_opened_ && (members_.rows().size() > 1 || !peers_.all().empty() || !expects_peers_()));
     }
 
+    // --- The progress of the other nodes.
+
+    [[nodiscard]] const peer_table& peers() const noexcept { return peers_; }
+
     /// False if the peer has skipped objects or changes that this node can read (member_list::has_all_for).
     [[nodiscard]] bool is_complete(const peer_link& peer) const noexcept {
         return members_.has_all_for(peer.peer.node, objects_.self().node);
     }
 
-    [[nodiscard]] std::size_t holders(const crdt::version_vector& batches) const noexcept override;
+    /// Returns how many other nodes have joined all batches in `batches`. A node counts even if it lacks objects that
+    /// exceed its limits. A node does not count if it lacks a type that this node knows, and has skipped changes of
+    /// that type.
+    [[nodiscard]] std::size_t holders(const crdt::version_vector& batches) const noexcept;
 
     /// False if `node` has skipped changes or objects of a type that is known here.
     [[nodiscard]] bool has_applied_all(node_id node) const noexcept {
@@ -182,9 +206,13 @@ public:
     /// True if this node has links, and all members and linked processes have reported this batch.
     [[nodiscard]] bool is_held_by_all(const crdt::replica_id& origin, std::uint64_t number) const noexcept;
 
-    [[nodiscard]] std::uint64_t stable_time() const noexcept override;
+    /// Returns a cluster time, in microseconds since 1970, such that all earlier changes have reached every member.
+    /// Returns 0 if unknown, for example while a member restarts.
+    [[nodiscard]] std::uint64_t stable_time() const noexcept;
 
-    [[nodiscard]] std::uint64_t last_change_at(const crdt::replica_id& peer) const noexcept override {
+    /// Returns the number of the last change (object_store::changes) that `peer` is known to have. The peer may also
+    /// have later changes, since this node records change numbers only about once a second.
+    [[nodiscard]] std::uint64_t last_change_at(const crdt::replica_id& peer) const noexcept {
         const known_peer* const known = peers_.find(peer);
         // If one of the two nodes lacks a watermark of the other, copies of objects could bring removed data back.
         const bool is_apart = std::ranges::any_of(links_, [&](const auto& each) {
@@ -228,7 +256,7 @@ private:
     const ack_options& options_;
     const codec::limits& frames_;
     protocol_output& out_;
-    member_list members_;
+    member_list& members_;
     peer_table peers_;
     neighbourhood around_;
     ack_guard guard_;

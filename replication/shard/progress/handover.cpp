@@ -65,7 +65,7 @@ bool handover::is_everybody_stopping(const named_peers& named) const {
     };
     // An agreed list shows whether an address that has never answered can belong to a further member.
     const bool are_members_going =
-        members.number() != 0 && std::ranges::all_of(other_members(acks_.peers(), members), is_going);
+        members.number() != 0 && std::ranges::all_of(acks_.other_members(), is_going);
     return std::ranges::all_of(met_, is_going) && std::ranges::all_of(named, [&](const named_peer& each) {
                return each.node != 0 ? is_going(each.node) : are_members_going;
            });

@@ -50,14 +50,6 @@ std::vector<node_id> other_members(const peer_table& peers, const member_list& m
     return all;
 }
 
-std::vector<node_id> quorum_members(const peer_table& peers, const member_list& members) {
-    std::vector<node_id> all = other_members(peers, members);
-    std::erase_if(all, [&](node_id node) {
-        return members.rows().contains(node) && !std::ranges::binary_search(members.electorate(), node);
-    });
-    return all;
-}
-
 std::vector<node_id> awaited_members(const peer_table& peers, const member_list& members) {
     std::vector<node_id> all = other_members(peers, members);
     std::erase_if(all, [&](node_id node) { return std::ranges::binary_search(members.excluded(), node); });

@@ -30,9 +30,6 @@ namespace phoenix::replication {
 /// Returns the ids of all other members, ascending.
 [[nodiscard]] std::vector<node_id> other_members(const peer_table& peers, const member_list& members);
 
-/// Returns the ids of the other nodes that count when majorities are computed, ascending.
-[[nodiscard]] std::vector<node_id> quorum_members(const peer_table& peers, const member_list& members);
-
 /// Like other_members(), without the excluded members.
 [[nodiscard]] std::vector<node_id> awaited_members(const peer_table& peers, const member_list& members);
 

@@ -30,7 +30,7 @@ constexpr std::uint64_t clock_ahead_max_us = 60'000'000;
 
 } // namespace
 
-anti_entropy::anti_entropy(object_store& objects, const membership& others, const repair_options& options,
+anti_entropy::anti_entropy(object_store& objects, const ack_exchange& others, const repair_options& options,
                            const codec::limits& frames, std::span<const std::byte> key,
                            std::size_t admin_bytes_max)
     : objects_(objects), others_(others), options_(options), frames_(frames),

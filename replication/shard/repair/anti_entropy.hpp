@@ -7,7 +7,7 @@
 // Delta synchronization keeps nodes equal unless a merge goes wrong or memory is damaged. This protocol checks their
 // equality in rounds. In each round, all nodes hash their changed objects at the same cluster time (state_index), and
 // send their Merkle roots to all peers. If two roots differ, the node with the lower id searches for the differing objects
-// (difference_search). Both nodes skip objects with changes in flight (membership::last_change_at). The searching node
+// (difference_search). Both nodes skip objects with changes in flight (ack_exchange::last_change_at). The searching node
 // requests the remaining differing objects, joins (merges) them, and offers its own copies to the peer
 // (object_fetcher).
 //
@@ -20,8 +20,8 @@
 #include <phoenix/codec/repair_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/repair/admin_link.hpp>
 #include <phoenix/replication/shard/repair/convergence.hpp>
 #include <phoenix/replication/shard/repair/repair_link.hpp>
@@ -45,7 +45,7 @@ class anti_entropy final : public protocol {
 public:
     /// `objects` and `others` must outlive the protocol. All nodes need the same `key`. Throws errc::invalid_options.
     /// `admin_bytes_max` is the state_budget of the objects that visitors and clients request.
-    anti_entropy(object_store& objects, const membership& others, const repair_options& options,
+    anti_entropy(object_store& objects, const ack_exchange& others, const repair_options& options,
                  const codec::limits& frames, std::span<const std::byte> key,
                  std::size_t admin_bytes_max = 0);
 
@@ -133,7 +133,7 @@ private:
     void wake_at(net::monotonic_time when) noexcept { next_tick_ = std::min(next_tick_, when); }
 
     object_store& objects_;
-    const membership& others_;
+    const ack_exchange& others_;
     repair_options options_;
     codec::limits frames_;
     state_index index_;

@@ -8,8 +8,8 @@
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/repair_messages.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/repair/convergence.hpp>
 #include <phoenix/replication/shard/repair/difference.hpp>
 #include <phoenix/replication/shard/repair/difference_search.hpp>
@@ -35,7 +35,7 @@ namespace phoenix::replication {
 struct repair_context {
     object_store& objects;
     state_index& index;
-    const membership& others;
+    const ack_exchange& others;
     const repair_options& options;
     /// The limits of this node.
     const codec::limits& frames;

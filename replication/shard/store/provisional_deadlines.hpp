@@ -10,6 +10,7 @@
 // type and fields need none of these calls. All times are in microseconds since 1970. Not thread-safe.
 #pragma once
 
+#include <phoenix/replication/cluster/cluster_clock.hpp>
 #include <phoenix/replication/shard/store/stored_object.hpp>
 
 #include <chrono>
@@ -22,12 +23,6 @@
 namespace phoenix::replication {
 
 class object_store;
-
-enum class time_trust : std::uint8_t {
-    provisional, ///< the time may be ahead or behind
-    may_lag,     ///< the time may be behind, because the machine may have been suspended
-    confirmed,
-};
 
 /// The functions that read and replace the deadline of an object of one type.
 struct deadline_access {

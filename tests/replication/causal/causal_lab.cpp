@@ -21,7 +21,7 @@ namespace {
 
 lab_process::lab_process(const crdt::replica_id& self, const std::vector<node_id>& configured,
                          const causal::causal_options& options, causal::causal_service* other_service)
-    : self(self), listed(self.node, configured), no_peers_(self.node), own_service_(*this, options),
+    : self(self), listed(self.node, configured), own_service_(*this, options),
       service(other_service != nullptr ? *other_service : own_service_) {
     service.set_host([this] { wants_tick_ = true; });
     static_cast<membership_client&>(service).attach(this->self, *this);

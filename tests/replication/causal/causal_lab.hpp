@@ -67,18 +67,23 @@ private:
     // Causal delivery uses none of the following.
     [[nodiscard]] const crdt::version_vector& joined() const noexcept override { return no_batches_; }
 
-    [[nodiscard]] const peer_table& peers() const noexcept override { return no_peers_; }
+    [[nodiscard]] std::size_t known_nodes() const noexcept override { return 0; }
 
     [[nodiscard]] bool knows_members() const override { return true; }
 
-    [[nodiscard]] std::size_t holders(const crdt::version_vector&) const noexcept override { return 0; }
+    [[nodiscard]] bool has_opened() const noexcept override { return true; }
 
-    [[nodiscard]] std::uint64_t stable_time() const noexcept override { return 0; }
+    [[nodiscard]] std::vector<node_id> other_members() const override { return {}; }
 
-    [[nodiscard]] std::uint64_t last_change_at(const crdt::replica_id&) const noexcept override { return 0; }
+    [[nodiscard]] std::uint64_t incarnation_of(node_id) const noexcept override { return 0; }
+
+    [[nodiscard]] bool has_joined(node_id, const crdt::version_vector&) const noexcept override {
+        return false;
+    }
+
+    [[nodiscard]] bool are_linked(const crdt::replica_id&, node_id) const noexcept override { return false; }
 
     const crdt::version_vector no_batches_;
-    const peer_table no_peers_;
     std::vector<std::string> words_;
     crdt::version_vector stable_;
     /// True if a node would call tick() at the end of this turn.

@@ -2,6 +2,7 @@
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/replication/cluster/clock_exchange.hpp>
+#include <phoenix/replication/shard/progress/shard_clock.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -27,7 +28,7 @@ constexpr std::uint64_t hour_us = 3'600'000'000;
 
 struct machine {
     machine(const type_registry& types, std::uint64_t id, const std::vector<node_id>& members)
-        : objects(types, {id, 1}), acks(objects, joined, options, frames, out, members) {
+        : objects(types, {id, 1}), list(id, members), acks(objects, joined, options, frames, out, list) {
         objects.set_wall_clock([this] { return clocks.at(now); });
         for (const std::uint64_t each : members) {
             acks.members().merge({.node = each, .incarnation = 1});
@@ -45,15 +46,15 @@ struct machine {
     codec::limits frames;
     protocol_output out;
     object_store objects;
+    member_list list;
     ack_exchange acks;
-    clock_exchange clocks{objects,
-                          acks,
-                          frames,
+    clock_exchange clocks{frames,
                           now,
                           {[this] { return wall_us; },
                            [] {
                                return std::size_t{0};
                            }}};
+    shard_clock follower{objects, acks, clocks};
 };
 
 /// Machines with the ids 1 to `size`. Two are linked if their ids differ by at most `reach`.

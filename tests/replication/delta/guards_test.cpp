@@ -783,7 +783,8 @@ BOOST_AUTO_TEST_CASE(repeated_failures_of_a_batch_do_not_delay_publishing_its_ob
 BOOST_AUTO_TEST_CASE(a_node_sends_at_most_the_window_of_its_peer_at_once) {
     delta_options options;
     object_store objects(lab_types(), {1, 1});
-    replicator machine(objects, options);
+    member_list members(objects.self().node, {});
+    replicator machine(objects, members, options);
     const net::monotonic_time now{1s};
     machine.link_up(now, link_id{1}, {{2, 1}, 2000});
     machine.receive(now, link_id{1}, codec::encode(codec::ack{{{.about = {2, 1}}}}));

@@ -127,6 +127,7 @@ public:
 private:
     struct node {
         std::unique_ptr<object_store> objects;
+        std::unique_ptr<member_list> members;
         std::unique_ptr<replicator> machine;
     };
 

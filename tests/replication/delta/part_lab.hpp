@@ -67,7 +67,8 @@ struct part_lab {
     joined_batches joined{options.buffer_bytes_max, options.buffer_batches_max};
     protocol_output out;
     delta_counters counters;
-    ack_exchange acks{objects, joined.vector, options.acks, lowest, out, {}};
+    member_list members{objects.self().node, {}};
+    ack_exchange acks{objects, joined.vector, options.acks, lowest, out, members};
     watermarks marks{acks, joined.sources, lowest};
     delta_context context{objects, options, lowest, joined, acks, marks, out, counters};
 };

@@ -89,9 +89,11 @@ struct member {
     member(const crdt::replica_id& self, const delta_options& options)
         : objects(
               std::make_unique<object_store>(types(), self, store_options{options.frames.key_bytes_max, {}})),
-          machine(std::make_unique<replicator>(*objects, options)) {}
+          machine(std::make_unique<replicator>(*objects, *members, options)) {}
 
     std::unique_ptr<object_store> objects;
+    std::unique_ptr<member_list> members =
+        std::make_unique<member_list>(objects->self().node, std::vector<node_id>());
     std::unique_ptr<replicator> machine;
     /// True if something happened since the last tick.
     bool is_restless = false;

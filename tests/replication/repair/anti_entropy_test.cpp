@@ -114,7 +114,8 @@ BOOST_AUTO_TEST_CASE(equal_nodes_find_out_that_they_are_equal) {
 
 BOOST_AUTO_TEST_CASE(a_node_without_peers_does_not_wait_busily_for_one) {
     object_store objects(lab_types(), {1, 1});
-    const replicator machine(objects);
+    member_list members(objects.self().node, {});
+    const replicator machine(objects, members);
     anti_entropy repair(objects, machine.acks(), {}, {}, {});
     repair.repair_now();
     protocol_output out;

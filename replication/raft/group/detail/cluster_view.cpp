@@ -1,7 +1,6 @@
 #include <phoenix/replication/raft/group/detail/cluster_view.hpp>
 
 #include <phoenix/replication/cluster/membership.hpp>
-#include <phoenix/replication/shard/progress/progress_queries.hpp>
 
 #include <fmt/format.h>
 
@@ -19,7 +18,7 @@ void cluster_view::tick() {
     is_closed_ = !members_.empty();
     is_agreed_ = list.number() != 0;
     if (!is_closed_) {
-        members_ = other_members(others_->peers(), list);
+        members_ = others_->other_members();
         members_.insert(std::ranges::lower_bound(members_, self_), self_);
     }
     removed_.clear();

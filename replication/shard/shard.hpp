@@ -1,0 +1,282 @@
+// A shard: one node's replica of a set of objects, with everything that keeps it equal to the other replicas.
+//
+//   shard replica({loop, types, members, clocks, work, host}, self, options);
+//   for (protocol* each : replica.protocols()) { ... }      // the host connects them to its links
+//   co_await replica.recover();
+//   replica.start(children);
+//   replica.before_tick();                                  // then the host ticks the protocols
+//   replica.notify(has_sent);
+//   replica.advance();
+//
+// A shard owns the store, deltas, repair, garbage collection, expiry, persistence, notifications and consistency levels.
+// It is given the members, the cluster's clock and a directory. Beyond these, it knows its node only as a shard_host.
+// Use it only on the loop's thread.
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/shard/consistency/read_tracker.hpp>
+#include <phoenix/replication/shard/consistency/token_tracker.hpp>
+#include <phoenix/replication/shard/consistency/write_tracker.hpp>
+#include <phoenix/replication/shard/gc/garbage_collector.hpp>
+#include <phoenix/replication/shard/notifier.hpp>
+#include <phoenix/replication/shard/progress/life_cycle.hpp>
+#include <phoenix/replication/shard/progress/shard_clock.hpp>
+#include <phoenix/replication/shard/repair/anti_entropy.hpp>
+#include <phoenix/replication/shard/write_tracing.hpp>
+#include <phoenix/replication/transport/timed_protocol.hpp>
+#include <phoenix/replication/update_log.hpp>
+
+#include <array>
+#include <functional>
+#include <optional>
+#include <string>
+
+namespace phoenix::replication::detail {
+
+/// The fields have the meanings of those in node_options.
+struct shard_options {
+    std::string cluster;
+    std::string directory;
+    /// The key with which all replicas hash their objects.
+    digest256 repair_key;
+    std::size_t memory_max;
+    std::size_t client_bytes_max;
+    std::size_t updates_kept;
+    store_options store;
+    delta_options delta;
+    repair_options repair;
+    durability_options durability;
+    gc_options gc;
+    life_cycle_options life;
+    trace_options tracing;
+};
+
+/// The owner of a shard's links and identity.
+class shard_host {
+public:
+    virtual ~shard_host() = default;
+
+    /// Returns the peers that the shard waits for when it loads or stops.
+    [[nodiscard]] virtual named_peers expected_peers() const = 0;
+    /// Names the expected peers that are not linked, with the reasons; empty if there are none.
+    [[nodiscard]] virtual std::string missing_peers() const = 0;
+    /// True if the host may be dialling another node.
+    [[nodiscard]] virtual bool expects_peers() const = 0;
+    /// Returns the reason why the shard must not finish loading without a peer that has loaded; empty if it may.
+    [[nodiscard]] virtual std::string loading_obstacle() const = 0;
+    /// True if some outgoing frames have not been handed to the kernel yet.
+    [[nodiscard]] virtual bool has_unsent_frames() const noexcept = 0;
+    /// Closes all links, and calls shard::begin_incarnation() with a later incarnation.
+    virtual void renew_incarnation() = 0;
+};
+
+class shard final : private change_observer {
+public:
+    /// Everything here must outlive the shard.
+    struct context {
+        net::loop& loop;
+        const type_registry& types;
+        member_exchange& members;
+        clock_exchange& clocks;
+        /// The shard sets this event when it needs a tick.
+        net::event& work;
+        shard_host& host;
+    };
+
+    shard(const context& given, const crdt::replica_id& self, const shard_options& options);
+    ~shard() override;
+
+    // --- Running.
+
+    /// Returns the shard's protocols, in the order in which they must be called.
+    [[nodiscard]] std::array<protocol*, 7> protocols() noexcept {
+        return {&delta_.marks(), &tracing_.tracer(), &delta_, &timed_repair_, &durable_, &barriers_, &gc_};
+    }
+
+    /// Restores the data from disk. Precondition: has_disk(). Throws like persistence::recover().
+    [[nodiscard]] net::task<> recover(bool has_peers);
+    /// Spawns the shard's tasks.
+    void start(net::scope& children);
+    void before_tick();
+    /// Calls the subscribers. `has_sent` is true if the tick has produced frames that they must not delay.
+    void notify(bool has_sent);
+    /// Ends a tick: continues loading, reloading or stopping, and wakes the tasks that wait for a consistency level.
+    void advance();
+    /// Must be called after each frame that a protocol has accepted.
+    void frame_received(link_id link, const crdt::replica_id& peer, codec::frame_kind kind);
+    /// Must be called when the member list has changed.
+    void members_changed();
+
+    // --- Loading and stopping.
+
+    [[nodiscard]] life_cycle& life() noexcept { return life_; }
+
+    [[nodiscard]] codec::node_phase phase() const noexcept { return life_.phase(); }
+
+    [[nodiscard]] bool is_loading() const noexcept { return phase() == codec::node_phase::loading; }
+
+    [[nodiscard]] bool is_stopping() const noexcept { return phase() == codec::node_phase::stopping; }
+
+    /// False while the objects may be incomplete or outdated.
+    [[nodiscard]] bool is_current() const noexcept {
+        return progress().has_opened() && !is_loading() && !is_handing_over_ && !is_fenced_;
+    }
+
+    [[nodiscard]] bool has_reloaded() const noexcept { return reloads_ > 0; }
+
+    /// See node::caught_up().
+    [[nodiscard]] net::task<> caught_up();
+    /// Returns to the phase `loading`, and stays there until life_cycle::load_again() is called.
+    void suspend();
+    /// Refuses further writes, and begins to hand the data over to a peer.
+    void begin_stop();
+    /// Waits until that handover has ended.
+    [[nodiscard]] net::task<> until_handed_over();
+    /// Makes all changes durable before the process ends.
+    [[nodiscard]] net::task<> finish();
+    /// Refuses further writes, and wakes all tasks that wait for the shard.
+    void close() noexcept;
+
+    // --- Identity and admission of writes.
+
+    [[nodiscard]] const crdt::replica_id& self() const noexcept { return objects_.self(); }
+
+    /// Returns the highest incarnation of a node that appears in an ack or a batch; 0 if there is none.
+    [[nodiscard]] std::uint64_t highest_incarnation(node_id node) const;
+    /// Continues in a later incarnation. `close_links` must close all links.
+    void begin_incarnation(std::uint64_t incarnation, const std::function<void()>& close_links);
+    /// Writes the types and limits of this replica into the member list.
+    void publish_capabilities();
+    /// A fenced shard accepts no writes, since a later process runs with the same node id.
+    void set_fenced(bool is_fenced) noexcept;
+
+    [[nodiscard]] bool is_fenced() const noexcept { return is_fenced_; }
+
+    /// See member_host for these two.
+    [[nodiscard]] std::optional<crdt::version_vector> refuse_writes();
+    void accept_writes() noexcept;
+
+    // --- These implement the functions of `node` that have the same names.
+
+    [[nodiscard]] write_mark mark();
+    [[nodiscard]] causal_token token();
+    [[nodiscard]] net::task<> until_durable();
+
+    [[nodiscard]] bool is_disk_behind() const noexcept { return disk_ && disk_->is_behind(); }
+
+    [[nodiscard]] net::task<full_sync_result> request_full_sync(node_id peer);
+    [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
+
+    /// See client_host::watch_level().
+    [[nodiscard]] std::function<acknowledgements()> watch_level(const object_type& type,
+                                                                consistency_level wanted);
+    /// Fills in the fields that describe the data, as opposed to links and members.
+    void add_status(node_status& status) const;
+
+    // --- The parts.
+
+    [[nodiscard]] object_store& objects() noexcept { return objects_; }
+
+    [[nodiscard]] const object_store& objects() const noexcept { return objects_; }
+
+    [[nodiscard]] const replicator& delta() const noexcept { return delta_; }
+
+    [[nodiscard]] const ack_exchange& progress() const noexcept { return delta_.acks(); }
+
+    [[nodiscard]] ack_guard& guard() noexcept { return delta_.acks().guard(); }
+
+    [[nodiscard]] crdt::buffer_allocator& buffers() noexcept { return delta_.buffers(); }
+
+    [[nodiscard]] anti_entropy& repairs() noexcept { return repair_; }
+
+    [[nodiscard]] absence_monitor& absences() noexcept { return gc_.absences(); }
+
+    [[nodiscard]] bool has_disk() const noexcept { return disk_.has_value(); }
+
+    [[nodiscard]] const durable_vectors& durable() const noexcept { return durable_; }
+
+    [[nodiscard]] notifier& subscribers() noexcept { return subscribers_; }
+
+    [[nodiscard]] write_tracing& tracing() noexcept { return tracing_; }
+
+    [[nodiscard]] write_tracker& writes() noexcept { return writes_; }
+
+    [[nodiscard]] const write_tracker& writes() const noexcept { return writes_; }
+
+    [[nodiscard]] read_tracker& reads() noexcept { return reads_; }
+
+    [[nodiscard]] token_tracker& tokens() noexcept { return tokens_; }
+
+    [[nodiscard]] update_log& updates() noexcept { return updates_; }
+
+private:
+    /// Closes each batch that reaches delta_options::batch_objects_max. A task can do so only while the writer is
+    /// suspended, so it never splits an update, or an atomic batch.
+    [[nodiscard]] net::task<> close_full_batches();
+
+    [[nodiscard]] bool is_batch_full() const noexcept {
+        return objects_.pending() >= delta_.options().batch_objects_max;
+    }
+
+    void freeze() noexcept;
+    void advance_life();
+    void end_loading();
+    void end_stopping();
+    /// Counts a frame as progress of loading if it has continued a transfer or a large batch.
+    void record_loading_progress(link_id from, node_id peer, codec::frame_kind kind);
+    void log_skipped_types(const crdt::replica_id& sender);
+    /// A shard is stale if it has missed removals that its peers have collected. It then hands over its changes, drops
+    /// its state, and loads again (progress/watermarks.hpp).
+    void advance_reload();
+    void begin_handover(node_id to);
+    void reload();
+    [[nodiscard]] convergence_status convergence() const;
+
+    void changed_locally(const stored_object& object) noexcept override;
+
+    void changed_remotely(const stored_object& /*object*/) noexcept override { work_.set(); }
+
+    net::loop& loop_;
+    member_exchange& members_;
+    clock_exchange& clocks_;
+    net::event& work_;
+    shard_host& host_;
+    object_store objects_;
+    replicator delta_;
+    shard_clock time_{objects_, delta_.acks(), clocks_};
+    anti_entropy repair_;
+    timed_protocol timed_repair_{loop_, repair_};
+    durable_vectors durable_;
+    quorum quorum_{delta_.acks()};
+    write_tracker writes_{loop_, delta_, durable_, quorum_};
+    token_tracker tokens_;
+    life_cycle life_;
+    /// Empty without shard_options::directory.
+    std::optional<persistence> disk_;
+    barriers barriers_{self(), delta_.acks(), delta_.lowest_limits(), delta_.options().acks};
+    garbage_collector gc_;
+    write_tracing tracing_;
+    notifier subscribers_;
+    read_tracker reads_{loop_, delta_, barriers_, quorum_, work_};
+    update_log updates_;
+    net::event batch_filled_;
+    /// Set when the shard has finished loading, or when it begins to stop while still loading.
+    net::event has_loaded_;
+    net::event is_over_;
+    /// The size of object_store::skipped_types() at the last call of publish_capabilities().
+    std::size_t skipped_types_ = 0;
+    std::uint64_t reloads_ = 0;
+    /// True while the shard is stale, and waits for a peer to receive all of its changes.
+    bool is_handing_over_ = false;
+    /// True while the open batch waits for more changes, and its timer will soon cause a tick. These changes need no
+    /// tick of their own.
+    bool is_collecting_ = false;
+    bool is_fenced_ = false;
+    /// True between refuse_writes() and accept_writes().
+    bool refuses_writes_ = false;
+};
+
+} // namespace phoenix::replication::detail
