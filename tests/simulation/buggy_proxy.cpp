@@ -107,6 +107,12 @@ private:
     /// Nodes send almost all reports and envelopes in short forms, whose fields no schema describes. Bulk envelopes are
     /// always expanded, since a blind change could forge the data of other nodes.
     [[nodiscard]] codec::frame expanded(const codec::received_frame& frame) {
+        if (frame.kind() == kind::batch || frame.kind() == kind::short_batch) {
+            // A node's own batches can republish the objects of others (uncovered_objects.hpp), and the short form
+            // hides their keys. The expander needs every batch, since a short one refers to its predecessor.
+            const codec::frame whole = expander_.expand(frame).share();
+            return has_sound_data(whole) ? whole : frame.share();
+        }
         const bool is_short = frame.kind() == kind::compact_ack || frame.kind() == kind::short_envelope;
         const bool is_wanted = expands_acks_ || frame.on() == codec::lane::bulk;
         return (is_short && is_wanted ? expander_.expand(frame) : frame).share();

@@ -45,7 +45,7 @@ struct frame_lie {
         if (is_in({"batch.", "batch_part.", "packed_", "transfer_", "object_copies."})) {
             return std::ranges::any_of(
                        std::array{".key", ".keys", ".key_ends", ".deltas", ".bytes", ".states"}, is_column) &&
-                   replication::key_text(frame.payload()).find(sound_mark) != std::string_view::npos;
+                   has_sound_data(frame);
         }
         if (is_in({"causal_operations."})) {
             return fields.get("causal_operations.is_reply") != 0 && field != "causal_operations.is_reply";
@@ -105,6 +105,10 @@ struct frame_lie {
 };
 
 } // namespace
+
+bool has_sound_data(const codec::frame& frame) {
+    return replication::key_text(frame.payload()).find(sound_mark) != std::string_view::npos;
+}
 
 frame_bugs::frame_bugs(std::uint64_t seed, std::function<void(const std::string&)> note)
     : random_(seed, "frame bugs"), note_(std::move(note)) {
