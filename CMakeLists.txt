@@ -18,6 +18,7 @@ cmake_dependent_option(PHOENIX_BENCHMARKS "Add the target phoenix_benchmarks: be
 cmake_dependent_option(PHOENIX_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL} "NOT PHOENIX_NET_ONLY" OFF)
 option(PHOENIX_INSTALL "Add install rules for the libraries, the headers and the package" ${PROJECT_IS_TOP_LEVEL})
 cmake_dependent_option(PHOENIX_FUZZERS "Build the libFuzzer targets (clang)" OFF "NOT PHOENIX_NET_ONLY" OFF)
+option(PHOENIX_UNITY_BY_FOLDER "In a unity build, make a batch of each folder: slower from scratch, but faster after an edit" OFF)
 option(PHOENIX_HEADER_CHECKS "Check that each header compiles alone" OFF)
 cmake_dependent_option(PHOENIX_QUICK_PROGRAMS "Barely optimize the benchmarks, and the programs whose speed no test measures" OFF
   "PHOENIX_EXAMPLES;PHOENIX_BENCHMARKS" OFF)

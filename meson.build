@@ -75,7 +75,7 @@ if get_option('benchmarks')
 endif
 
 # Installs the public headers as <phoenix/net/...>, and a pkg-config file for each library.
-headers = run_command('find', folders, '-name', '*.hpp', '-not', '-path', '*/detail/*', check: true)
+headers = run_command('find', 'net', 'codec', 'crdt', '-name', '*.hpp', '-not', '-path', '*/detail/*', check: true)
 install_headers(headers.stdout().strip().split('\n'), subdir: 'phoenix', preserve_path: true)
 install_headers(config_hpp, subdir: 'phoenix')
 # Installs a script with which users of the library can find expressions with co_await that g++ miscompiles:
@@ -83,12 +83,13 @@ install_headers(config_hpp, subdir: 'phoenix')
 install_data('tests/lint/check_coroutines.py', 'tests/lint/tree.py', install_dir: get_option('datadir') / 'phoenix')
 pkgconfig = import('pkgconfig')
 pkgconfig.generate(phoenix_net, name: 'phoenix_net', description: 'Phoenix: coroutines over sockets and files')
+pkgconfig.generate(phoenix_net_sim, name: 'phoenix_net_sim', description: 'Phoenix: simulated machines')
 pkgconfig.generate(phoenix_tls, name: 'phoenix_tls', description: 'Phoenix: encrypted streams')
 if has_cli11
   pkgconfig.generate(phoenix_sim_runner, name: 'phoenix_sim_runner',
     description: 'Phoenix: programs that run a simulated service with many seeds')
 endif
-pkgconfig.generate(phoenix_replication, name: 'phoenix_replication',
+pkgconfig.generate(libraries: [replication_parts, phoenix_node], version: meson.project_version(), name: 'phoenix_replication',
   description: 'Phoenix: nodes that replicate typed state')
 pkgconfig.generate(phoenix_codec, name: 'phoenix_codec', description: 'Phoenix: frames and messages')
 pkgconfig.generate(phoenix_crdt, name: 'phoenix_crdt', description: 'Phoenix: replicated data types')

@@ -85,21 +85,41 @@ if(PHOENIX_FUZZERS)
   add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
 
-# Sets `out` to the sources listed in the folder's sources.txt. Meson reads the same file, and scripts/format keeps it
-# up to date. Builds without io_uring skip its driver.
+# phoenix_sources(OUT [FOLDER]): sets OUT to the sources listed in the sources.txt of this folder, or of a subfolder. Meson
+# reads the same file, and scripts/format keeps it up to date. Builds without io_uring skip its driver.
 function(phoenix_sources out)
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/sources.txt")
-  file(STRINGS "${CMAKE_CURRENT_SOURCE_DIR}/sources.txt" sources)
+  cmake_path(APPEND CMAKE_CURRENT_SOURCE_DIR ${ARGN} sources.txt OUTPUT_VARIABLE list)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS "${list}")
+  file(STRINGS "${list}" sources)
   if(NOT PHOENIX_HAS_URING)
     list(FILTER sources EXCLUDE REGEX "^uring/")
+  endif()
+  if(ARGN)
+    list(TRANSFORM sources PREPEND "${ARGN}/")
   endif()
   set(${out} "${sources}" PARENT_SCOPE)
 endfunction()
 
-# Adds a library from sources.txt: the target phoenix_<name>, with the alias and exported name phoenix::<name>.
+# Makes one unity batch of each folder of a target, if PHOENIX_UNITY_BY_FOLDER is set. A folder detail/ joins its parent.
+function(phoenix_batch_by_folder target)
+  if(NOT PHOENIX_UNITY_BY_FOLDER)
+    return()
+  endif()
+  set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
+  get_target_property(sources ${target} SOURCES)
+  foreach(source IN LISTS sources)
+    string(REGEX REPLACE "(detail/)?[^/]*$" "" folder "${source}")
+    string(MAKE_C_IDENTIFIER "${folder}" group)
+    set_source_files_properties(${source} PROPERTIES UNITY_GROUP "${group}batch")
+  endforeach()
+endfunction()
+
+# phoenix_library(NAME [FOLDER]): adds the target phoenix_<name> from a sources.txt, with the alias and exported name
+# phoenix::<name>.
 function(phoenix_library name)
-  phoenix_sources(sources)
+  phoenix_sources(sources ${ARGN})
   add_library(phoenix_${name} ${sources})
+  phoenix_batch_by_folder(phoenix_${name})
   add_library(phoenix::${name} ALIAS phoenix_${name})
   set_target_properties(phoenix_${name} PROPERTIES
     EXPORT_NAME ${name} VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
@@ -108,9 +128,9 @@ function(phoenix_library name)
 endfunction()
 
 # Precompiles the standard headers that most sources include, and the headers that are passed after the target. Do not
-# pass Phoenix's headers: changing one would rebuild the whole library. Unity builds gain nothing from this.
+# pass Phoenix's headers: changing one would rebuild the whole library. Large unity batches gain nothing.
 function(phoenix_precompile_standard_headers target)
-  if(CMAKE_UNITY_BUILD)
+  if(CMAKE_UNITY_BUILD AND NOT (PHOENIX_UNITY_BY_FOLDER AND target STREQUAL "phoenix_node"))
     return()
   endif()
   set(headers algorithm array chrono concepts cstddef cstdint cstring functional memory optional span string string_view

@@ -5,18 +5,26 @@ foreach source : fs.read('sources.txt').strip().split('\n')
   endif
 endforeach
 
-# The HTML page of net/sim/diagram.hpp is compiled into the library.
-page = {}
-foreach file : ['page.css', 'page.html', 'model.js', 'drawing.js', 'controls.js']
-  page += {file.replace('.', '_'): fs.read('sim/page' / file)}
-endforeach
-net_sources += configure_file(input: 'sim/page/page.cpp.in', output: 'sim_page.cpp', configuration: page)
-
 phoenix_net = library('phoenix_net', net_sources,
   dependencies: [phoenix_options, asio, liburing, threads, cxx.find_library('resolv')],
   version: meson.project_version(), soversion: soversion,
   install: true)
 phoenix_net_dep = declare_dependency(link_with: phoenix_net, dependencies: [phoenix_options, threads])
+
+sim_sources = []
+foreach source : fs.read('sim/sources.txt').split()
+  sim_sources += 'sim' / source
+endforeach
+# The HTML page of net/sim/diagram.hpp is compiled into the library.
+page = {}
+foreach file : ['page.css', 'page.html', 'model.js', 'drawing.js', 'controls.js']
+  page += {file.replace('.', '_'): fs.read('sim/page' / file)}
+endforeach
+sim_sources += configure_file(input: 'sim/page/page.cpp.in', output: 'sim_page.cpp', configuration: page)
+phoenix_net_sim = library('phoenix_net_sim', sim_sources, dependencies: phoenix_net_dep,
+  version: meson.project_version(), soversion: soversion,
+  install: true)
+phoenix_net_sim_dep = declare_dependency(link_with: phoenix_net_sim, dependencies: phoenix_net_dep)
 
 tls_sources = []
 foreach source : fs.read('tls/sources.txt').strip().split('\n')
@@ -36,8 +44,8 @@ if has_cli11
     runner_sources += 'sim/runner' / source
   endforeach
   phoenix_sim_runner = library('phoenix_sim_runner', runner_sources,
-    dependencies: phoenix_net_dep, cpp_args: '-DCLI=phoenix_cli',
+    dependencies: phoenix_net_sim_dep, cpp_args: '-DCLI=phoenix_cli',
     version: meson.project_version(), soversion: soversion,
     install: true)
-  phoenix_sim_runner_dep = declare_dependency(link_with: phoenix_sim_runner, dependencies: phoenix_net_dep)
+  phoenix_sim_runner_dep = declare_dependency(link_with: phoenix_sim_runner, dependencies: phoenix_net_sim_dep)
 endif

@@ -24,8 +24,8 @@ FOLDER = ROOT / "build" / "matrix"
 RELEASE = ROOT / "build" / "release"
 PEER = "examples/peer/phoenix-peer"
 TOOLS = "cmake ninja meson pkg-config"
-LIBRARIES = "asio flatbuffers libboost-devel liburing openssl cli11 tomlplusplus xxhash zlib lz4-c snappy zstd ncurses rapidcheck"
-ARM_LIBRARIES = "liburing-dev libxxhash-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev"
+LIBRARIES = "asio flatbuffers fmt libboost-devel liburing openssl cli11 tomlplusplus xxhash zlib lz4-c snappy zstd ncurses rapidcheck"
+ARM_LIBRARIES = "libfmt-dev liburing-dev libxxhash-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev"
 
 
 @dataclass(frozen=True)
