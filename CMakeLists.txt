@@ -7,7 +7,6 @@ option(PHOENIX_URING "Build the io_uring driver (liburing)" ON)
 option(PHOENIX_LZ4 "Support LZ4 compression between nodes (liblz4)" ON)
 option(PHOENIX_SNAPPY "Support Snappy compression between nodes (libsnappy)" ON)
 option(PHOENIX_ZSTD "Support Zstandard compression between nodes (libzstd)" ON)
-option(PHOENIX_PROMETHEUS "Support phoenix-peer --metrics (prometheus-cpp)" ON)
 option(PHOENIX_NCURSES "Support the live view of phoenix-top (ncurses)" ON)
 option(PHOENIX_NET_ONLY "Build and install only net and its simulator" OFF)
 # The tests, benchmarks and examples need all libraries.
@@ -58,7 +57,7 @@ if(PHOENIX_TESTS OR PHOENIX_BENCHMARKS OR PHOENIX_FUZZERS)
   add_subdirectory(tests)
 endif()
 if(PHOENIX_QUICK_PROGRAMS)
-  phoenix_compile_quickly(net/sim/runner examples examples/tools/bench examples/tools/diff examples/tools/journal examples/tools/raft
+  phoenix_compile_quickly(net/sim/runner examples examples/tools/bench examples/tools/admin
     examples/tools/resp_client examples/tools/top tests/bench)
 endif()
 if(PHOENIX_INSTALL)

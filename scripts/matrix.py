@@ -96,7 +96,7 @@ class Job:
 
 def with_cmake(job, packages, standard, scope, flags=""):
     job.use_toolchain(packages, flags)
-    job.test_with_cmake(scope, f"-DCMAKE_CXX_STANDARD={standard}", f"-DPHOENIX_PROMETHEUS={'prometheus' in packages}")
+    job.test_with_cmake(scope, f"-DCMAKE_CXX_STANDARD={standard}")
     job.compare_peers()
 
 
@@ -148,7 +148,7 @@ def on_aarch64(job):
     job.env.update(CC="aarch64-linux-gnu-gcc", CXX="aarch64-linux-gnu-g++",
                    CXXFLAGS=f"-idirafter {root}/usr/include/aarch64-linux-gnu {job.env.get('CXXFLAGS', '')}")
     job.test_with_cmake(CODEC, "-DCMAKE_SYSTEM_NAME=Linux", "-DCMAKE_SYSTEM_PROCESSOR=aarch64", f"-DCMAKE_FIND_ROOT_PATH={root}",
-                        f"-DCMAKE_CROSSCOMPILING_EMULATOR={';'.join(emulator)}", "-DPHOENIX_PROMETHEUS=OFF",
+                        f"-DCMAKE_CROSSCOMPILING_EMULATOR={';'.join(emulator)}",
                         "-DPHOENIX_NCURSES=OFF", "-DPHOENIX_CRDT_TESTS=OFF")
     wrapper = job.folder / "phoenix-peer"
     wrapper.write_text(f'#!/bin/sh\nexec {shlex.join([*emulator, str(job.build / PEER)])} "$@"\n')
@@ -156,14 +156,13 @@ def on_aarch64(job):
     job.compare_peers(wrapper)
 
 
-# For each row: a description, a function, and its arguments. conda-forge's prometheus-cpp needs OpenSSL 3. Like its
-# Boost.Test, it also needs libstdc++.
+# For each row: a description, a function, and its arguments. conda-forge's Boost.Test needs libstdc++.
 ROWS = {
     "gcc13": ("C++20; the tests of net and codec", with_cmake, "gxx=13", 20, RUNTIME),
     "gcc14": ("C++23; the tests of codec", with_cmake, "gxx=14", 23, CODEC),
     "gcc15": ("C++20, OpenSSL 4; the tests of net and codec", with_cmake, "gxx=15 openssl>=4", 20, RUNTIME),
-    "gcc16": ("C++23; all programs and unit tests", with_cmake, "gxx=16 prometheus-cpp", 23, UNIT_TESTS),
-    "clang": ("libstdc++, C++23, Meson; the tests of codec", with_meson, "clangxx prometheus-cpp", 23),
+    "gcc16": ("C++23; all programs and unit tests", with_cmake, "gxx=16", 23, UNIT_TESTS),
+    "clang": ("libstdc++, C++23, Meson; the tests of codec", with_meson, "clangxx", 23),
     "libc++": ("clang, C++20; simulated clusters", with_cmake, "clangxx libcxx-devel", 20, SIMULATION, "-stdlib=libc++"),
     "aarch64": ("cross-compiled, under QEMU; the tests of codec", on_aarch64),
     "service": ("the release build, inside services with the newest Asio and Boost.Asio", in_a_service),

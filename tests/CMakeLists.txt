@@ -31,7 +31,7 @@ if(PHOENIX_TESTS)
     endforeach()
     if(PHOENIX_EXAMPLES AND PHOENIX_SANITIZE MATCHES "address")
       get_property(programs DIRECTORY "${PROJECT_SOURCE_DIR}/examples" PROPERTY BUILDSYSTEM_TARGETS)
-      foreach(program IN ITEMS ${programs} example_resp example_resp_client example_bench example_phoenix_bench
+      foreach(program IN ITEMS ${programs} example_peer example_resp_client example_bench example_phoenix_bench
               example_phoenix_peer phoenix_sim phoenix_sim_runner)
         target_compile_options(${program} PRIVATE -O0)
       endforeach()

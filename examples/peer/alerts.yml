@@ -43,7 +43,7 @@ groups:
       - alert: PhoenixRaftEntriesLost
         expr: phoenix_raft_contradicted == 1
         annotations:
-          summary: "A Raft leader lacks writes that {{ $labels.instance }} had committed: see phoenix-raft status"
+          summary: "A Raft leader lacks writes that {{ $labels.instance }} had committed: see phoenix-admin raft status"
       - alert: PhoenixRaftUnavailable
         expr: phoenix_raft_groups{state=~"leaderless|failed"} > 0
         for: 30s

@@ -5,8 +5,12 @@
 #include <phoenix/replication/admin/print_syntax.hpp>
 
 #include <algorithm>
+#include <cerrno>
 #include <chrono>
+#include <cstdio>
 #include <exception>
+#include <memory>
+#include <ostream>
 #include <system_error>
 #include <utility>
 
@@ -272,6 +276,32 @@ std::string frame_printer::print(const codec::recorded_frame& recorded) {
     head.push_back(syntax.word("direction", note.is_sent ? "sent" : "received"));
     const std::string text = rendering(*this, note, recorded.content).render(std::move(head));
     return text.empty() ? text : text + '\n';
+}
+
+bool frame_printer::print_file(const std::string& path, std::ostream& out) {
+    const auto close = [](std::FILE* opened) {
+        static_cast<void>(std::fclose(opened));
+    };
+    const std::unique_ptr<std::FILE, decltype(close)> file(std::fopen(path.c_str(), "rb"), close);
+    if (file == nullptr) {
+        throw std::system_error(errno, std::generic_category());
+    }
+    codec::recording_reader reader;
+    std::vector<std::byte> buffer(64UL * 1024);
+    bool has_names = false;
+    while (const std::size_t count = std::fread(buffer.data(), 1, buffer.size(), file.get())) {
+        std::span<const std::byte> data(buffer.data(), count);
+        while (const std::optional<codec::recorded_frame> each = reader.next(data)) {
+            if (!std::exchange(has_names, true)) {
+                add_names(reader.start().value());
+            }
+            out << print(*each);
+        }
+    }
+    if (std::ferror(file.get()) != 0) {
+        throw std::system_error(errno, std::generic_category());
+    }
+    return !reader.is_torn();
 }
 
 } // namespace phoenix::replication

@@ -4,6 +4,7 @@
 //   types.add<crdt::pn_counter>("counter");
 //   frame_printer printer(types, {.is_json = true});
 //   std::cout << printer.print(frame);
+//   printer.print_file("node1.frames", std::cout);
 #pragma once
 
 #include <phoenix/codec/recording.hpp>
@@ -12,6 +13,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <iosfwd>
 #include <map>
 #include <optional>
 #include <set>
@@ -48,6 +50,10 @@ public:
 
     /// Also prints the time, direction, link and peer. Notes about dropped frames pass all filters.
     [[nodiscard]] std::string print(const codec::recorded_frame& recorded);
+
+    /// Prints all frames of a recording. Blocks while it reads. Returns false if the file ends within a frame, as it may
+    /// after a crash. Throws std::system_error if the file is unreadable or damaged; earlier frames are still printed.
+    bool print_file(const std::string& path, std::ostream& out);
 
 private:
     class rendering;

@@ -1,27 +1,8 @@
 #include <phoenix/replication/admin/print_syntax.hpp>
 
 #include <phoenix/crdt/explain.hpp>
-#include <phoenix/replication/telemetry/utf8.hpp>
-
-#include <array>
 
 namespace phoenix::replication::detail {
-
-std::string without_controls(std::string_view text) {
-    std::string result;
-    while (!text.empty()) {
-        const std::optional<utf8_character> valid = first_character(text);
-        const utf8_character next = valid.value_or(utf8_character{0xfffd, 1});
-        if (!valid || next.is_control() || next.code == 0x2028 || next.code == 0x2029) {
-            const std::array code{static_cast<std::byte>(next.code >> 8), static_cast<std::byte>(next.code)};
-            result += "\\u" + crdt::hex_text(code).substr(2);
-        } else {
-            result += text.substr(0, next.bytes);
-        }
-        text.remove_prefix(next.bytes);
-    }
-    return result;
-}
 
 std::string print_syntax::number(std::uint64_t value) const {
     return is_json && value >= std::uint64_t{1} << 53 ? quoted(std::to_string(value)) : std::to_string(value);

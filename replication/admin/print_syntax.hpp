@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/codec/reflection.hpp>
+#include <phoenix/replication/telemetry/utf8.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -11,9 +12,6 @@
 #include <vector>
 
 namespace phoenix::replication::detail {
-
-/// Escapes control characters as JSON does, and replaces invalid UTF-8.
-[[nodiscard]] std::string without_controls(std::string_view text);
 
 struct print_syntax {
     bool is_json = false;

@@ -23,13 +23,6 @@ constexpr std::size_t json_fields_end_max = 3072;
 /// Parsers that read numbers as doubles, such as jq and JavaScript, silently round larger integers (RFC 7493).
 constexpr std::int64_t json_integer_max = (std::int64_t{1} << 53) - 1;
 
-constexpr detail::utf8_character replacement_character{0xfffd, 1};
-
-/// JSON forbids only the codes below 0x20. The others here may control a terminal, or be taken for line breaks.
-[[nodiscard]] bool is_control(char32_t code) noexcept {
-    return detail::utf8_character{code}.is_control() || code == 0x2028 || code == 0x2029;
-}
-
 /// Builds one line, and shortens texts so that it stays within the limit.
 class json_line {
 public:
@@ -105,34 +98,20 @@ private:
 
     /// Appends at most `bytes_max` bytes, including the quotes. Never splits a character or an escape sequence.
     void add_text(std::string_view text, std::size_t bytes_max) {
-        const std::size_t end_max = line_.size() + bytes_max - 1;
-        line_ += '"';
-        while (!text.empty()) {
-            const std::size_t before = line_.size();
-            const auto next = detail::first_character(text).value_or(replacement_character);
-            add_character(next.code, text.substr(0, next.bytes));
-            if (line_.size() > end_max) {
-                line_.resize(before);
+        const std::string quoted = detail::without_controls(crdt::quoted_text(text.substr(0, bytes_max)));
+        std::size_t end = 1;
+        while (end + 1 < quoted.size()) {
+            const std::string_view rest = std::string_view(quoted).substr(end);
+            const std::size_t bytes = rest.starts_with("\\u")  ? 6
+                                      : rest.starts_with('\\') ? 2
+                                                               : detail::first_character(rest).value().bytes;
+            if (end + bytes >= bytes_max) {
                 is_truncated_ = true;
                 break;
             }
-            text.remove_prefix(next.bytes);
+            end += bytes;
         }
-        line_ += '"';
-    }
-
-    void add_character(char32_t code, std::string_view encoded) {
-        if (code == '"' || code == '\\') {
-            line_.append("\\").append(encoded);
-        } else if (is_control(code) || code == replacement_character.code) {
-            constexpr std::string_view digits = "0123456789abcdef";
-            line_ += "\\u";
-            for (const unsigned shift : {12U, 8U, 4U, 0U}) {
-                line_ += digits[code >> shift & 0xfU];
-            }
-        } else {
-            line_ += encoded;
-        }
+        line_.append(quoted, 0, end) += '"';
     }
 
     std::string line_ = "{";

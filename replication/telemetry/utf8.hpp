@@ -1,9 +1,12 @@
-// Decodes UTF-8 (RFC 3629), so that texts from peers can be escaped.
+// Decodes UTF-8 (RFC 3629), and escapes texts from peers.
 #pragma once
+
+#include <phoenix/crdt/explain.hpp>
 
 #include <array>
 #include <cstddef>
 #include <optional>
+#include <string>
 #include <string_view>
 
 namespace phoenix::replication::detail {
@@ -40,6 +43,24 @@ struct utf8_character {
         return std::nullopt;
     }
     return utf8_character{code, bytes};
+}
+
+/// Writes characters that may control a terminal or break a line as \uXXXX, and invalid bytes as U+FFFD in that form.
+/// Applied to the result of crdt::quoted_text(), this gives a valid JSON string.
+[[nodiscard]] inline std::string without_controls(std::string_view text) {
+    std::string result;
+    while (!text.empty()) {
+        const std::optional<utf8_character> valid = first_character(text);
+        const utf8_character next = valid.value_or(utf8_character{0xfffd, 1});
+        if (!valid || next.is_control() || next.code == 0x2028 || next.code == 0x2029) {
+            const std::array code{static_cast<std::byte>(next.code >> 8), static_cast<std::byte>(next.code)};
+            result += "\\u" + crdt::hex_text(code).substr(2);
+        } else {
+            result += text.substr(0, next.bytes);
+        }
+        text.remove_prefix(next.bytes);
+    }
+    return result;
 }
 
 } // namespace phoenix::replication::detail

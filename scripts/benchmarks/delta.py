@@ -1,57 +1,68 @@
-"""The suite `delta`: two nodes in two processes. Measures the changes received per second, the time until a write is
-visible at the other node, the time until a new node has all entries, and the cost of scraping metrics."""
+"""The suite `delta`: the workloads delta and join of phoenix-bench. Measures the changes received per second, the time
+until a write is visible at the other node, the time until a new node has all entries, and the cost of scraping metrics."""
+
+import os
 
 from benchmarks.against import Step
-from benchmarks.programs import Programs, by_measure, measure_lines
+from benchmarks.programs import ProgramFailed, Programs, by_measure, progress
+from benchmarks.resp import LOADER
 from benchmarks.result import Measured, of_values
+from benchmarks.workloads import run_workload
 
-PROGRAM = "phoenix_bench_delta"
-
-AIMS = {"newcomer, 100,000 entries: fed": "< 1",
-        "scraped, 1,000 writes/s: CPU added by scrapes": "<= 1", "scraped, 100,000 writes/s: CPU added by scrapes": "<= 1"}
-
-
-KEYS = {"1 key": 1, "100 keys": 100, "100,000 keys": 100_000}
-RATES = {"1,000/s": 1_000, "10,000/s": 10_000, "100,000/s": 100_000}
+KEYS = {"1 key": 1, "100 keys": 100, "10,000 keys": 10_000}
+WINDOW = 20_000 # writes in flight when there is no fixed rate
 NEWCOMER = "newcomer, 100,000 entries"
+# The arguments of phoenix-bench for each scene.
+SCENES = {**{f"at will, {name}": ("delta", "-P", keys, "--pipeline", min(WINDOW // keys, 10_000)) for name, keys in KEYS.items()},
+          **{f"{rate:,}/s, {name}": ("delta", "-P", keys, "-b", rate) for name, keys in KEYS.items() for rate in (1_000, 10_000, 100_000)},
+          NEWCOMER: ("join", "-n", 100_000),
+          **{f"scraped, {rate:,} writes/s": ("delta", "-P", 100, "-b", rate) for rate in (1_000, 100_000)}}
+AIMS = {"fed": "< 1", "CPU added by scrapes": "<= 1"}
 
 
-def changes(scene, seconds, found):
-    """Returns the number of changes in one run of a scene, including the initial write to each key."""
-    pace, _, keys = scene.partition(", ")
+def cost_of_scrapes(folder, run):
+    """Relates one scrape per second to the CPU time of the writing node. Scrapes are timed on their own, since the
+    difference between runs with and without them is far below the noise."""
+    found = {key[1:]: value for key, value in by_measure(Programs(folder, 300).lines("phoenix_bench_scrapes")).items()}
+    us_a_second = run["server"]["cpu_us_per_message"] * run["totals"]["messages_per_s"]
+    return {**found, ("CPU added by scrapes", "%"): 100 * found["CPU per scrape", "us"] / us_a_second}
+
+
+def play(scene, given, folder, client_options=(), server_options=()):
+    """Returns the measurements of one run, by scene, label and unit."""
+    run = run_workload(folder, *SCENES[scene], "-l", 16, "-t", given.seconds, "-O", 0 if scene == NEWCOMER else 0.2, *client_options,
+                       server_options=server_options)
+    if "latency_us" not in run:
+        raise ProgramFailed(f"{scene}: no write arrived within {given.seconds:g} s")
     if scene == NEWCOMER:
-        return 100_000
-    rate = RATES.get(pace) or found[scene, "changes applied", "/s"]
-    return KEYS[keys] + rate * seconds
-
-
-def play(scene, given, folder):
-    """Returns the measurements of one run, including the CPU time that the two processes use per change."""
-    programs = Programs(folder, 300)
-    lines, cpu_seconds = programs.lines_and_cpu(PROGRAM, "--far-cpu", str(programs.cpus[-1]), "--seconds", str(given.seconds),
-                                                "--only", scene)
-    found = by_measure(lines)
-    found[scene, "CPU per change", "us"] = cpu_seconds * 1e6 / changes(scene, given.seconds, found)
-    return found
+        found = {("fed", "s"): run["latency_us"]["mean"] / 1e6}
+    elif scene.startswith("scraped"):
+        found = cost_of_scrapes(folder, run)
+    elif run["loop"] == "closed":
+        found = {("changes applied", "/s"): run["totals"]["messages_per_s"]}
+    else:
+        found = {(f"write to visible, {name}", "us"): run["latency_us"][name] for name in ("p50", "p99")}
+    found["CPU per change", "us"] = sum(run[side]["cpu_us_per_message"] for side in ("client", "server"))
+    return {(scene, *key): value for key, value in found.items()}
 
 
 def steps(given):
-    scenes = [f"{pace}, {keys}" for pace in ("at will", *RATES) for keys in KEYS] + [NEWCOMER]
-    return [Step(scene, PROGRAM, lambda folder, _, scene=scene: play(scene, given, folder))
-            for scene in scenes if not given.only or given.only in scene]
-
-
-def result(name, unit, lines):
-    scene, _, label = name.partition(": ")
-    return of_values(name, [line["value"] for line in lines], unit, scene=scene, label=label, aim=AIMS.get(name, ""))
+    return [Step(scene, LOADER, lambda folder, _, scene=scene: play(scene, given, folder))
+            for scene in SCENES if not given.only or given.only in scene]
 
 
 def measure(_, given, find_programs):
-    programs = Programs(find_programs(), 300)
+    folder, found = find_programs(), {}
     measured = Measured(rounds=f"{given.repeat}, each of {given.seconds:g} s", note="each process on a core of its own"
-                        if len(programs.cpus) > 1 else "both processes on one core")
-    options = ["--far-cpu", str(programs.cpus[-1]), "--seconds", str(given.seconds)]
-    found = measure_lines(programs, PROGRAM, given.repeat, measured,
-                          lambda _: (*options, *(["--only", given.only] if given.only else [])))
-    measured.results = [result(name, unit, lines) for (name, unit, _), lines in found.items()]
+                        if len(os.sched_getaffinity(0)) > 1 else "both processes on one core")
+    try:
+        for number in range(given.repeat):
+            for step in steps(given):
+                progress(f"{step.name}: round {number + 1} of {given.repeat}")
+                for key, value in step.run(folder, number).items():
+                    found.setdefault(key, []).append(value)
+    except ProgramFailed as failure:
+        measured.failures.append(str(failure))
+    measured.results = [of_values(f"{scene}: {label}", values, unit, scene=scene, label=label, aim=AIMS.get(label, ""))
+                        for (scene, label, unit), values in found.items()]
     return measured

@@ -2,10 +2,11 @@
 JSON values per second one node receives from the other, and how long a new node takes to receive 100,000 values."""
 
 from benchmarks.against import Step
-from benchmarks.programs import ProgramFailed, Programs, by_measure, progress
+from benchmarks.programs import ProgramFailed, progress
+from benchmarks.resp import LOADER
 from benchmarks.result import Measured, of_ratios
+from benchmarks.workloads import run_workload
 
-PROGRAM = "phoenix_bench_links"
 SPEEDS = {"100 Mbit/s": 100, "1 Gbit/s": 1000, "10 Gbit/s": 10_000}
 AIMS = {"100 Mbit/s": ">= 2.5", "1 Gbit/s": ">= 0.98", "10 Gbit/s": ">= 0.98"}
 LABELS = {"delta": "values received", "join": "starts of a new node"}
@@ -13,11 +14,11 @@ LABELS = {"delta": "values received", "join": "starts of a new node"}
 
 def play(folder, seconds, speed, scene, compression):
     """Returns the values received per second for the scene "delta"; for "join", the inverse of the time to join."""
-    programs = Programs(folder, 300)
-    lines = programs.lines(PROGRAM, "--far-cpu", str(programs.cpus[-1]), "--seconds", str(seconds), "--only", scene,
-                           "--mbit", str(SPEEDS[speed]), "--compression", compression)
-    found = {label: value for (_, label, _), value in by_measure(lines).items()}
-    return 1 / found["fed"] if scene == "join" else found["values applied"]
+    load = ("-n", 100_000) if scene == "join" else ("-P", 10_000, "-O", 0.5)
+    run = run_workload(folder, scene, *load, "--json-values", "-l", 200, "-t", seconds, "--compression", compression, mbit=SPEEDS[speed])
+    if "latency_us" not in run:
+        raise ProgramFailed(f"{speed}, {scene}: no value arrived within {seconds:g} s")
+    return 1e6 / run["latency_us"]["mean"] if scene == "join" else run["totals"]["messages_per_s"]
 
 
 def scenes(given):
@@ -46,4 +47,4 @@ def steps(given):
     def run(speed, scene):
         return lambda folder, _: {(speed, LABELS[scene], "/s"): play(folder, given.seconds, speed, scene, "auto")}
 
-    return [Step(f"{speed}, {scene}", PROGRAM, run(speed, scene)) for speed, scene in scenes(given)]
+    return [Step(f"{speed}, {scene}", LOADER, run(speed, scene)) for speed, scene in scenes(given)]

@@ -30,16 +30,15 @@ phoenix_bench_program(phoenix_bench_tls "phoenix_bench_tls.cpp;../net/test_autho
 phoenix_bench_program(phoenix_bench_codec "phoenix_bench_codec.cpp;crdt/measure.cpp" phoenix::codec)
 set(crdt_parts crdt/measure.cpp crdt/or_set.cpp crdt/or_set_flatness.cpp crdt/maps.cpp crdt/sequence.cpp crdt/digest.cpp)
 phoenix_bench_program(phoenix_bench_crdt "phoenix_bench_crdt.cpp;${crdt_parts}" phoenix::crdt)
-phoenix_bench_program(phoenix_bench_delta "phoenix_bench_delta.cpp;crdt/measure.cpp;../net/test_authority.cpp" phoenix::replication OpenSSL::SSL)
+phoenix_bench_program(phoenix_bench_scrapes "phoenix_bench_scrapes.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_repair "phoenix_bench_repair.cpp;range_reconciliation.cpp;crdt/measure.cpp" phoenix::replication)
-phoenix_bench_program(phoenix_bench_raft "phoenix_bench_raft.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_latency "phoenix_bench_latency.cpp;round_trip.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_levels "phoenix_bench_levels.cpp;round_trip.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_tiers "phoenix_bench_tiers.cpp;crdt/measure.cpp" phoenix::replication)
 phoenix_bench_program(phoenix_bench_meshes "phoenix_bench_meshes.cpp;meshes/rivals.cpp;meshes/workloads.cpp;crdt/measure.cpp" phoenix::replication)
-phoenix_bench_program(phoenix_bench_links "phoenix_bench_links.cpp;crdt/measure.cpp" phoenix::replication)
 
-# `scripts/bench resp` runs phoenix-peer and phoenix-bench.
+# Several suites run phoenix-peer and phoenix-bench.
 if(TARGET example_phoenix_peer)
+  phoenix_bench_program(phoenix_bench_raft "phoenix_bench_raft.cpp;crdt/measure.cpp" example_bench)
   add_dependencies(phoenix_benchmarks example_phoenix_peer example_phoenix_bench)
 endif()

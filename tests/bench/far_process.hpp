@@ -51,8 +51,6 @@ public:
 
     [[nodiscard]] Board& board() noexcept { return *board_; }
 
-    [[nodiscard]] pid_t pid() const noexcept { return pid_; }
-
     /// Waits until `is_true(board())` holds. Throws if the child process ends before that.
     template <class Condition>
     void wait_until(const Condition& is_true) {

@@ -14,15 +14,15 @@ bench_programs = [
   ['phoenix_bench_crdt', ['phoenix_bench_crdt.cpp', 'crdt/measure.cpp', 'crdt/or_set.cpp', 'crdt/or_set_flatness.cpp', 'crdt/maps.cpp',
     'crdt/sequence.cpp', 'crdt/digest.cpp'], [phoenix_crdt_dep], []],
   ['phoenix_bench_repair', ['phoenix_bench_repair.cpp', 'range_reconciliation.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
-  ['phoenix_bench_delta', ['phoenix_bench_delta.cpp', 'crdt/measure.cpp', '../net/test_authority.cpp'],
-    [phoenix_replication_dep, libssl, libcrypto], []],
-  ['phoenix_bench_raft', ['phoenix_bench_raft.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
+  ['phoenix_bench_scrapes', ['phoenix_bench_scrapes.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_latency', ['phoenix_bench_latency.cpp', 'round_trip.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_tiers', ['phoenix_bench_tiers.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_levels', ['phoenix_bench_levels.cpp', 'round_trip.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_meshes', ['phoenix_bench_meshes.cpp', 'meshes/rivals.cpp', 'meshes/workloads.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
-  ['phoenix_bench_links', ['phoenix_bench_links.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
 ]
+if get_option('examples')
+  bench_programs += [['phoenix_bench_raft', ['phoenix_bench_raft.cpp', 'crdt/measure.cpp'], [example_bench_dep], []]]
+endif
 if has_uring
   bench_programs += [
     ['rival_uring', ['rival_uring.c'], [liburing], []],

@@ -3,8 +3,8 @@
 //   phoenix_bench_raft [--only core|memory|disk|idle] [--clients N] [--seconds S] [--cpu N] [--far-cpu N]
 //
 // - core: the algorithm alone. Three members in one process, without network, disks and state machine.
-// - memory, disk: three nodes in three processes. Clients are coroutines of the leader's process. Each writes 256 random
-//   bytes to a random key of a map with 100,000 keys, and waits until the write is applied.
+// - memory, disk: three nodes in three processes. The clients of phoenix-bench's workload `raft` run in the leader's
+//   process. Each writes 256 random bytes to a random key of a map with 100,000 keys, and waits until that is applied.
 // - idle: the processor time of a node that leads a thousand idle groups.
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -18,6 +18,8 @@
 #include "far_process.hpp"
 #include "program_options.hpp"
 #include "scratch_folder.hpp"
+#include <tools/bench/workloads/raft.hpp>
+#include <tools/bench/workloads/random_values.hpp>
 
 #include <algorithm>
 #include <array>
@@ -144,27 +146,28 @@ void measure_core(const options& settings) {
 
 // --- Whole nodes.
 
-/// A key, followed by its value.
+/// As long as a key and its value. The first eight bytes select the key, so any random bytes are a valid command.
 using put_command = std::vector<std::byte>;
 
 [[nodiscard]] put_command make_put(std::uint64_t key, crdt::bench::random_numbers& random) {
     put_command command(first_key.size() + value_bytes);
-    std::memcpy(command.data(), first_key.data(), first_key.size());
-    for (std::size_t at = first_key.size(); at > 0 && key > 0; key /= 10) {
-        command[--at] = static_cast<std::byte>('0' + key % 10);
-    }
-    static_assert(value_bytes % sizeof(std::uint64_t) == 0);
-    for (std::size_t at = first_key.size(); at < command.size(); at += sizeof(std::uint64_t)) {
-        const std::uint64_t word = random.next();
-        std::memcpy(&command[at], &word, sizeof word);
-    }
+    ::bench::random_values(random.next()).fill(command);
+    std::memcpy(command.data(), &key, sizeof key);
     return command;
 }
 
 class key_value_map final : public raft::state_machine {
     std::vector<std::byte> apply(const raft::command& next) override {
         const std::string_view put(reinterpret_cast<const char*>(next.data.data()), next.data.size());
-        values_.edit(put.substr(0, first_key.size())) = put.substr(first_key.size());
+        std::uint64_t number = 0;
+        std::memcpy(&number, put.data(), sizeof number);
+        std::array<char, first_key.size()> key{};
+        std::ranges::copy(first_key, key.begin());
+        number %= key_count;
+        for (std::size_t at = key.size(); at > 0 && number > 0; number /= 10) {
+            key[--at] = static_cast<char>('0' + number % 10);
+        }
+        values_.edit(std::string_view(key.data(), key.size())) = put.substr(first_key.size());
         return {};
     }
 
@@ -184,8 +187,9 @@ struct board {
 };
 
 struct results {
-    std::uint64_t commits = 0;
-    std::vector<net::nanoseconds> times;
+    ::bench::plan load;
+    ::bench::recorder recorder;
+    net::histogram_snapshot times;
     net::nanoseconds took{0};
 };
 
@@ -223,26 +227,15 @@ net::task<> fill_map(net::scope& children, raft::group* group) {
     co_await children.join();
 }
 
-net::task<> propose_until(raft::group* group, net::monotonic_time end, results* seen) {
-    net::loop& here = co_await net::this_loop();
-    crdt::bench::random_numbers random(here.random());
-    for (net::monotonic_time began = here.now(); began < end;) {
-        const put_command command = make_put(random.below(key_count), random);
-        const raft::outcome outcome = co_await group->propose(command);
-        require_committed(outcome);
-        const net::monotonic_time now = here.now();
-        seen->times.push_back(now - began);
-        began = now;
-    }
-}
-
 net::task<> run_clients(net::scope& children, raft::group* group, const run_plan* options) {
     net::loop& here = co_await net::this_loop();
     const net::monotonic_time began = here.now();
     for (std::size_t client = 0; client < options->clients; ++client) {
-        children.spawn(propose_until(group, began + options->length, options->seen));
+        children.spawn(
+            ::bench::propose_commands(group, &options->seen->load, &options->seen->recorder, client));
     }
-    co_await children.join();
+    co_await net::sleep_for(options->length);
+    options->seen->times = options->seen->recorder.take_latencies();
     options->seen->took = here.now() - began;
 }
 
@@ -322,10 +315,10 @@ void run_node(const run_plan& settings) {
 void measure_idle(const options& settings) {
     constexpr std::size_t groups = 1000;
     const auto first_port = static_cast<std::uint16_t>(30'000 + getpid() % 2'000);
-    std::deque<bench::far_process<board>> others;
+    std::deque<phoenix::bench::far_process<board>> others;
     for (std::uint64_t id = 2; id <= nodes; ++id) {
         others.emplace_back([&](board&) {
-            bench::pin_to(settings.far_cpu);
+            phoenix::bench::pin_to(settings.far_cpu);
             run_node({.id = id, .first_port = first_port, .idle = groups});
         });
     }
@@ -337,18 +330,19 @@ void measure_idle(const options& settings) {
 }
 
 void measure_group(const options& settings, bool has_disk, std::size_t clients) {
-    const bench::scratch_folder folder(has_disk, nodes);
+    const phoenix::bench::scratch_folder folder(has_disk, nodes);
     // Each run uses new ports, since those of the previous group may still be in use.
     static auto first_port = static_cast<std::uint16_t>(10'000 + getpid() % 5'000 * 4);
     first_port = static_cast<std::uint16_t>(first_port + nodes);
-    std::deque<bench::far_process<board>> others;
+    std::deque<phoenix::bench::far_process<board>> others;
     for (std::uint64_t id = 2; id <= nodes; ++id) {
         others.emplace_back([&](board&) {
-            bench::pin_to(settings.far_cpu);
+            phoenix::bench::pin_to(settings.far_cpu);
             run_node({.id = id, .first_port = first_port, .directory = folder.of(id)});
         });
     }
     results seen;
+    seen.load.bytes = first_key.size() + value_bytes;
     run_node({.id = 1,
               .first_port = first_port,
               .directory = folder.of(1),
@@ -356,14 +350,12 @@ void measure_group(const options& settings, bool has_disk, std::size_t clients) 
               .length = std::chrono::duration_cast<net::nanoseconds>(
                   std::chrono::duration<double>(settings.seconds)),
               .seen = &seen});
-    std::ranges::sort(seen.times);
     const auto percentile = [&](double share) {
-        const auto index = static_cast<std::size_t>(static_cast<double>(seen.times.size()) * share);
-        return static_cast<double>(seen.times[std::min(index, seen.times.size() - 1)].count()) / 1000;
+        return static_cast<double>(seen.times.percentile(100 * share)) / 1000;
     };
     const report to(std::string(has_disk ? "disk" : "memory") + ", " + std::to_string(clients) + " clients");
     to.line("rate", "commits/s",
-            static_cast<double>(seen.times.size()) * 1e9 / static_cast<double>(seen.took.count()));
+            static_cast<double>(seen.times.count()) * 1e9 / static_cast<double>(seen.took.count()));
     to.line("p50", "us", percentile(0.5));
     to.line("p99", "us", percentile(0.99));
     to.line("p99.9", "us", percentile(0.999));
@@ -387,7 +379,7 @@ void measure_group(const options& settings, bool has_disk, std::size_t clients) 
         }
         return true;
     };
-    return bench::for_each_option(words, take) ? std::optional(made) : std::nullopt;
+    return phoenix::bench::for_each_option(words, take) ? std::optional(made) : std::nullopt;
 }
 
 } // namespace
@@ -401,7 +393,7 @@ int main(int count, char** words) try {
             "[--far-cpu N]\n");
         return 2;
     }
-    bench::pin_to(settings->cpu);
+    phoenix::bench::pin_to(settings->cpu);
     if (settings->only.empty() || settings->only == "core") {
         measure_core(*settings);
     }

@@ -3,7 +3,7 @@
 
   access.py PHOENIX_PEER [--testssl] [--install] [--short]
 
-The clients are redis-cli, redis-py, openssl s_client, Python's ssl, phoenix-top, phoenix-raft and phoenix-bench. Replies about
+The clients are redis-cli, redis-py, openssl s_client, Python's ssl, phoenix-top, phoenix-admin and phoenix-bench. Replies about
 users are compared with those of redis-server. A part whose program is missing is left out, with a note.
 --testssl also lets testssl.sh examine the TLS port, which takes minutes. --install first installs the Debian packages.
 """
@@ -151,9 +151,9 @@ def check_tools(peer, top, raft, bench):
     login = ("--tls", *IDENTITY, "--user", "admin")
     once = ("-bn1", "-d", 0.01, "--timeout", 60)
     expect_in("1 of 1 hosts answer", output_of(top, *once, *login, address, environment=admin))
-    expect_in("last entry", output_of(raft, "status", *login, "--password-file", "password", address))
-    expect_in("last entry", output_of(raft, "status", "--user", "admin", "unix:peer.sock", environment=admin))
-    expect_in("omit --tls", output_of(raft, "status", *login, "unix:peer.sock", environment=admin))
+    expect_in("last entry", output_of(*raft, "status", *login, "--password-file", "password", address))
+    expect_in("last entry", output_of(*raft, "status", "--user", "admin", "unix:peer.sock", environment=admin))
+    expect_in("omit --tls", output_of(*raft, "status", *login, "unix:peer.sock", environment=admin))
     test = (bench, "-c", HOST, "-p", peer.tls_port, "resp", "-t", 0.1, "-O", 0, "-n", 10, "-P", 2, "--json")
     text = output_of(*test, *login, "--password-file", "password")
     expect(text.startswith("{") and json.loads(text)["options"]["tls"], f"expected a result of phoenix-bench, found {text}")
@@ -164,7 +164,7 @@ def check_tools(peer, top, raft, bench):
 
 
 def check_recovery(peer, raft):
-    """phoenix-raft counts a peer as lost only if nothing accepts connections at its address."""
+    """phoenix-admin raft counts a peer as lost only if nothing accepts connections at its address."""
     secure, plain, nobody = (f"{HOST}:{port}" for port in (peer.tls_port, peer.port, free_ports(1)[0]))
     tls, admin = ("--tls", *IDENTITY), ("--user", "admin", "--password-file", "password")
     with socket.create_server((HOST, 0)) as frozen:
@@ -177,10 +177,10 @@ def check_recovery(peer, raft):
                 ((), plain, "NOAUTH"),
                 (("--user", "app"), plain, "NOPERM"),
                 ((), f"{HOST}:{frozen.getsockname()[1]}", "has not replied")):
-            text = output_of(raft, "recover", *options, nobody, address, environment={"REDISCLI_AUTH": "tea" if "app" in options else ""})
-            expect(text.startswith(f"phoenix-raft: {address}: ") and "nothing was recovered" in text, f"expected a refusal, found {text}")
+            text = output_of(*raft, "recover", *options, nobody, address, environment={"REDISCLI_AUTH": "tea" if "app" in options else ""})
+            expect(text.startswith(f"phoenix-admin raft: {address}: ") and "nothing was recovered" in text, f"expected a refusal, found {text}")
             expect_timely(words in text, f"expected '{words}', found {text}")
-    text = output_of(raft, "status", secure, nobody, "unix:absent.sock")
+    text = output_of(*raft, "status", secure, nobody, "unix:absent.sock")
     for words in f"\n{secure}: the server has ", f"no answer from {nobody}", "no answer from unix:absent.sock":
         expect_in(words, text)
 
@@ -192,12 +192,12 @@ def check_stray_passwords(base, top, raft, bench, diff):
             ((base[0], "--data", "d", "--backup", "b", "--requirepass", "sesame"), "Argument 5 was not expected"),
             ((top, "-asesame", HOST), "Argument 1 was not expected"),
             ((top, "redis://admin:sesame@db1:6379"), "expected only hosts"),
-            ((raft, "status", "--pass=sesame", "db1:6379"), "argument 2: expected an option"),
-            ((raft, "status", "db1:6379", "sesame"), "address 2: expected"),
-            ((raft, "backup", "monday", "sesame"), "address 1: expected"),
+            ((*raft, "status", "--pass=sesame", "db1:6379"), "Argument 3 was not expected"),
+            ((*raft, "status", "db1:6379", "sesame"), "address 2: expected"),
+            ((*raft, "backup", "monday", "sesame"), "address 1: expected"),
             ((bench, "-c", HOST, "resp", "-a", "sesame"), "Argument 4 was not expected"),
             ((bench, "-c", HOST, "--user", "admin", "sesame"), "unknown workload"),
-            ((diff, "--cluster", "c", "a:1", "b:1", "--secret=sesame"), "Argument 5 was not expected")):
+            ((*diff, "--cluster", "c", "a:1", "b:1", "--secret=sesame"), "Argument 6 was not expected")):
         text = output_of(*command)
         expect_in(words, text)
         expect("sesame" not in text, f"expected no password, found {text}")
@@ -424,11 +424,11 @@ def check(given, _):
         if has("ip"):
             check_protected_mode(plain.ready(60))
         check_clients(strict)
-        top, raft, bench, diff = (given.program.parents[1] / name / f"phoenix-{name}" for name in ("top", "raft", "bench", "diff"))
-        if all(map(has, (top, raft, bench, diff))):
-            check_tools(strict, top, raft, bench)
-            check_recovery(strict, raft)
-            check_stray_passwords(base, top, raft, bench, diff)
+        top, bench, admin = (judge.program_beside(given.program, name) for name in ("top", "bench", "admin"))
+        raft, diff = (admin, "raft"), (admin, "diff")
+        check_tools(strict, top, raft, bench)
+        check_recovery(strict, raft)
+        check_stray_passwords(base, top, raft, bench, diff)
         check_refusals(strict)
         check_reload(strict)
         check_saving(strict)

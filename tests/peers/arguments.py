@@ -3,7 +3,7 @@
 
   arguments.py PHOENIX_PEER
 
-phoenix-top, phoenix-bench and phoenix-journal must be in the same build or installation.
+phoenix-top, phoenix-bench and phoenix-admin must be in the same build or installation.
 """
 
 import re
@@ -23,11 +23,6 @@ def output_of(*command):
     return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60).stdout
 
 
-def find_tool(peer, name):
-    beside = peer.with_name(f"phoenix-{name}")
-    return beside if beside.exists() else peer.parents[1] / name / beside.name
-
-
 def check(given, _):
     wrong = []
 
@@ -38,12 +33,17 @@ def check(given, _):
 
     with Cluster(given.program) as cluster:
         peer = (given.program, "--check-config", "--id", "1", "--cluster", "tea", "--secret-file", cluster.secret_file)
-        top, bench, journal = (find_tool(given.program, name) for name in ("top", "bench", "journal"))
-        for program in (given.program, top, bench, journal):
-            if lax := re.findall(r"(--[\w-]+) +(?:U?INT|FLOAT)\b", output_of(program, "--help")):
-                wrong.append(f"{program.name}: expected bind_number() for {lax}")
+        top, bench, admin = (judge.program_beside(given.program, name) for name in ("top", "bench", "admin"))
+        subcommands = [(admin, name) for name in ("diff", "frames", "journal", "raft")]
+        for command in ((admin,), *subcommands):
+            run("phoenix-admin ", *command, "--version")
+        run("subcommand is required", admin)
+        for command in ((given.program,), (top,), (bench,), *subcommands):
+            if lax := re.findall(r"(--[\w-]+) +(?:U?INT|FLOAT)\b", output_of(*command, "--help")):
+                wrong.append(f"{command}: expected bind_number() for {lax}")
         for command, flags in ((peer, ("--member", "--cpu", "--memory-max", "--client-backlog-bytes", "--tls-reload-interval")),
-                               ((top, "no:host:"), ("--iterations",)), ((bench,), ("--time", "--rate"))):
+                               ((top, "no:host:"), ("--iterations",)), ((bench,), ("--time", "--rate")),
+                               ((admin, "frames", "file"), ("--peer",))):
             for flag in flags:
                 for text in MALFORMED:
                     run(f"{flag}: expected", *command, flag, text)
@@ -59,7 +59,7 @@ def check(given, _):
         for text in ("[127.0.0.1:1,127.0.0.1:2]", "[]", "[[aa]]", "{}", "%%", '"127.0.0.1:1"', "a="):
             run(f"found {text}: ", *peer, "--listen", text)
             run(f"found none at {text}\n", *peer, "--aclfile", text)
-        run("[[aa]]", journal, "[[aa]]")
+        run("[[aa]]", admin, "journal", "[[aa]]")
         run("[a,b]", bench, "report", "[a,b]", cluster.folder / "report.html")
     expect(not wrong, "\n".join(wrong))
 

@@ -8,7 +8,7 @@ The steps are those of replication/SECURITY.md. The test checks that
 - after each restart, all peers are linked with each other;
 - while certificates and their authority are replaced, no peer restarts, refuses a command, or is without a link;
 - files that do not fit each other, or have expired, change nothing, and a revoked peer loses its links;
-- --check-config and phoenix-diff understand certificates.
+- --check-config and phoenix-admin diff understand certificates.
 Each round replaces the authority once. With --short, the peers do not change back.
 """
 
@@ -150,9 +150,9 @@ def check_tools(cluster, peers, authority):
                                 ((*files("node1"), "--node-tls", "preferred"), 2, "--secret-file"), ((), 2, "--secret-file")):
         found = run(*peers[0].common, "--check-config", *flags)
         expect(found[0] == status and text in found[1], f"expected --check-config to report '{text}', found {found}")
-    diff = judge.program_beside(cluster.program, "diff")
-    found = run(diff, *(f"{HOST}:{peer.listen}" for peer in peers[:2]), "--cluster", CLUSTER, *files("diff"))
-    expect(found[0] in (0, 1) and "differ" in found[1], f"expected phoenix-diff to compare the peers, found {found}")
+    admin = judge.program_beside(cluster.program, "admin")
+    found = run(admin, "diff", *(f"{HOST}:{peer.listen}" for peer in peers[:2]), "--cluster", CLUSTER, *files("diff"))
+    expect(found[0] in (0, 1) and "differ" in found[1], f"expected phoenix-admin diff to compare the peers, found {found}")
 
 
 def check_bad_files(peers, authority):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""phoenix-diff lists the keys that differ between two peers, and explains each difference.
+"""phoenix-admin diff lists the keys that differ between two peers, and explains each difference.
 
   differences.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
@@ -14,9 +14,9 @@ from peers.processes import HOST, Cluster, free_ports, within
 
 
 def compare(given, cluster, peers, *options):
-    """Runs phoenix-diff on two peers. Returns its exit status and its output."""
-    program = given.program.parent.parent / "diff" / "phoenix-diff"
-    done = subprocess.run([program, *(f"{HOST}:{peer.listen}" for peer in peers), "--cluster", cluster.name,
+    """Runs phoenix-admin diff on two peers. Returns its exit status and its output."""
+    program = judge.program_beside(given.program, "admin")
+    done = subprocess.run([program, "diff", *(f"{HOST}:{peer.listen}" for peer in peers), "--cluster", cluster.name,
                            "--secret-file", cluster.secret_file, *options], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     return done.returncode, done.stdout
 
@@ -62,13 +62,13 @@ def run(given, random):
             expect(status == 1, f"expected exit status 1, found {status}: {said}")
             for part in ('"basket": node 2 is behind', "node 2 lacks 1 batch of changes", "a set of 2 members",
                          '"key:7": node 1 is behind', "2 objects differ"):
-                expect(part in said, f"expected {part} in the output of phoenix-diff, found:\n{said}")
+                expect(part in said, f"expected {part} in the output of phoenix-admin diff, found:\n{said}")
             expect(len(roots_in(said)) == 2, f"expected two different roots, found:\n{said}")
             set_link(peers, "UP")
             within(10, lambda: compare(given, cluster, peers)[0] == 0, "no differences with a link")
             roots = roots_in(compare(given, cluster, peers)[1])
             write(peers[0], "PHOENIX.REPAIR")
-            within(10, lambda: all({each.status()["merkle_root"]} == roots for each in peers), "the root of phoenix-diff in each status")
+            within(10, lambda: all({each.status()["merkle_root"]} == roots for each in peers), "the root of phoenix-admin diff in each status")
             status, said = compare(given, cluster, [peers[0], peers[0]])
             expect(status == 2 and "at both addresses" in said, f"expected an error about one node, found {status}: {said}")
             cluster.secret_file.write_text("another secret of the same length")

@@ -35,9 +35,9 @@ def tool(name, package="redis-tools"):
 def program_beside(peer, name):
     """Returns the path of phoenix-NAME in the build tree or the installation that `peer` belongs to."""
     folder = Path(peer).parent
-    found = shutil.which(f"phoenix-{name}", path=f"{folder}:{folder.parent / name}")
+    found = shutil.which(f"phoenix-{name}", path=f"{folder}:{folder.parent / 'tools' / name}")
     expect(found, f"expected phoenix-{name} in the same build as {peer}")
-    return found
+    return Path(found)
 
 
 def say(text):

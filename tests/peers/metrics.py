@@ -86,6 +86,10 @@ def check_output(peer, text):
     expect(b"phoenix_node_info" in gzip.decompress(get(peer.metrics, headers={"Accept-Encoding": "gzip"})[1]),
            "expected compressed metrics")
     expect(get(peer.metrics, "/secret")[0] == 404, "expected no page other than /metrics")
+    expect(get(peer.metrics, "/metrics?a=b")[0] == 200, "expected a query to be ignored")
+    with socket.create_connection((HOST, peer.metrics)) as client:
+        client.sendall(b"DELETE /metrics HTTP/1.1\r\n\r\n")
+        expect(client.makefile().read().startswith("HTTP/1.1 405 "), "expected only GET to be allowed")
     served = dict(re.findall(r"^# TYPE ((?:phoenix|process)_\w+) (\w+)", text.decode(), re.M))
     rows = dict(re.findall(r"^\| `((?:phoenix|process)_\w+)` \| (\w+) \|", TABLE.read_text(), re.M))
     differing = {name for name, _ in served.items() ^ rows.items() if not name.startswith(FLEETING)}
@@ -153,7 +157,7 @@ def query(server, expression):
 
 
 def http_threads(peer):
-    return [task for task in Path(f"/proc/{peer.process.pid}/task").iterdir() if (task / "comm").read_text().startswith(("civetweb", "scrape-gate"))]
+    return [task for task in Path(f"/proc/{peer.process.pid}/task").iterdir() if (task / "comm").read_text() == "metrics\n"]
 
 
 def check_signals(peer):
@@ -231,7 +235,7 @@ def check_lone_peer(cluster):
 
 
 def stops_at_once(cluster, number):
-    """Returns True if a lone peer stops without waiting for the poll timeout of its HTTP threads, which is 2 s."""
+    """Returns True if a lone peer stops without waiting for a timeout of its HTTP thread."""
     listen, metrics = free_ports(2)
     alone = cluster.add(number, listen, [], options=("--metrics", f"{HOST}:{metrics}")).start()
     within(20, lambda: "metrics at" in alone.log_text(), "the address of the metrics in the log")
@@ -250,8 +254,6 @@ def run(given, _):
         judge.skip("promtool or prometheus is not installed (Debian: prometheus)")
     with Cluster(given.program, CLUSTER_NAME) as cluster, ThreadPoolExecutor(1) as pool:
         refused = run_peer(cluster, "--metrics", "unix:/metrics", "--check-config")
-        if "built without prometheus-cpp" in refused.stderr:
-            judge.skip(refused.stderr)
         expect(refused.returncode == 2 and "--metrics: expected" in refused.stderr, f"expected an error, found {refused}")
         one, two = start_peers(cluster)
         server = start_prometheus(cluster, one)

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Tests phoenix-raft: the status of a Raft group, and its recovery after data directories were damaged, copied or lost.
+"""Tests phoenix-admin raft: the status of a Raft group, and its recovery after data directories were damaged, copied or lost.
 
   recovery.py PHOENIX_PEER [--seed N] [--short]
 
-The program phoenix-raft must be in the folder `raft` next to the folder of PHOENIX_PEER.
+phoenix-admin must be in the same build or installation.
 """
 
 import shutil
@@ -21,16 +21,16 @@ VALUE = "a value that is easy to find on the disk"
 
 class Operator:
     def __init__(self, given, peers):
-        self.program, self.peers = given.program.parent.parent / "raft" / "phoenix-raft", peers
+        self.program, self.peers = judge.program_beside(given.program, "admin"), peers
 
     def run(self, *words, at=None):
         addresses = [f"{HOST}:{peer.port}" for peer in (self.peers if at is None else at)]
-        done = subprocess.run([self.program, *words, *addresses], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
+        done = subprocess.run([self.program, "raft", *words, *addresses], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
         return done.returncode, done.stdout
 
     def expect(self, status, text, *words, at=None):
         found, said = self.run(*words, at=at)
-        expect(found == status and text in said, f"expected status {status} and '{text}' from phoenix-raft {words}, found {found}:\n{said}")
+        expect(found == status and text in said, f"expected status {status} and '{text}' from phoenix-admin raft {words}, found {found}:\n{said}")
 
 
 def refusal_of(peer, *command):
@@ -84,7 +84,7 @@ def check_commands(peers, operator):
     operator.expect(1, "a majority of the voters answers (nodes 1,2,3 of 1,2,3)", "recover")
     operator.expect(1, "exists already", "restore", "monday", at=[first])
     operator.expect(2, "address 1: expected HOST:PORT", "recover", "nowhere")
-    operator.expect(2, "HOST:PORT", "status", at=[])
+    operator.expect(2, "ADDRESS is required", "status", at=[])
     operator.expect(0, "HOST:PORT", "--help", at=[])
     for surplus in ("FOUND", "a", "b"), ("STATUS", "a"), ("ADD", 3, "a"), ("ADD", 3, "PRIORITY", -1), ("RESOLVE", "1-"):
         expect(refusal_of(first, "PHOENIX.RAFT", *surplus).startswith("ERR expected"), f"expected {surplus} to be refused")

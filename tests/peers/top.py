@@ -206,7 +206,7 @@ def check_terminal(top, cluster):
 
 
 def run(given, _):
-    top = given.program.parents[1] / "top" / "phoenix-top"
+    top = judge.program_beside(given.program, "top")
     if not top.exists():
         judge.skip(f"{top} is not built")
     with Cluster(given.program) as cluster:

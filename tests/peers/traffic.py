@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""phoenix-frames prints the frames that a peer has recorded.
+"""phoenix-admin frames prints the frames that a peer has recorded.
 
   traffic.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
@@ -16,8 +16,8 @@ from peers.processes import Cluster, free_ports, within
 
 
 def tool(given, *arguments):
-    program = given.program.parent.parent / "frames" / "phoenix-frames"
-    return subprocess.run([program, *arguments], capture_output=True, encoding="utf-8")
+    program = judge.program_beside(given.program, "admin")
+    return subprocess.run([program, "frames", *arguments], capture_output=True, encoding="utf-8")
 
 
 def frames(given, *arguments):
@@ -48,6 +48,8 @@ def check_file(given, file):
     expect({"hex": "ff0a"} in [row["key"] for row in rows], f"expected the binary key in {rows}")
     expect(not any("error" in each for each in whole + rows), f"expected no errors in {whole}")
     expect(whole[-1]["kind"] == "bye", f"expected a bye at the end, found {whole[-1]}")
+    kinds = {frame["kind"] for frame in frames(given, "--kind", "bye", "--kind", "batch", "--peer", "9", "--peer", "2", file)}
+    expect(kinds == {"batch", "bye"}, f"expected repeated filters to add up, found {kinds}")
     content = file.read_bytes()
     file.write_bytes(content[:-5])
     expect(frames(given, file) == whole[:-1], "expected all frames before a torn end")

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Peers from two builds, such as two toolchains or two processors, form one cluster and read each other's data.
 
-Each round uses the next compression method. Clients write ordinary and agreed keys to three peers, and phoenix-diff
+Each round uses the next compression method. Clients write ordinary and agreed keys to three peers, and phoenix-admin diff
 compares the peers' hashes. Then all peers are killed, and each data folder goes to the other build. No key may be lost.
 
-phoenix-diff is taken from the build of PHOENIX_PEER. OTHER_PEER may be slow, and may be a script that ends with
+phoenix-admin is taken from the build of PHOENIX_PEER. OTHER_PEER may be slow, and may be a script that ends with
 `exec qemu-aarch64 ... "$@"`.
 """
 
@@ -73,7 +73,7 @@ def expect_agreed(peer, expected):
     expect(found == expected, f"expected the agreed number {expected} at {peer.name}, found {found}")
 
 
-def check(cluster, diff, turns):
+def check(cluster, admin, turns):
     """Expects all peers to have the writes of `turns` rounds, and equal hashes."""
     written = turns * len(DRIVERS) * KEYS
     expected = [written + 3, str(written), written, written]
@@ -85,13 +85,13 @@ def check(cluster, diff, turns):
             within(PATIENCE, lambda: counts() == expected, lambda: f"the counts {expected}, not {counts()}, at {peer.name}")
         expect_agreed(peer, turns * len(DRIVERS))
     for pair in zip(cluster.peers, cluster.peers[1:]):
-        done = run(diff, *(f"{HOST}:{peer.listen}" for peer in pair), "--cluster", cluster.name, "--secret-file", cluster.secret_file)
+        done = run(admin, "diff", *(f"{HOST}:{peer.listen}" for peer in pair), "--cluster", cluster.name, "--secret-file", cluster.secret_file)
         expect(done.returncode == 0, f"expected equal hashes, found: {done.stdout}")
 
 
 def judge_builds(given, random):
     builds, ports = (given.program, given.other.absolute()), free_ports(len(DRIVERS))
-    diff = judge.program_beside(given.program, "diff")
+    admin = judge.program_beside(given.program, "admin")
     with Cluster(given.program, "builds") as cluster:
         restart(cluster, builds, ports, 0, METHODS[0])
         for command in ("FOUND",), ("ADD", 2), ("ADD", 3):
@@ -99,9 +99,9 @@ def judge_builds(given, random):
         for turn in range(given.rounds):
             for peer in cluster.peers:
                 write(peer, turn, random)
-            check(cluster, diff, turn + 1)
+            check(cluster, admin, turn + 1)
             restart(cluster, builds, ports, turn + 1, METHODS[(turn + 1) % len(METHODS)])
-            check(cluster, diff, turn + 1)
+            check(cluster, admin, turn + 1)
             say(f"{METHODS[turn % len(METHODS)]}: the builds agree, also after an exchange of their data folders")
 
 

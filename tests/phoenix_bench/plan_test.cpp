@@ -1,5 +1,5 @@
-#include <tools/bench/plan.hpp>
-#include <tools/bench/schedule.hpp>
+#include <tools/bench/runner/plan.hpp>
+#include <tools/bench/workloads/schedule.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -1,6 +1,6 @@
 // Tests of the code that encodes requests for Redis-compatible servers and parses the servers' replies.
-#include <tools/bench/resp_protocol.hpp>
-#include <tools/bench/resp_server.hpp>
+#include <tools/bench/workloads/resp_requests.hpp>
+#include <tools/bench/workloads/resp_server.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -17,19 +17,23 @@ namespace bench {
 
 BOOST_AUTO_TEST_SUITE(resp_protocol)
 
+using resp_client::reply_parser;
+
 namespace {
 
-std::uint64_t count(reply_counter& replies, std::string_view text) {
+std::uint64_t count(reply_parser& replies, std::string_view text) {
     return replies.count(std::as_bytes(std::span(text)));
 }
 
-/// Splits `text` at `split`, and passes both parts to a `reply_counter`. Returns the error message, or "" if none.
+/// Splits `text` at `split`, and passes both parts to a `reply_parser`. Returns the error message, or "" if none.
 std::string error_in(std::string_view text, std::size_t split) {
-    reply_counter replies;
+    reply_parser replies;
     replies.expect(10);
     try {
         (void)count(replies, text.substr(0, split));
         (void)count(replies, text.substr(split));
+    } catch (const resp_client::error_reply& e) {
+        return std::string("error reply: -") + e.what();
     } catch (const std::runtime_error& e) {
         return e.what();
     }
@@ -80,10 +84,10 @@ BOOST_AUTO_TEST_CASE(replies_are_counted_however_they_are_split) {
         complete.resize(all.size(), complete.back());
         complete.push_back(complete.back() + 1);
     }
-    reply_counter slow;
+    reply_parser slow;
     slow.expect(replies.size());
     for (std::size_t split = 0; split <= all.size(); ++split) {
-        reply_counter fast;
+        reply_parser fast;
         fast.expect(replies.size());
         BOOST_TEST(count(fast, std::string_view(all).substr(0, split)) == complete[split]);
         BOOST_TEST(fast.missing() == replies.size() - complete[split]);
@@ -95,8 +99,33 @@ BOOST_AUTO_TEST_CASE(replies_are_counted_however_they_are_split) {
     }
 }
 
+BOOST_AUTO_TEST_CASE(a_reply_is_stored_however_it_is_split) {
+    const std::string_view text =
+        "*6\r\n+list\r\n*2\r\n$-1\r\n*1\r\n:7\r\n+none\r\n*0\r\n+text\r\n$4\r\na\r\nb\r\n";
+    for (std::size_t split = 0; split < text.size(); ++split) {
+        resp_client::reply found;
+        reply_parser parser(&found);
+        parser.expect(1);
+        BOOST_TEST(count(parser, text.substr(0, split)) == 0U);
+        BOOST_TEST(count(parser, text.substr(split)) == 1U);
+        BOOST_TEST(found["list"].elements.at(0).text == "");
+        BOOST_TEST(found["list"].elements.at(1).elements.at(0).text == "7");
+        BOOST_TEST(found["none"].elements.empty());
+        BOOST_TEST(found["text"].text == "a\r\nb");
+    }
+}
+
+BOOST_AUTO_TEST_CASE(foreign_large_and_deep_replies_are_not_stored) {
+    for (const std::string_view text : {"H", "$2000000\r\n", "*1\r\n*1\r\n*1\r\n*1\r\n*1\r\n:1\r\n"}) {
+        resp_client::reply found;
+        reply_parser parser(&found);
+        parser.expect(1);
+        BOOST_CHECK_THROW((void)count(parser, text), resp_client::refusal);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(error_replies_are_never_counted) {
-    const std::string refused = "the server has refused a request: ";
+    const std::string refused = "error reply: ";
     for (const std::string before : {"", "+OK\r\n", "*2\r\n:1\r\n", "*2\r\n*1\r\n"}) {
         const std::string reply = before + "-OOM command not allowed\x1b[2J\r\n+OK\r\n";
         for (std::size_t split = 0; split <= reply.size(); ++split) {
@@ -119,7 +148,7 @@ BOOST_AUTO_TEST_CASE(malformed_replies_end_the_test) {
 }
 
 BOOST_AUTO_TEST_CASE(a_reply_without_a_request_ends_the_test) {
-    reply_counter replies;
+    reply_parser replies;
     replies.expect(1);
     BOOST_TEST(count(replies, "+OK\r\n") == 1U);
     BOOST_CHECK_THROW((void)count(replies, "+OK\r\n"), std::runtime_error);

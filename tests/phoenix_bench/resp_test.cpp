@@ -6,7 +6,7 @@
 #include <phoenix/net/when_all.hpp>
 
 #include <peer/protocol/protocol.hpp>
-#include <tools/bench/client.hpp>
+#include <tools/bench/runner/client.hpp>
 
 #include <boost/test/unit_test.hpp>
 

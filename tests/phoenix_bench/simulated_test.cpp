@@ -4,10 +4,10 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 
-#include <tools/bench/client.hpp>
-#include <tools/bench/control.hpp>
-#include <tools/bench/server.hpp>
-#include <tools/bench/workload.hpp>
+#include <tools/bench/runner/client.hpp>
+#include <tools/bench/runner/control.hpp>
+#include <tools/bench/runner/server.hpp>
+#include <tools/bench/workloads/workload.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -200,7 +200,7 @@ BOOST_AUTO_TEST_CASE(bench_faster_than_cable) {
         wanted.omit = 0.5;
         wanted.bytes = 4096;
         wanted.objects = 1000;
-        wanted.parallel = find_workload(workload).traits().receives_objects ? 1 : 8;
+        wanted.parallel = find_workload(workload).receives_objects ? 1 : 8;
         const result seen = here.measure(wanted);
         const double ratio = seen.bits_per_s(seen.total) / 8 / cable_bytes_per_second;
         BOOST_TEST((ratio > 0 && ratio < 1.05), workload << " reports " << ratio << " times the cable");
@@ -218,6 +218,27 @@ BOOST_AUTO_TEST_CASE(a_write_is_visible_at_the_other_node_after_the_latency_of_t
     BOOST_TEST(seen.clock.at("error_us").to_number<double>() == 100, boost::test_tools::tolerance(0.05));
     // The network is symmetric, so the estimated clock offset is far more accurate than `error_us` guarantees.
     BOOST_TEST(in_us(seen.latencies_ns.percentile(50)) == 100, boost::test_tools::tolerance(0.5));
+}
+
+BOOST_AUTO_TEST_CASE(a_pipeline_multiplies_the_writes_of_each_round_trip) {
+    plan wanted = test_of("delta");
+    wanted.seconds = 0.1;
+    wanted.omit = 0.01;
+    const auto single = static_cast<double>(lab().measure(wanted).total.messages());
+    wanted.pipeline = 5;
+    BOOST_TEST(static_cast<double>(lab().measure(wanted).total.messages()) / single == 5,
+               boost::test_tools::tolerance(0.05));
+    wanted.bytes = 4 << 20;
+    BOOST_CHECK_THROW(wanted.validate(), std::runtime_error);
+}
+
+BOOST_AUTO_TEST_CASE(json_values_are_compressible) {
+    plan wanted = test_of("delta", 20);
+    wanted.bytes = 4000;
+    wanted.links.compression = "zlib";
+    const std::uint64_t random_bytes = lab().measure(wanted).total.client.received_bytes;
+    wanted.has_json_values = true;
+    BOOST_TEST(lab().measure(wanted).total.client.received_bytes < random_bytes / 2);
 }
 
 BOOST_AUTO_TEST_CASE(frames_are_authenticated_unless_the_client_turns_that_off) {

@@ -1,5 +1,5 @@
-#include <tools/bench/terminal.hpp>
-#include <tools/bench/workload.hpp>
+#include <tools/bench/report/terminal.hpp>
+#include <tools/bench/workloads/workload.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -17,7 +17,7 @@ constexpr std::string_view cleared = "\r\x1b[K";
 
 /// A test of 10 s that was ended after its first interval.
 result short_run() {
-    result made{.about = find_workload("ping").traits(), .wanted = {}, .target = "host:7801", .started = ""};
+    result made{.about = find_workload("ping"), .wanted = {}, .target = "host:7801", .started = ""};
     made.total.client.at_s = 1;
     made.total.client.messages = 1000;
     return made;

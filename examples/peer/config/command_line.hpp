@@ -52,9 +52,11 @@ inline void accept_literal_arguments(CLI::App& app) {
 /// Returns the position of the first argument that `app` could not use, from 1; or 0 if it is unknown.
 [[nodiscard]] inline std::size_t first_stray_argument(const CLI::App& app, std::span<char* const> arguments) {
     const std::vector<std::string> stray = app.remaining(true);
+    const CLI::App& command = app.get_subcommands().empty() ? app : *app.get_subcommands().front();
     for (std::size_t at = 1; !stray.empty() && at < arguments.size(); ++at) {
         const std::string before = arguments[at - 1];
-        const CLI::Option* const option = before.starts_with('-') ? app.get_option_no_throw(before) : nullptr;
+        const CLI::Option* const option =
+            before.starts_with('-') ? command.get_option_no_throw(before) : nullptr;
         const bool is_value = option != nullptr && option->get_items_expected_min() > 0;
         if (!is_value && arguments[at] == without_literal_mark(stray.front())) {
             return at;

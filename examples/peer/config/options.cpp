@@ -278,7 +278,7 @@ parsed_options parse_options(int argc, char** argv) {
         ->capture_default_str();
     CLI::Option* const record =
         app.add_option("--record", made.recording.path,
-                       "A file that records the frames of all links to peers, for phoenix-frames");
+                       "A file that records the frames of all links to peers, for phoenix-admin frames");
     bind_number(app, "--record-bytes", made.recording.file_bytes_max,
                 "The size at which the recording continues in a new file; one older file is kept",
                 whole_number{65'536, std::uint64_t{1} << 40})

@@ -95,7 +95,7 @@ using named_number = std::pair<std::string_view, std::uint64_t>;
     return latest;
 }
 
-/// phoenix-raft parses this text.
+/// phoenix-admin raft parses this text.
 [[nodiscard]] std::string name_of(const raft::member_id& id) {
     return fmt::format("node={} disk={}", id.node, id.disk);
 }

@@ -1,31 +1,29 @@
 #include <peer/server/metrics_server.hpp>
 
-#include <stdexcept>
-
-#if PHOENIX_HAS_PROMETHEUS
-
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/listener.hpp>
+#include <phoenix/net/serve.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
 #include <phoenix/net/without_signals.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
-#include <peer/server/scrape_gate.hpp>
+#include <peer/server/waiting_room.hpp>
+
+#include <boost/algorithm/string/find.hpp>
+#include <fmt/format.h>
 
 #include <chrono>
-#include <condition_variable>
-#include <cstdint>
-#include <future>
-#include <mutex>
+#include <functional>
 #include <optional>
+#include <stdexcept>
 #include <string>
-#include <system_error>
-#include <tuple>
+#include <thread>
 #include <utility>
 #include <vector>
 
-#include <prometheus/collectable.h>
-#include <prometheus/exposer.h>
-#include <prometheus/metric_family.h>
-#include <sys/socket.h>
-#include <unistd.h>
+#include <pthread.h>
+#include <zlib.h>
 
 namespace resp {
 
@@ -34,164 +32,182 @@ namespace {
 namespace net = phoenix::net;
 namespace telemetry = phoenix::replication::telemetry;
 
-using families = std::vector<telemetry::metric_family>;
+[[nodiscard]] bool accepts_gzip(std::string_view request) {
+    const auto name = boost::algorithm::ifind_first(request, "\naccept-encoding:");
+    const std::string_view rest(name.end(), request.end());
+    return rest.find("gzip") < rest.find('\n');
+}
 
-/// How long a scrape waits for the event loop, and how long an HTTP thread waits for its client.
-constexpr std::chrono::milliseconds scrape_timeout = std::chrono::seconds(2);
-constexpr int http_threads = 4;
-
-[[nodiscard]] prometheus::MetricFamily to_prometheus(const telemetry::metric_family& family) {
-    using enum telemetry::metric_type;
-    prometheus::MetricFamily made{family.name,
-                                  family.help,
-                                  family.type == counter ? prometheus::MetricType::Counter
-                                  : family.type == gauge ? prometheus::MetricType::Gauge
-                                                         : prometheus::MetricType::Histogram,
-                                  {}};
-    for (const telemetry::series& each : family.series) {
-        prometheus::ClientMetric& added = made.metric.emplace_back();
-        for (const telemetry::label& label : each.labels) {
-            added.label.push_back({label.name, label.value});
-        }
-        // The serializer reads only the fields of the family's type.
-        added.counter.value = added.gauge.value = added.histogram.sample_sum = each.value;
-        for (const telemetry::bucket& bucket : each.buckets) {
-            added.histogram.bucket.push_back({bucket.count, bucket.upper_bound});
-            added.histogram.sample_count = bucket.count;
-        }
+[[nodiscard]] std::string gzipped(std::string text) {
+    constexpr int window_with_gzip_header = MAX_WBITS + 16;
+    z_stream stream{};
+    deflateInit2(&stream, Z_BEST_SPEED, Z_DEFLATED, window_with_gzip_header, MAX_MEM_LEVEL,
+                 Z_DEFAULT_STRATEGY);
+    const phoenix::replication::scope_exit release([&stream] { ::deflateEnd(&stream); });
+    std::string compressed(::deflateBound(&stream, text.size()), '\0');
+    stream.next_in = reinterpret_cast<Bytef*>(text.data());
+    stream.avail_in = static_cast<uInt>(text.size());
+    stream.next_out = reinterpret_cast<Bytef*>(compressed.data());
+    stream.avail_out = static_cast<uInt>(compressed.size());
+    if (::deflate(&stream, Z_FINISH) != Z_STREAM_END) { // also if the initialization has failed
+        throw std::runtime_error("zlib cannot compress the metrics");
     }
+    compressed.resize(stream.total_out);
+    return compressed;
+}
+
+/// Each line of `headers` must end in CR LF.
+[[nodiscard]] std::string http_reply(std::string_view status, std::string_view headers,
+                                     std::string_view body) {
+    return fmt::format("HTTP/1.1 {}\r\n{}Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n"
+                       "Content-Length: {}\r\nConnection: close\r\n\r\n{}",
+                       status, headers, body.size(), body);
+}
+
+[[nodiscard]] net::loop_options http_loop_options() {
+    net::loop_options made;
+    made.driver = net::driver_kind::asio; // it is always available, and reserves no buffers
+    made.log.level = net::log_level::off; // unauthenticated clients cause nearly all errors here
     return made;
-}
-
-/// Passes scrapes from the HTTP threads to the loop. At most one call is posted at a time, so a stuck loop's queue does
-/// not fill up. The posted call shares ownership of the relay, since the call may run after the server is gone.
-class scrape_relay final : public prometheus::Collectable, public std::enable_shared_from_this<scrape_relay> {
-public:
-    scrape_relay(net::loop& here, telemetry::registry& metrics) noexcept : loop_(here), metrics_(metrics) {}
-
-    /// Called on an HTTP thread.
-    [[nodiscard]] std::vector<prometheus::MetricFamily>
-    Collect() const override { // NOLINT(readability-identifier-naming)
-        const auto began = std::chrono::steady_clock::now();
-        const std::shared_ptr<const families> answer = ask_loop();
-        telemetry::metric_writer own;
-        own.gauge("phoenix_loop_responsive", "0 if the event loop did not answer this scrape in time.")
-            .add(answer != nullptr);
-        own.gauge("phoenix_loop_response_seconds", "Time for which this scrape waited for the event loop.")
-            .add(std::chrono::steady_clock::now() - began);
-        std::vector<prometheus::MetricFamily> all;
-        const auto append = [&all](const families& more) {
-            for (const telemetry::metric_family& each : more) {
-                all.push_back(to_prometheus(each));
-            }
-        };
-        append(own.finish());
-        if (answer != nullptr) {
-            append(*answer);
-        }
-        return all;
-    }
-
-    /// Ends all use of the loop and the registry. Called on the loop's thread.
-    void close() noexcept {
-        const std::scoped_lock lock(mutex_);
-        is_closed_ = true;
-        changed_.notify_all();
-    }
-
-private:
-    /// Returns null if the loop does not answer in time, or if the relay is closed.
-    [[nodiscard]] std::shared_ptr<const families> ask_loop() const {
-        std::unique_lock lock(mutex_);
-        if (!is_closed_ && !is_posted_) {
-            answer_ = nullptr;
-            deadline_ = std::chrono::steady_clock::now() + scrape_timeout;
-            is_posted_ = loop_.try_post([self = shared_from_this()] { self->answer(); });
-        }
-        // Scrapes of a stuck loop share one deadline. Otherwise their waits would add up, since prometheus-cpp calls
-        // Collect() for one scrape at a time.
-        changed_.wait_until(lock, deadline_, [this] { return is_closed_ || !is_posted_; });
-        return is_closed_ ? nullptr : answer_;
-    }
-
-    /// Called on the loop's thread, which is the only one that writes `is_closed_`.
-    void answer() const {
-        std::shared_ptr<const families> collected;
-        const auto deliver = [&] {
-            const std::scoped_lock lock(mutex_);
-            answer_ = std::move(collected);
-            is_posted_ = false;
-            changed_.notify_all();
-        };
-        try {
-            collected = is_closed_ ? nullptr : std::make_shared<const families>(metrics_.collect());
-        } catch (...) {
-            deliver();
-            throw;
-        }
-        deliver();
-    }
-
-    net::loop& loop_;
-    telemetry::registry& metrics_;
-    /// Guards the members below. They are mutable because prometheus-cpp declares Collect() const.
-    mutable std::mutex mutex_;
-    mutable std::condition_variable changed_;
-    bool is_closed_ = false;
-    mutable bool is_posted_ = false;
-    mutable std::chrono::steady_clock::time_point deadline_;
-    mutable std::shared_ptr<const families> answer_;
-};
-
-/// Starts an HTTP server at a free port of the loopback address.
-[[nodiscard]] std::unique_ptr<prometheus::Exposer> start_exposer() {
-    return std::make_unique<prometheus::Exposer>(std::vector<std::string>{
-        "listening_ports", net::endpoint::loopback_v4(0).to_string(), "num_threads",
-        std::to_string(http_threads), "request_timeout_ms", std::to_string(scrape_timeout.count())});
-}
-
-/// Opens a connection and closes it at once. Does not wait, and ignores errors.
-void knock(const net::endpoint& address) noexcept {
-    const int client = ::socket(address.data()->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (client >= 0) {
-        std::ignore = ::connect(client, address.data(), address.size());
-        ::close(client);
-    }
 }
 
 } // namespace
 
-struct metrics_server::running {
-    running(net::loop& here, telemetry::registry& metrics)
-        : relay(std::make_shared<scrape_relay>(here, metrics)), exposer(start_exposer()),
-          exposed_at(
-              net::endpoint::loopback_v4(static_cast<std::uint16_t>(exposer->GetListeningPorts().at(0)))) {
-        exposer->RegisterCollectable(relay);
+/// The constructor, the destructor and collect() run on the program's thread. Everything else runs on `thread_`.
+class metrics_server::running {
+public:
+    /// Listens at `address`, and updates it with the port that the kernel chose.
+    running(net::loop& program, telemetry::registry& metrics, net::endpoint& address)
+        : program_(program), metrics_(metrics), loop_(http_loop_options()), listener_(loop_, address) {
+        address = listener_.local_endpoint();
+        thread_ = std::thread([this] { loop_.run(run()); });
     }
 
-    running(const running&) = delete;
-    running& operator=(const running&) = delete;
-
     ~running() {
-        gate.reset();
-        relay->close();
-        // civetweb 1.15 notices a stop only when a client connects, or after two seconds. So this thread keeps
-        // connecting while another one stops the server.
+        *is_alive_ = false;
+        loop_.stop();
+        thread_.join();
+    }
+
+private:
+    /// A further connection evicts one of these: see waiting_room.
+    static constexpr std::size_t connections_max = 64;
+    static constexpr std::size_t request_bytes_max = 16UL * 1024;
+    static constexpr std::chrono::seconds connection_lifetime{30};
+    static constexpr std::chrono::seconds collection_timeout{2};
+
+    /// A request to the program's loop. Concurrent scrapes share it, so the queue of a stuck loop does not fill up.
+    struct collection {
+        net::monotonic_time deadline;
+        net::event done;
+        std::optional<std::vector<telemetry::metric_family>> families;
+    };
+
+    [[nodiscard]] net::task<> run() {
+        ::pthread_setname_np(::pthread_self(), "metrics");
+        net::serve_options limits;
+        // Evicted connections need a moment to end.
+        limits.max_connections = connections_max + 8;
+        const auto handler = std::bind_front(&running::serve, this);
         try {
-            const net::without_signals masked;
-            const std::future<void> stopped = std::async(std::launch::async, [this] { exposer.reset(); });
-            while (stopped.wait_for(std::chrono::milliseconds(10)) != std::future_status::ready) {
-                knock(exposed_at);
-            }
-        } catch (const std::system_error&) {
-            exposer.reset(); // no thread is available
+            co_await net::serve(listener_, handler, limits);
+        } catch (const std::exception&) {
+            // After a failure, scrapes are refused, but the peer goes on.
+            listener_.close();
         }
     }
 
-    const std::shared_ptr<scrape_relay> relay;
-    std::unique_ptr<prometheus::Exposer> exposer;
-    const net::endpoint exposed_at;
-    std::optional<scrape_gate> gate;
+    [[nodiscard]] net::task<> serve(net::stream client) {
+        const client_source source(client.peer_endpoint());
+        if (clients_.size() >= connections_max && !clients_.evict_for(source, loop_.now())) {
+            co_return;
+        }
+        net::event evicted;
+        const waiting_room::seat taken(clients_, source, loop_.now(), [&evicted] { evicted.set(); });
+        const auto first =
+            co_await net::when_any(answer(client), evicted.wait(), net::sleep_for(connection_lifetime));
+        if (first.index() != 0) {
+            client.reset();
+        }
+    }
+
+    [[nodiscard]] net::task<> answer(net::stream& client) {
+        std::string request;
+        while (request.find("\n\r\n") == std::string::npos && request.find("\n\n") == std::string::npos) {
+            const std::span<const std::byte> data = co_await client.read_some();
+            if (data.empty() || request.size() + data.size() > request_bytes_max) {
+                co_return;
+            }
+            request.append(reinterpret_cast<const char*>(data.data()), data.size());
+        }
+        std::string reply;
+        if (request.starts_with("GET /metrics ") || request.starts_with("GET /metrics?")) {
+            const std::string text = co_await scrape();
+            reply = accepts_gzip(request) ? http_reply("200 OK", "Content-Encoding: gzip\r\n", gzipped(text))
+                                          : http_reply("200 OK", "", text);
+            ++scrapes_;
+            sent_bytes_ += reply.size();
+        } else {
+            reply = http_reply(request.starts_with("GET ") ? "404 Not Found" : "405 Method Not Allowed",
+                               "Allow: GET\r\n", "");
+        }
+        co_await client.write(reply);
+        co_await client.flush();
+    }
+
+    [[nodiscard]] net::task<std::string> scrape() {
+        const net::monotonic_time began = loop_.now();
+        const std::shared_ptr<collection> shared = pending_ ? pending_ : request_collection();
+        co_await net::when_any(shared->done.wait(), net::sleep_until(shared->deadline));
+        telemetry::metric_writer own;
+        own.gauge("phoenix_loop_responsive", "0 if the event loop did not answer this scrape in time.")
+            .add(shared->families.has_value());
+        own.gauge("phoenix_loop_response_seconds", "Time for which this scrape waited for the event loop.")
+            .add(loop_.now() - began);
+        own.counter("exposer_scrapes_total", "Scrapes that were answered.").add(scrapes_);
+        own.counter("exposer_transferred_bytes_total", "Size of the replies to scrapes.").add(sent_bytes_);
+        std::string text = telemetry::to_string(own.finish());
+        if (shared->families) {
+            text += telemetry::to_string(*shared->families);
+        }
+        co_return text;
+    }
+
+    [[nodiscard]] std::shared_ptr<collection> request_collection() {
+        auto made = std::make_shared<collection>();
+        made->deadline = loop_.now() + collection_timeout;
+        const bool is_posted = program_.try_post([this, is_alive = is_alive_] {
+            if (*is_alive) {
+                collect();
+            }
+        });
+        pending_ = is_posted ? made : nullptr;
+        return made;
+    }
+
+    /// Completes `pending_`, even if a collector throws.
+    void collect() {
+        std::optional<std::vector<telemetry::metric_family>> families;
+        const phoenix::replication::scope_exit deliver([&] {
+            loop_.post([this, collected = std::move(families)]() mutable {
+                pending_->families = std::move(collected);
+                std::exchange(pending_, nullptr)->done.set();
+            });
+        });
+        families = metrics_.collect();
+    }
+
+    net::loop& program_;
+    telemetry::registry& metrics_;
+    /// Shared with the call that is posted to `program_`, which may run after the server is gone.
+    const std::shared_ptr<bool> is_alive_ = std::make_shared<bool>(true);
+    net::loop loop_;
+    net::listener listener_;
+    waiting_room clients_{std::chrono::seconds(0)};
+    std::shared_ptr<collection> pending_;
+    std::uint64_t scrapes_ = 0;
+    std::uint64_t sent_bytes_ = 0;
+    std::thread thread_;
 };
 
 void metrics_server::check(const net::endpoint& address) {
@@ -203,40 +219,16 @@ void metrics_server::check(const net::endpoint& address) {
 }
 
 metrics_server::metrics_server(net::loop& here, telemetry::registry& metrics, const net::endpoint& address,
-                               const net::cpu_set& cpus) {
+                               const net::cpu_set& cpus)
+    : address_(address) {
     check(address);
-    // New threads inherit the signal mask and the CPUs of this thread.
+    // The new thread inherits the signal mask and the CPUs of this thread.
     const net::without_signals masked;
     const phoenix::replication::scope_exit repin([own = net::cpu_set::of_this_thread()] { own.apply(); });
     cpus.apply();
-    running_ = std::make_unique<running>(here, metrics);
-    address_ = running_->gate.emplace(address, running_->exposed_at, http_threads).local_endpoint();
+    running_ = std::make_unique<running>(here, metrics, address_);
 }
 
 metrics_server::~metrics_server() = default;
 
 } // namespace resp
-
-#else
-
-namespace resp {
-
-struct metrics_server::running {};
-
-void metrics_server::check(const phoenix::net::endpoint& /*address*/) {
-    throw std::runtime_error(
-        "--metrics: this phoenix-peer was built without prometheus-cpp. Install "
-        "prometheus-cpp-dev, and build with -DPHOENIX_PROMETHEUS=ON (Meson: -Dprometheus=true)");
-}
-
-metrics_server::metrics_server(phoenix::net::loop& /*here*/,
-                               phoenix::replication::telemetry::registry& /*metrics*/,
-                               const phoenix::net::endpoint& address, const phoenix::net::cpu_set& /*cpus*/) {
-    check(address);
-}
-
-metrics_server::~metrics_server() = default;
-
-} // namespace resp
-
-#endif

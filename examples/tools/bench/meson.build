@@ -7,11 +7,11 @@ foreach source : fs.read('sources.txt').strip().split('\n')
 endforeach
 page = {}
 foreach file : ['page.css', 'page.html', 'words.js', 'model.js', 'drawing.js', 'latency.js', 'course.js', 'controls.js']
-  page += {file.replace('.', '_'): fs.read('page' / file)}
+  page += {file.replace('.', '_'): fs.read('report/page' / file)}
 endforeach
-bench_sources += configure_file(input: 'page/page.cpp.in', output: 'bench_page.cpp', configuration: page)
+bench_sources += configure_file(input: 'report/page/page.cpp.in', output: 'bench_page.cpp', configuration: page)
 example_bench = static_library('example_bench', bench_sources,
-  dependencies: [example_resp_dep, example_resp_client_dep, boost_headers, dependency('CLI11')])
+  dependencies: [example_peer_dep, example_resp_client_dep, boost_headers, dependency('CLI11')])
 example_bench_dep = declare_dependency(link_with: example_bench, include_directories: include_directories('../..'),
-  dependencies: [example_resp_dep, example_resp_client_dep, boost_headers])
+  dependencies: [example_peer_dep, example_resp_client_dep, boost_headers])
 phoenix_bench = executable('phoenix-bench', 'phoenix_bench.cpp', dependencies: example_bench_dep, install: true)

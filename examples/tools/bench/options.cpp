@@ -2,10 +2,11 @@
 
 #include <phoenix/config.hpp>
 
-#include "workload.hpp"
 #include <peer/config/command_line.hpp>
 #include <peer/config/link_flags.hpp>
 #include <peer/config/number_options.hpp>
+#include <tools/bench/workloads/workload.hpp>
+#include <tools/resp_client/login_flags.hpp>
 
 #include <fmt/format.h>
 
@@ -44,8 +45,8 @@ const std::map<std::string, net::driver_kind>& drivers() {
 
 std::string workload_help() {
     std::string text = "What to measure (default: ping):";
-    for (const auto& each : all_workloads()) {
-        text.append("\n  ").append(each->traits().name).append(": ").append(each->traits().summary);
+    for (const auto& each : all_workloads) {
+        text.append("\n  ").append(each->name).append(": ").append(each->summary);
     }
     return text;
 }
@@ -83,9 +84,12 @@ void add_options(CLI::App& app, given_options& given, command& made) {
     resp::bind_number(app, "-n,--objects", made.wanted.objects,
                       "Number of objects (join, converge, repair), or of different keys (resp)")
         ->capture_default_str();
-    resp::bind_number(app, "--pipeline", made.wanted.pipeline,
-                      "Messages that each connection sends before it waits for their replies (ping, resp)")
+    resp::bind_number(
+        app, "--pipeline", made.wanted.pipeline,
+        "Messages that each connection sends before it waits for their replies (ping, delta, resp)")
         ->capture_default_str();
+    app.add_flag("--json-values", made.wanted.has_json_values,
+                 "Write compressible JSON instead of random bytes (delta, join)");
     app.add_flag("-J,--json", made.as_json, "Print the result as JSON");
     app.add_option("--report", made.report, "Also write the result as an HTML report")
         ->type_name("FILE.html");
@@ -120,11 +124,7 @@ void add_redis_options(CLI::App& app, command& made) {
         ->type_name("TEXT")
         ->allow_extra_args(false)
         ->group(group);
-    resp_client::login_options& login = made.wanted.login;
-    app.add_flag("--tls", login.uses_tls, "Connect with TLS")->group(group);
-    for (const resp_client::login_flag& each : resp_client::login_flags) {
-        app.add_option(each.name, login.*each.value, each.help)->group(group);
-    }
+    resp_client::add_login_flags(app, made.wanted.login, group);
 }
 
 void add_subcommands(CLI::App& app, command& made) {
@@ -140,7 +140,7 @@ void add_subcommands(CLI::App& app, command& made) {
 
 /// Completes the plan with the defaults of the workload.
 void complete(command& made, const given_options& given) {
-    const workload_traits& about = find_workload(made.wanted.workload).traits();
+    const workload& about = find_workload(made.wanted.workload);
     made.wanted.bytes = given.bytes.value_or(about.default_bytes);
     made.wanted.omit = given.omit.value_or(about.default_omit_s);
     // As in iperf3, the rate of a one-way stream is given in bits.
@@ -192,7 +192,7 @@ parsed_command parse_command(int argc, char** argv) {
     if (given.is_server && app.count("workload") > 0) {
         throw std::runtime_error(
             fmt::format("-s: expected no workload, since each client chooses one, found '{}'",
-                        find_workload(made.wanted.workload).traits().name));
+                        find_workload(made.wanted.workload).name));
     }
     if (given.is_server && given.port == std::numeric_limits<std::uint16_t>::max()) {
         throw std::runtime_error("--port: expected at most 65534, since some tests also use the next port");

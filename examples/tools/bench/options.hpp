@@ -3,7 +3,7 @@
 
 #include <phoenix/net/loop_options.hpp>
 
-#include "plan.hpp"
+#include <tools/bench/runner/plan.hpp>
 
 #include <cstdint>
 #include <optional>

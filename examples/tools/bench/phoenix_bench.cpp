@@ -6,17 +6,17 @@
 #include <phoenix/net/until_free.hpp>
 #include <phoenix/net/when_any.hpp>
 
-#include "client.hpp"
-#include "compare.hpp"
-#include "control.hpp"
-#include "descriptors.hpp"
-#include "documents.hpp"
 #include "options.hpp"
-#include "report.hpp"
-#include "server.hpp"
-#include "terminal.hpp"
-#include "text.hpp"
-#include "workload.hpp"
+#include <tools/bench/compare/compare.hpp>
+#include <tools/bench/report/documents.hpp>
+#include <tools/bench/report/report.hpp>
+#include <tools/bench/report/terminal.hpp>
+#include <tools/bench/report/text.hpp>
+#include <tools/bench/runner/client.hpp>
+#include <tools/bench/runner/control.hpp>
+#include <tools/bench/runner/descriptors.hpp>
+#include <tools/bench/runner/server.hpp>
+#include <tools/bench/workloads/workload.hpp>
 
 #include <boost/json/serialize.hpp>
 #include <fmt/format.h>

@@ -3,12 +3,12 @@
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/parse_number.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cstddef>
 #include <cstdlib>
 #include <exception>
@@ -25,57 +25,20 @@ namespace {
 namespace net = phoenix::net;
 
 constexpr std::size_t reply_bytes_max = 1024UL * 1024;
-constexpr int depth_max = 4;
+constexpr std::size_t depth_max = 4;
+/// A parser that only counts truncates longer lines. Only the text of an error can be that long.
+constexpr std::size_t line_max = 256;
+/// Redis refuses longer strings and larger arrays.
+constexpr std::uint64_t length_max = std::uint64_t{1} << 32;
+
+[[nodiscard]] bool starts_value(std::string_view line) noexcept {
+    return line.find_first_of("+-:$*") == 0;
+}
 
 /// Rejects a reply that is not RESP.
 [[noreturn]] void refuse_reply() {
     throw refusal("expected the address at which a server accepts Redis clients (--resp), found another "
                   "service, or one that needs --tls");
-}
-
-/// Removes one value from the front of `input`. Returns nullopt if the value is incomplete.
-[[nodiscard]] std::optional<reply> take_value(std::string_view& input, int depth) {
-    if (input.empty()) {
-        return std::nullopt;
-    }
-    const char kind = input.front();
-    if (std::string_view("+-:$*").find(kind) == std::string_view::npos || depth > depth_max) {
-        refuse_reply();
-    }
-    const std::size_t end = input.find("\r\n");
-    if (end == std::string_view::npos) {
-        return std::nullopt;
-    }
-    const std::string line(input.substr(1, end - 1));
-    input.remove_prefix(end + 2);
-    if (kind == '-') {
-        throw error_reply(line);
-    }
-    if (kind == '+' || kind == ':') {
-        return reply{line, {}};
-    }
-    std::size_t size = 0;
-    if (std::from_chars(line.data(), line.data() + line.size(), size).ec != std::errc() ||
-        size > reply_bytes_max) {
-        refuse_reply();
-    }
-    reply made;
-    if (kind == '$') {
-        if (input.size() < size + 2) {
-            return std::nullopt;
-        }
-        made.text = input.substr(0, size);
-        input.remove_prefix(size + 2);
-        return made;
-    }
-    while (made.elements.size() < size) {
-        std::optional<reply> next = take_value(input, depth + 1);
-        if (!next) {
-            return std::nullopt;
-        }
-        made.elements.push_back(std::move(*next));
-    }
-    return made;
 }
 
 [[noreturn]] void refuse_closed_connection() {
@@ -217,13 +180,111 @@ bool is_address(const std::string& text) {
     }
 }
 
-net::task<reply> connection::ask(std::vector<std::string> command) {
-    std::string request = fmt::format("*{}\r\n", command.size());
-    for (const std::string& each : command) {
+std::string printable(std::string_view text) {
+    std::string made(text);
+    std::ranges::replace_if(made, [](char each) { return each < ' ' || each > '~'; }, '?');
+    return made;
+}
+
+std::string encode_request(std::span<const std::string> words) {
+    std::string request = fmt::format("*{}\r\n", words.size());
+    for (const std::string& each : words) {
         request += fmt::format("${}\r\n{}\r\n", each.size(), each);
     }
+    return request;
+}
+
+std::uint64_t reply_parser::count(std::span<const std::byte> received) {
+    const std::uint64_t missing_before = missing_;
+    std::string_view rest(reinterpret_cast<const char*>(received.data()), received.size());
+    while (!rest.empty()) {
+        if (string_left_ > 0) {
+            if (kept_ != nullptr && string_left_ > 2) {
+                kept_->text += rest.substr(0, string_left_ - 2);
+            }
+            const std::size_t part = std::min<std::uint64_t>(string_left_, rest.size());
+            rest.remove_prefix(part);
+            string_left_ -= part;
+            if (string_left_ == 0) {
+                end_value();
+            }
+            continue;
+        }
+        const std::size_t end = std::min(rest.find('\n'), rest.size());
+        line_.append(rest.substr(0, kept_ != nullptr ? end : std::min(end, line_max - line_.size())));
+        if (kept_ != nullptr && !starts_value(line_)) {
+            refuse_reply(); // another service may never end the line
+        }
+        if (end == rest.size()) {
+            break;
+        }
+        rest.remove_prefix(end + 1);
+        read_line();
+        line_.clear();
+    }
+    return missing_before - missing_;
+}
+
+void reply_parser::read_line() {
+    if (line_.ends_with('\r')) {
+        line_.pop_back();
+    }
+    if (line_.starts_with('-')) {
+        throw error_reply(printable(line_.substr(1)));
+    }
+    const bool is_string = line_.starts_with('$') && line_ != "$-1";
+    const bool is_array = line_.starts_with('*') && line_ != "*-1";
+    const std::optional<std::uint64_t> length =
+        is_string || is_array ? net::try_parse_number<std::uint64_t>(std::string_view(line_).substr(1)) : 0;
+    if (!starts_value(line_) || !length || *length > (kept_ != nullptr ? reply_bytes_max : length_max)) {
+        throw refusal("expected a reply of a Redis server, found '" + printable(line_.substr(0, line_max)) +
+                      "'");
+    }
+    if (values_left_ == 0) {
+        if (missing_ == 0) {
+            throw refusal("expected one reply for each request, found '" + printable(line_) +
+                          "' after the last one");
+        }
+        values_left_ = 1;
+    }
+    if (kept_ != nullptr) {
+        keep_value(is_array ? *length : 0);
+    }
+    if (is_string) {
+        string_left_ = *length + 2;
+        return;
+    }
+    values_left_ += *length;
+    end_value();
+}
+
+void reply_parser::keep_value(std::uint64_t elements) {
+    while (!open_arrays_.empty() &&
+           open_arrays_.back().first->elements.size() == open_arrays_.back().second) {
+        open_arrays_.pop_back();
+    }
+    if (open_arrays_.size() > depth_max) {
+        refuse_reply();
+    }
+    if (!open_arrays_.empty()) {
+        kept_ = &open_arrays_.back().first->elements.emplace_back();
+    }
+    if (elements > 0) {
+        open_arrays_.emplace_back(kept_, elements);
+    } else if (line_.starts_with('+') || line_.starts_with(':')) {
+        kept_->text = line_.substr(1);
+    }
+}
+
+void reply_parser::end_value() {
+    if (--values_left_ == 0) {
+        --missing_;
+    }
+}
+
+net::task<reply> connection::ask(std::vector<std::string> command) {
     try {
-        co_return co_await exchange(std::move(request));
+        co_return co_await exchange(encode_request(command));
     } catch (const std::system_error& e) {
         if (has_replied_) {
             throw;
@@ -234,8 +295,10 @@ net::task<reply> connection::ask(std::vector<std::string> command) {
 
 net::task<reply> connection::exchange(std::string request) {
     co_await server_.write(request);
-    std::string received;
-    while (received.size() <= reply_bytes_max) {
+    reply found;
+    reply_parser parser(&found);
+    parser.expect(1);
+    for (std::size_t received = 0; received <= reply_bytes_max;) {
         const std::span<const std::byte> data = co_await server_.read_some();
         if (data.empty() && has_replied_) {
             throw std::runtime_error("the server has closed the connection");
@@ -244,11 +307,9 @@ net::task<reply> connection::exchange(std::string request) {
             refuse_closed_connection();
         }
         has_replied_ = true;
-        received.append(reinterpret_cast<const char*>(data.data()), data.size());
-        std::string_view input = received;
-        std::optional<reply> found = take_value(input, 0);
-        if (found) {
-            co_return std::move(*found);
+        received += data.size();
+        if (parser.count(data) == 1) {
+            co_return found;
         }
     }
     refuse_reply();

@@ -12,11 +12,12 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/tls/context.hpp>
 
-#include "login_options.hpp"
 #include <peer/protocol/client_stream.hpp>
 
 #include <chrono>
+#include <cstdint>
 #include <memory>
+#include <span>
 #include <stdexcept>
 #include <string>
 #include <string_view>
@@ -25,8 +26,21 @@
 
 namespace resp_client {
 
+struct login_options {
+    /// If empty, AUTH is sent without a name, as servers before Redis 6 expect.
+    std::string user = "default";
+    /// If empty, the variable REDISCLI_AUTH is used. If that is empty, too, AUTH is not sent.
+    std::string password_file = {};
+    bool uses_tls = false;
+    std::string authority_file = {};
+    std::string certificate_file = {};
+    std::string key_file = {};
+    /// The name that the server's certificate must have. If empty, the host of the address is used.
+    std::string server_name = {};
+};
+
 struct reply {
-    /// A string, or the digits of an integer.
+    /// A string, or the digits of an integer. Empty for null.
     std::string text;
     std::vector<reply> elements;
 
@@ -54,6 +68,48 @@ public:
 
 /// True if `text` has the form HOST:PORT or unix:PATH.
 [[nodiscard]] bool is_address(const std::string& text);
+
+/// Replaces each byte that is not printable ASCII with '?', so that a server's text cannot control the terminal.
+[[nodiscard]] std::string printable(std::string_view text);
+
+/// Encodes a command and its arguments.
+[[nodiscard]] std::string encode_request(std::span<const std::string> words);
+
+/// Parses replies that arrive in pieces of any size.
+class reply_parser {
+public:
+    /// Stores the reply in `kept`, which must outlive the parser. Without it, only counts replies, in constant memory.
+    explicit reply_parser(reply* kept = nullptr) noexcept : kept_(kept) {}
+
+    /// Adds to the number of expected replies. Must be called before these replies can arrive.
+    void expect(std::uint64_t replies) noexcept { missing_ += replies; }
+
+    /// Number of expected replies that have not yet arrived in full.
+    [[nodiscard]] std::uint64_t missing() const noexcept { return missing_; }
+
+    /// Parses the next received bytes, and returns the number of replies that end in these bytes. Throws
+    /// `refusal` if the data is malformed, and `error_reply` for an error, even inside an array.
+    [[nodiscard]] std::uint64_t count(std::span<const std::byte> received);
+
+private:
+    /// Handles the complete line in `line_`.
+    void read_line();
+    /// Stores a value whose header is in `line_`.
+    void keep_value(std::uint64_t elements);
+    void end_value();
+
+    /// The value that is being stored, or null if values are only counted.
+    reply* kept_;
+    /// The arrays around that value, with their lengths. The innermost one is last.
+    std::vector<std::pair<reply*, std::uint64_t>> open_arrays_;
+    std::uint64_t missing_ = 0;
+    /// Number of values still missing from the current reply, including the elements of nested arrays.
+    std::uint64_t values_left_ = 0;
+    /// Number of bytes still missing from the current string, including its line end.
+    std::uint64_t string_left_ = 0;
+    /// The current line. It is truncated if values are only counted.
+    std::string line_;
+};
 
 class connection {
 public:

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
-#include <cstdio>
 #include <optional>
 #include <set>
 #include <string>
@@ -21,9 +20,7 @@ using figure = std::optional<double>;
 constexpr double lagging_us = 1e6;
 
 [[nodiscard]] std::string fixed(double value, int decimals, std::string_view unit) {
-    std::array<char, 16> digits{};
-    static_cast<void>(std::snprintf(digits.data(), digits.size(), "%.*f", decimals, value));
-    return digits.data() + std::string(unit);
+    return fmt::format("{:.{}f}{}", value, decimals, unit);
 }
 
 /// Formats a number with at most four digits, using the first unit that allows this.
@@ -119,8 +116,8 @@ void add_node(table& nodes, const host_watcher& host) {
     const std::optional<node_sample>& latest = host.latest();
     if (!latest) {
         const auto& failure = host.failure();
-        nodes.add({printable(host.address()), "-", state}, failure ? line_style::failure : line_style::plain,
-                  failure ? failure->text : "");
+        nodes.add({resp_client::printable(host.address()), "-", state},
+                  failure ? line_style::failure : line_style::plain, failure ? failure->text : "");
         return;
     }
     const fields& node = latest->node;
@@ -129,7 +126,7 @@ void add_node(table& nodes, const host_watcher& host) {
     const figure user = rate.per_second("used_cpu_user");
     const figure system = rate.per_second("used_cpu_sys");
     const figure limit = node.number("maxmemory");
-    nodes.add({printable(host.address()), node.text("phoenix_id"), state,
+    nodes.add({resp_client::printable(host.address()), node.text("phoenix_id"), state,
                uptime_text(node.number("uptime_in_seconds")), count_text(node.number("keys").value_or(0)),
                count_text(node.number("connected_clients")),
                count_text(rate.per_second("total_commands_processed")),

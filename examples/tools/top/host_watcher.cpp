@@ -69,7 +69,7 @@ void host_watcher::record_failure(poll_failure::kind what, const std::string& te
     connection_.reset();
     latest_.reset();
     previous_.reset();
-    failure_ = poll_failure{what, printable(text)};
+    failure_ = poll_failure{what, resp_client::printable(text)};
 }
 
 } // namespace top

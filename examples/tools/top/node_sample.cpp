@@ -34,14 +34,8 @@ void add_list(fields& to, std::string_view list) {
 
 } // namespace
 
-std::string printable(std::string_view text) {
-    std::string made(text);
-    std::ranges::replace_if(made, [](char each) { return each < ' ' || each > '~'; }, '?');
-    return made;
-}
-
 void fields::set(std::string_view name, std::string_view value) {
-    all_.insert_or_assign(std::string(name), printable(value));
+    all_.insert_or_assign(std::string(name), resp_client::printable(value));
 }
 
 std::string fields::text(std::string_view name) const {

@@ -41,7 +41,4 @@ struct node_sample {
     [[nodiscard]] static node_sample parse(std::string_view info, phoenix::net::monotonic_time taken);
 };
 
-/// Replaces each byte that is not printable ASCII by a question mark.
-[[nodiscard]] std::string printable(std::string_view text);
-
 } // namespace top

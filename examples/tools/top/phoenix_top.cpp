@@ -11,6 +11,7 @@
 #include "screen.hpp"
 #include <peer/config/command_line.hpp>
 #include <peer/config/number_options.hpp>
+#include <tools/resp_client/login_flags.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -77,10 +78,7 @@ struct top_options {
     app.add_flag("-b,--batch", made.is_batch, "Print each update as plain text; needs no terminal");
     resp::bind_number(app, "-n,--iterations", made.iterations, "End after this many updates",
                       resp::whole_number{1, 1'000'000'000});
-    app.add_flag("--tls", made.login.uses_tls, "Connect with TLS");
-    for (const resp_client::login_flag& each : resp_client::login_flags) {
-        app.add_option(each.name, made.login.*each.value, each.help)->capture_default_str();
-    }
+    resp_client::add_login_flags(app, made.login);
     try {
         resp::parse_command_line(app, count, values);
     } catch (const CLI::ParseError& e) {

@@ -306,7 +306,7 @@ net::task<backup_size> write_backup(std::string directory, std::string to, codec
         }
         throw_error(errc::unreadable_data,
                     "writing a backup of " + directory +
-                        ": a part of the data cannot be read. Check it with phoenix-journal");
+                        ": a part of the data cannot be read. Check it with phoenix-admin journal");
     }
     co_await net::sync_directory(directory_of(to));
     co_return *done;

@@ -61,7 +61,7 @@ net::task<> recovery::restore_snapshot(const snapshot_head& head) {
     if (content.is_complete) {
         delta_.restore_vector(content.has);
         for (crdt::version_vector& each : content.watermarks) {
-            // Skips watermarks that `content.has` does not cover: `phoenix-journal --repair` may have cleared it.
+            // Skips watermarks that `content.has` does not cover: `phoenix-admin journal --repair` may have cleared it.
             if (each.leq(content.has)) {
                 delta_.marks().raise(std::move(each));
             }
@@ -138,7 +138,7 @@ void recovery::report_damage(const std::string& what) {
     if (!has_peers_) {
         throw_error(errc::unreadable_data,
                     text + ". No peer is configured that could replace the data. Restore a backup, or use "
-                           "phoenix-journal --repair to continue without the damaged part");
+                           "phoenix-admin journal --repair to continue without the damaged part");
     }
     found_.is_damaged = true;
     loop_.log(net::log_level::error, "replication.durability", "data_damaged",

@@ -1,0 +1,21 @@
+// The subcommands of phoenix-admin. To add one, declare its function here and list it in main().
+#pragma once
+
+#include <functional>
+
+#include <CLI/CLI.hpp>
+
+namespace admin {
+
+enum exit_code : int { succeeded = 0, found_problem = 1, failed = 2 };
+
+/// Runs a subcommand after the command line has been parsed. An exception ends the program with `failed`.
+using action = std::function<exit_code()>;
+
+// Each of these adds its help and its options to `command`. The returned action owns the values of the options.
+[[nodiscard]] action define_diff(CLI::App& command);
+[[nodiscard]] action define_frames(CLI::App& command);
+[[nodiscard]] action define_journal(CLI::App& command);
+[[nodiscard]] action define_raft(CLI::App& command);
+
+} // namespace admin

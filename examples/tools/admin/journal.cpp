@@ -1,0 +1,87 @@
+// phoenix-admin journal: prints and checks the data that a node keeps on disk, and repairs it if asked to.
+#include <phoenix/net/loop.hpp>
+#include <phoenix/replication/shard/persistence/inspection.hpp>
+
+#include "commands.hpp"
+
+#include <cstdint>
+#include <iostream>
+#include <memory>
+#include <stdexcept>
+#include <string>
+
+namespace admin {
+
+namespace {
+
+using namespace phoenix;
+
+struct journal_options {
+    std::string directory;
+    bool prints_records = false;
+    bool repairs = false;
+};
+
+void print(const replication::directory_report& found, std::uint64_t records) {
+    if (found.snapshot) {
+        std::cout << "snapshot " << found.snapshot->id << ": " << found.objects << " objects, "
+                  << found.snapshot->bytes << " bytes (" << found.snapshot->raw_bytes
+                  << " without compression)"
+                  << (found.is_snapshot_intact ? "" : ", DAMAGED: a part cannot be read") << '\n';
+    } else {
+        std::cout << "no snapshot\n";
+    }
+    std::cout << "journal: " << records
+              << (found.snapshot ? " records after the snapshot, in " : " records, in ")
+              << found.journal.used.size() << " segments; last written by node " << found.journal.owner.node
+              << ", incarnation " << found.journal.owner.incarnation << '\n';
+    if (found.is_marked) {
+        std::cout
+            << "DAMAGED: the node has started without a part of its data, which no peer has replaced yet\n";
+    }
+    for (const replication::record_range& each : found.journal.damaged) {
+        std::cout << "DAMAGED: records " << each.first << " to " << each.last << " cannot be read\n";
+    }
+}
+
+net::task<exit_code> check_journal(journal_options options) {
+    if (options.repairs) {
+        const replication::directory_report before =
+            co_await replication::repair_directory(options.directory);
+        std::cout << (before.is_intact() ? "nothing to repair\n"
+                                         : "repaired: the damaged parts were dropped\n");
+    }
+    std::uint64_t records = 0;
+    const auto visit = [&](const replication::record& each) {
+        ++records;
+        if (options.prints_records) {
+            std::cout << each.number << ": " << replication::describe(each) << '\n';
+        }
+    };
+    const replication::directory_report found =
+        co_await replication::inspect_directory(options.directory, visit);
+    if (!found.snapshot && found.journal.used.empty() && found.is_intact()) {
+        throw std::runtime_error(options.directory + " contains no data of a node");
+    }
+    print(found, records);
+    co_return found.is_intact() ? succeeded : found_problem;
+}
+
+} // namespace
+
+action define_journal(CLI::App& command) {
+    command.description("Print, check or repair the data that a node keeps on disk");
+    command.footer("Exit status: 0 if the data is intact; 1 if it is damaged; 2 after an error.");
+    const auto options = std::make_shared<journal_options>();
+    command.add_option("DIRECTORY", options->directory, "The node's directory. The node may be running")
+        ->required();
+    command.add_flag("--records", options->prints_records, "Print each record of the journal");
+    command.add_flag("--repair", options->repairs,
+                     "Drop the damaged parts, so that a node without peers can start. Stop the node first. "
+                     "If the node has peers, no repair is needed: they replace the damaged parts");
+    return [options] {
+        return net::loop().run(check_journal(*options));
+    };
+}
+
+} // namespace admin

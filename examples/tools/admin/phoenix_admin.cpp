@@ -1,0 +1,40 @@
+// phoenix-admin: inspects and repairs running nodes and their files.
+#include <phoenix/config.hpp>
+
+#include "commands.hpp"
+#include <peer/config/command_line.hpp>
+
+#include <exception>
+#include <iostream>
+#include <map>
+#include <string>
+#include <utility>
+
+int main(int argc, char** argv) {
+    using namespace admin;
+    constexpr const char* version = "phoenix-admin " PHOENIX_VERSION_STRING;
+    CLI::App app(
+        "phoenix-admin: inspects and repairs running nodes and their files. Each subcommand has a --help.");
+    app.set_version_flag("--version", version);
+    std::map<std::string, action> actions;
+    for (const auto& [name, define] :
+         {std::pair("diff", &define_diff), std::pair("frames", &define_frames),
+          std::pair("journal", &define_journal), std::pair("raft", &define_raft)}) {
+        CLI::App* const command = app.add_subcommand(name);
+        command->set_version_flag("--version", version);
+        actions[name] = define(*command);
+    }
+    app.require_subcommand(1);
+    try {
+        resp::parse_command_line(app, argc, argv);
+    } catch (const CLI::ParseError& error) {
+        return app.exit(error) == 0 ? succeeded : failed;
+    }
+    const std::string chosen = app.get_subcommands().front()->get_name();
+    try {
+        return actions.at(chosen)();
+    } catch (const std::exception& error) {
+        std::cerr << "phoenix-admin " << chosen << ": " << error.what() << '\n';
+        return failed;
+    }
+}

@@ -1,0 +1,46 @@
+// The client: runs a test against a server, and measures it.
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/task.hpp>
+
+#include <tools/bench/runner/plan.hpp>
+#include <tools/bench/runner/result.hpp>
+#include <tools/bench/workloads/workload.hpp>
+
+#include <string>
+
+namespace bench {
+
+/// Receives the events of a running test. The functions of this base class do nothing.
+class observer {
+public:
+    observer() = default;
+    observer(const observer&) = delete;
+    observer& operator=(const observer&) = delete;
+    virtual ~observer() = default;
+
+    /// Called once the client is connected to the server.
+    virtual void begin(const result& /*test*/) {}
+
+    /// Called at the end of each interval.
+    virtual void add(const result& /*test*/, const interval& /*last*/) {}
+};
+
+struct test_order {
+    const workload& work;
+    plan wanted;
+    /// "HOST:PORT" of the server.
+    std::string address;
+    /// Length of an interval in seconds.
+    double interval_s = 1;
+    /// True once the measured period has begun. After that, setting `is_enough` ends the test early.
+    bool is_measuring = false;
+    net::event is_enough = {};
+};
+
+/// Runs a test. Throws if the server refuses the test, or if a connection fails.
+[[nodiscard]] net::task<result> run_test(test_order* order, observer* seen);
+
+} // namespace bench

@@ -1,0 +1,39 @@
+// The server that a benchmark client talks to: phoenix-bench, or a Redis-compatible server.
+#pragma once
+
+#include <phoenix/net/stream.hpp>
+#include <phoenix/net/task.hpp>
+
+#include <tools/bench/runner/recorder.hpp>
+
+#include <boost/json/object.hpp>
+
+#include <optional>
+
+namespace bench {
+
+class far_side {
+public:
+    far_side() = default;
+    far_side(const far_side&) = delete;
+    far_side& operator=(const far_side&) = delete;
+    virtual ~far_side() = default;
+
+    /// Opens a connection for messages. If the server is phoenix-bench, the client must send first, because data that
+    /// the server sends earlier may be lost.
+    [[nodiscard]] virtual net::task<net::stream> connect() = 0;
+
+    /// Returns nothing if the server does not report its CPU time.
+    [[nodiscard]] virtual net::task<std::optional<sample>> take_sample() = 0;
+
+    /// Sends regular requests until it is cancelled, so that the server does not time out and end the test.
+    [[nodiscard]] virtual net::task<> keep_alive() { co_return; }
+
+    /// Announces the end of the test, so that the server does not report closed connections as errors.
+    [[nodiscard]] virtual net::task<> end() = 0;
+
+    /// Describes the machine in the format of describe_machine(). Omits fields whose values are unknown.
+    [[nodiscard]] virtual boost::json::object machine() const = 0;
+};
+
+} // namespace bench

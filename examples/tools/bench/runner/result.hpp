@@ -1,0 +1,98 @@
+// The result of a test.
+#pragma once
+
+#include <phoenix/net/metrics.hpp>
+
+#include <tools/bench/runner/plan.hpp>
+#include <tools/bench/runner/recorder.hpp>
+#include <tools/bench/workloads/workload.hpp>
+
+#include <boost/json/object.hpp>
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace bench {
+
+/// The percentiles that are reported, with their names.
+struct percentile {
+    std::string_view name;
+    double percent;
+};
+
+inline constexpr std::array<percentile, 6> percentiles{{
+    {"p50", 50},
+    {"p90", 90},
+    {"p99", 99},
+    {"p99.9", 99.9},
+    {"p99.99", 99.99},
+    {"p99.999", 99.999},
+}};
+
+/// A part of the measured period.
+struct interval {
+    /// Seconds since the start of the measured period.
+    double from_s = 0;
+    double to_s = 0;
+    double messages_per_s = 0;
+    double bits_per_s = 0;
+
+    /// The latencies of the interval. `took` is empty if no message was completed.
+    struct latencies {
+        std::uint64_t p50_ns;
+        std::uint64_t p99_ns;
+        std::uint64_t max_ns;
+    };
+
+    std::optional<latencies> took = {};
+};
+
+/// The measurements of both sides in a period. `server` is empty if the server reports nothing.
+struct activity {
+    sample client;
+    std::optional<sample> server;
+
+    /// Number of completed messages. Round trips are counted by the client, one-way messages by the server.
+    [[nodiscard]] std::uint64_t messages() const noexcept {
+        return client.messages + (server ? server->messages : 0);
+    }
+
+    /// Returns the length of the period, measured on the clock of the side that completes the messages.
+    [[nodiscard]] double seconds() const noexcept {
+        return server && server->messages > 0 ? server->at_s : client.at_s;
+    }
+};
+
+[[nodiscard]] activity operator-(const activity& later, const activity& earlier) noexcept;
+
+struct result {
+    const workload& about;
+    plan wanted;
+    /// The address that the client was given.
+    std::string target;
+    /// Time of the start in UTC: "2026-12-22T17:30:00Z".
+    std::string started;
+    activity total = {};
+    net::histogram_snapshot latencies_ns = {};
+    std::vector<interval> intervals = {};
+    boost::json::object client_machine = {};
+    boost::json::object server_machine = {};
+    /// The difference of the two clocks, if the workload depends on it.
+    boost::json::object clock = {};
+
+    /// Returns the document that --json prints. README.md describes it.
+    [[nodiscard]] boost::json::object to_json() const;
+
+    /// Returns the payload throughput during a part of the test, in bits per second. Partly received one-way messages
+    /// count too, because on a slow link a large message may take longer than a whole interval.
+    [[nodiscard]] double bits_per_s(const activity& part) const noexcept;
+
+    /// Returns sentences that describe the connection's settings and the values.
+    [[nodiscard]] std::string settings() const;
+};
+
+} // namespace bench

@@ -1,0 +1,121 @@
+#include <tools/bench/workloads/peer_node.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/node_status.hpp>
+
+#include <tools/bench/runner/control.hpp>
+#include <tools/bench/workloads/random_values.hpp>
+
+#include <boost/json/value_to.hpp>
+#include <fmt/format.h>
+
+#include <chrono>
+#include <filesystem>
+#include <stdexcept>
+#include <string>
+#include <system_error>
+#include <utility>
+
+namespace bench {
+
+namespace {
+
+replication::node_options node_with(std::uint64_t id, std::string secret, const plan& wanted,
+                                    const net::tls_credentials& credentials) {
+    replication::node_options options;
+    options.id = id;
+    options.cluster = "phoenix-bench";
+    options.secret = std::move(secret);
+    // The output states the protection, so the link must not fall back to a weaker one.
+    options.security.frames = wanted.links.authenticates_frames ? replication::frame_authentication::required
+                                                                : replication::frame_authentication::off;
+    if (wanted.links.uses_tls) {
+        options.security.tls = replication::tls_mode::required;
+        options.security.credentials = credentials;
+    }
+    options.session.compression =
+        replication::link_compression_of(wanted.links.compression).value_or(options.session.compression);
+    options.software = "phoenix-bench " PHOENIX_VERSION_STRING;
+    // The data is not needed after the test, so the node does not wait for a peer to take it over.
+    options.life.handover_max = std::chrono::milliseconds(1);
+    return options;
+}
+
+} // namespace
+
+replication::type_registry node_types() {
+    replication::type_registry made;
+    made.add<text_register>("value");
+    return made;
+}
+
+replication::node_options server_node(const server_run& run) {
+    replication::node_options options = node_with(1, run.secret, run.wanted, run.credentials);
+    options.listen = run.listens.with_port(static_cast<std::uint16_t>(run.listens.port() + 1));
+    return options;
+}
+
+replication::node_options client_node(const client_run& run) {
+    const auto& server = dynamic_cast<const controlled_server&>(run.server);
+    replication::node_options options =
+        node_with(2, boost::json::value_to<std::string>(server.hello().at("connection")), run.wanted,
+                  run.wanted.credentials);
+    const net::endpoint control = server.peer();
+    options.peers = {control.with_port(static_cast<std::uint16_t>(control.port() + 1)).to_string()};
+    return options;
+}
+
+net::task<> create_objects(const server_run* run, replication::node* self) {
+    random_values values(run->here.random());
+    for (std::uint64_t number = 0; number < run->wanted.objects; ++number) {
+        const std::string value = run->wanted.has_json_values ? values.next_json(run->wanted.bytes)
+                                                              : values.next(run->wanted.bytes);
+        self->open<text_register>(std::to_string(number)).change([&](auto& state, auto& me) {
+            return state.set(me, value, self->stamp());
+        });
+        constexpr std::uint64_t objects_a_turn = 256;
+        if (number % objects_a_turn == 0) {
+            co_await net::yield();
+        }
+    }
+}
+
+net::task<> catch_up_with_server(replication::node* self) {
+    co_await self->caught_up();
+    const replication::node_status now = self->status();
+    if (now.links.empty()) {
+        const replication::target_status& server = now.targets.at(0);
+        throw std::runtime_error(fmt::format(
+            "no link to the server's node at {}: check that no firewall blocks this port (the value of "
+            "--port plus 1){}",
+            server.address, server.failure.empty() ? "" : "; the last attempt failed: " + server.failure));
+    }
+}
+
+data_folder::data_folder(net::loop& here) : path_(fmt::format("phoenix-bench-{}", here.random())) {
+    std::filesystem::create_directory(path_);
+}
+
+data_folder::~data_folder() {
+    std::error_code ignored;
+    std::filesystem::remove_all(path_, ignored);
+}
+
+link_bytes::link_bytes(recorder& seen, const replication::node& self) : seen_(seen) {
+    seen_.count_bytes_with([&self](sample& taken) {
+        const replication::node_status now = self.status();
+        taken.sent_bytes += now.sessions.ended_sent_bytes;
+        taken.received_bytes += now.sessions.ended_received_bytes;
+        for (const replication::link_status& link : now.links) {
+            taken.sent_bytes += link.sent_bytes;
+            taken.received_bytes += link.received_bytes;
+        }
+    });
+}
+
+link_bytes::~link_bytes() {
+    seen_.count_bytes_with({});
+}
+
+} // namespace bench

@@ -1,0 +1,137 @@
+// The workload `raft`: each command is complete when both nodes have agreed on it. The client's node leads the group.
+//
+// Each side keeps its data in a new folder below the current directory, and deletes that folder when the test ends.
+#include <tools/bench/workloads/raft.hpp>
+
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
+
+#include <tools/bench/workloads/peer_node.hpp>
+#include <tools/bench/workloads/random_values.hpp>
+#include <tools/bench/workloads/schedule.hpp>
+#include <tools/bench/workloads/workload.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <stdexcept>
+#include <string>
+#include <vector>
+
+namespace bench {
+
+namespace {
+
+namespace raft = replication::raft;
+
+/// A state that ignores all commands, so that only the agreement is measured.
+class empty_state final : public raft::state_machine {
+    [[nodiscard]] std::vector<std::byte> apply(const raft::command& /*next*/) override { return {}; }
+
+    void snapshot(phoenix::crdt::byte_writer& /*out*/) const override {}
+
+    void restore(phoenix::crdt::byte_reader& /*in*/) override {}
+};
+
+/// One side's member of the group.
+class member {
+public:
+    member(net::loop& here, const replication::node_options& settings)
+        : data_(here), service_(here, settings.id, options(data_)), group_(service_.open("bench", state_)),
+          self_(here, {}, settings) {
+        self_.add(service_);
+    }
+
+    [[nodiscard]] replication::node& node() noexcept { return self_; }
+
+    [[nodiscard]] raft::group& group() noexcept { return group_; }
+
+    /// Starts the tasks of this member in `children`.
+    void run_in(net::scope& children) {
+        children.spawn(service_.run());
+        children.spawn(self_.run());
+    }
+
+private:
+    [[nodiscard]] static raft::service_options options(const data_folder& data) {
+        raft::service_options settings;
+        settings.directory = data.path();
+        return settings;
+    }
+
+    const data_folder data_;
+    empty_state state_;
+    raft::raft_service service_;
+    raft::group group_;
+    replication::node self_;
+};
+
+} // namespace
+
+net::task<> propose_commands(raft::group* agreed, const plan* wanted, recorder* seen, std::uint64_t number) {
+    net::loop& here = co_await net::this_loop();
+    random_values values(here.random());
+    std::vector<std::byte> command(wanted->bytes);
+    const bool is_open_loop = wanted->rate > 0;
+    const schedule times(*wanted, number, here.backend().now());
+    for (std::uint64_t proposed = 0;; ++proposed) {
+        values.fill(command);
+        const net::monotonic_time due = is_open_loop ? times.due(proposed) : here.backend().now();
+        if (here.backend().now() < due) {
+            co_await net::sleep_until(due);
+        }
+        const raft::outcome found = co_await agreed->propose(command);
+        if (!found.is_committed()) {
+            throw std::runtime_error("the nodes did not agree on a command: " + found.reason);
+        }
+        seen->took(here.backend().now() - due);
+        seen->completed(1);
+    }
+}
+
+namespace {
+
+net::task<> lead(net::scope& children, client_run* run, member* self) {
+    self->run_in(children);
+    co_await catch_up_with_server(&self->node());
+    co_await self->group().found();
+    co_await self->group().add_member(1);
+    for (std::uint64_t number = 0; number < run->wanted.parallel; ++number) {
+        children.spawn(propose_commands(&self->group(), &run->wanted, &run->seen, number));
+        ++run->ready;
+    }
+    co_await children.join();
+}
+
+net::task<> follow(net::scope& children, member* self) {
+    self->run_in(children);
+    co_await children.join();
+}
+
+net::task<> drive_raft(client_run* run) {
+    const net::stream server = co_await run->server.connect();
+    member self(run->here, client_node(*run));
+    const link_bytes counted(run->seen, self.node());
+    co_await net::with_scope(&lead, run, &self);
+}
+
+net::task<> answer_raft(server_run* run) {
+    member self(run->here, server_node(*run));
+    const link_bytes counted(run->seen, self.node());
+    co_await net::with_scope(&follow, &self);
+}
+
+} // namespace
+
+constinit const workload raft_workload{
+    .name = "raft",
+    .summary = "commands on which both nodes agree",
+    .unit = "commands",
+    .worker = "client",
+    .remark = "The state machine ignores the commands.",
+    .drive = &drive_raft,
+    .answer = &answer_raft,
+};
+
+} // namespace bench

@@ -1,5 +1,0 @@
-find_package(CLI11 REQUIRED)
-add_executable(example_phoenix_diff phoenix_diff.cpp)
-set_target_properties(example_phoenix_diff PROPERTIES OUTPUT_NAME phoenix-diff)
-target_link_libraries(example_phoenix_diff PRIVATE phoenix_warnings example_resp CLI11::CLI11)
-target_precompile_headers(example_phoenix_diff REUSE_FROM example_resp)

@@ -1,4 +1,0 @@
-add_executable(example_phoenix_frames phoenix_frames.cpp)
-set_target_properties(example_phoenix_frames PROPERTIES OUTPUT_NAME phoenix-frames)
-target_link_libraries(example_phoenix_frames PRIVATE phoenix_warnings example_resp)
-target_precompile_headers(example_phoenix_frames REUSE_FROM example_resp)

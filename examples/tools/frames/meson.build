@@ -1,1 +1,0 @@
-phoenix_frames = executable('phoenix-frames', 'phoenix_frames.cpp', dependencies: example_resp_dep, install: true)

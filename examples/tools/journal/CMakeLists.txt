@@ -1,6 +1,0 @@
-find_package(CLI11 REQUIRED)
-add_executable(example_phoenix_journal phoenix_journal.cpp)
-set_target_properties(example_phoenix_journal PROPERTIES OUTPUT_NAME phoenix-journal)
-target_include_directories(example_phoenix_journal PRIVATE "${PROJECT_SOURCE_DIR}/examples")
-target_link_libraries(example_phoenix_journal PRIVATE phoenix_warnings phoenix::replication CLI11::CLI11)
-target_precompile_headers(example_phoenix_journal REUSE_FROM example_resp)

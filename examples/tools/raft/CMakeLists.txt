@@ -1,5 +1,0 @@
-phoenix_sources(sources)
-add_executable(example_phoenix_raft ${sources})
-set_target_properties(example_phoenix_raft PROPERTIES OUTPUT_NAME phoenix-raft)
-target_link_libraries(example_phoenix_raft PRIVATE phoenix_warnings phoenix::replication example_resp_client)
-target_precompile_headers(example_phoenix_raft REUSE_FROM example_resp)
