@@ -23,7 +23,7 @@
 
 namespace bench {
 
-BOOST_AUTO_TEST_SUITE(resp_workload)
+BOOST_AUTO_TEST_SUITE(resp_test)
 
 namespace {
 

@@ -323,16 +323,15 @@ BOOST_AUTO_TEST_CASE(a_second_client_is_told_that_the_server_is_busy) {
 BOOST_AUTO_TEST_CASE(the_next_client_waits_for_a_test_that_is_ending) {
     lab here;
     bool has_announced_end = false;
-    const auto end_slowly = [](net::loop* loop, std::string address, bool* announced) -> net::task<> {
+    const auto end_slowly = [](std::string address, bool* announced) -> net::task<> {
         const plan wanted = test_of("ping");
-        const auto server = co_await controlled_server::open(loop, &wanted, std::move(address));
+        const auto server = co_await controlled_server::open(&wanted, std::move(address));
         co_await server->end();
         *announced = true;
         co_await net::sleep_for(1s);
     };
     net::loop& client = here.client().here();
-    client.spawn(
-        end_slowly(&client, here.server().address().with_port(port).to_string(), &has_announced_end));
+    client.spawn(end_slowly(here.server().address().with_port(port).to_string(), &has_announced_end));
     BOOST_TEST_REQUIRE(here.all().run_until([&] { return has_announced_end; }, 5s));
     BOOST_TEST(here.measure(test_of("ping")).total.messages() > 0U);
 }

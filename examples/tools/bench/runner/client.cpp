@@ -131,8 +131,7 @@ net::task<result> run_test(test_order* order, observer* seen) {
                     .wanted = order->wanted,
                     .target = order->address,
                     .started = fmt::format("{:%FT%TZ}", fmt::gmtime(std::time(nullptr)))};
-        const std::unique_ptr<far_side> server =
-            co_await order->work.reach(&here, &order->wanted, order->address);
+        const std::unique_ptr<far_side> server = co_await order->work.reach(&order->wanted, order->address);
         made.client_machine = describe_machine(here.driver_name());
         made.server_machine = server->machine();
         seen->begin(made);

@@ -75,10 +75,10 @@ json::object parse_line(std::string_view line) {
     return std::move(parsed.as_object());
 }
 
-net::task<std::unique_ptr<controlled_server>> controlled_server::open(net::loop* here, const plan* wanted,
+net::task<std::unique_ptr<controlled_server>> controlled_server::open(const plan* wanted,
                                                                       std::string address) {
     net::stream steering = co_await net::connect_to(address, connection_options());
-    auto made = std::make_unique<controlled_server>(*here, std::move(address), std::move(steering));
+    auto made = std::make_unique<controlled_server>(std::move(address), std::move(steering));
     json::object request{{"program", "phoenix-bench " PHOENIX_VERSION_STRING}, {"plan", wanted->to_json()}};
     made->hello_ = co_await made->ask(std::move(request));
     co_return made;

@@ -46,12 +46,11 @@ inline constexpr std::chrono::seconds silence_max(10);
 class controlled_server final : public far_side {
 public:
     /// Connects and sends the plan. Throws std::runtime_error if the server refuses it.
-    [[nodiscard]] static net::task<std::unique_ptr<controlled_server>>
-    open(net::loop* here, const plan* wanted, std::string address);
+    [[nodiscard]] static net::task<std::unique_ptr<controlled_server>> open(const plan* wanted,
+                                                                            std::string address);
 
-    controlled_server(net::loop& here, std::string address, net::stream steering) noexcept
-        : loop_(here), address_(std::move(address)), steering_(std::move(steering)), replies_(steering_),
-          turn_(1) {}
+    controlled_server(std::string address, net::stream steering) noexcept
+        : address_(std::move(address)), steering_(std::move(steering)), replies_(steering_), turn_(1) {}
 
     [[nodiscard]] net::task<net::stream> connect() override;
     [[nodiscard]] net::task<std::optional<sample>> take_sample() override;
@@ -71,7 +70,6 @@ public:
     [[nodiscard]] net::task<boost::json::object> ask(boost::json::object request);
 
 private:
-    net::loop& loop_;
     std::string address_;
     net::stream steering_;
     net::line_reader replies_;

@@ -150,8 +150,7 @@ net::task<> drive_redis(client_run* test) {
     }
 }
 
-net::task<std::unique_ptr<far_side>> reach_resp(net::loop* /*here*/, const plan* wanted,
-                                                std::string address) {
+net::task<std::unique_ptr<far_side>> reach_resp(const plan* wanted, std::string address) {
     for (const std::string& each : wanted->commands) {
         (void)request_text(each, 0);
     }

@@ -8,10 +8,8 @@
 
 namespace bench {
 
-net::task<std::unique_ptr<far_side>> reach_bench_server(net::loop* here, const plan* wanted,
-                                                        std::string address) {
-    std::unique_ptr<controlled_server> made =
-        co_await controlled_server::open(here, wanted, std::move(address));
+net::task<std::unique_ptr<far_side>> reach_bench_server(const plan* wanted, std::string address) {
+    std::unique_ptr<controlled_server> made = co_await controlled_server::open(wanted, std::move(address));
     co_return std::unique_ptr<far_side>(std::move(made));
 }
 

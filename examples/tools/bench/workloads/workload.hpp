@@ -56,7 +56,7 @@ struct server_run {
 };
 
 /// Connects to a phoenix-bench server.
-[[nodiscard]] net::task<std::unique_ptr<far_side>> reach_bench_server(net::loop* here, const plan* wanted,
+[[nodiscard]] net::task<std::unique_ptr<far_side>> reach_bench_server(const plan* wanted,
                                                                       std::string address);
 
 struct workload {
