@@ -123,7 +123,7 @@ function(phoenix_library name)
   add_library(phoenix::${name} ALIAS phoenix_${name})
   set_target_properties(phoenix_${name} PROPERTIES
     EXPORT_NAME ${name} VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}.${PROJECT_VERSION_MINOR})
-  target_link_libraries(phoenix_${name} PUBLIC phoenix_options PRIVATE $<BUILD_INTERFACE:phoenix_warnings> fmt::fmt)
+  target_link_libraries(phoenix_${name} PUBLIC phoenix_options PRIVATE $<BUILD_INTERFACE:phoenix_warnings> libfmt::libfmt)
   set_property(GLOBAL APPEND PROPERTY PHOENIX_LIBRARIES phoenix_${name})
 endfunction()
 

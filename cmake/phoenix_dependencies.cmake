@@ -1,6 +1,6 @@
 find_package(Threads REQUIRED)
 find_package(Asio REQUIRED)
-find_package(fmt 9.1 CONFIG REQUIRED)
+find_package(Libfmt REQUIRED)
 
 if(NOT PHOENIX_NET_ONLY)
   find_package(Xxhash REQUIRED)

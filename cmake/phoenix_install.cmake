@@ -60,7 +60,7 @@ configure_package_config_file("${PROJECT_SOURCE_DIR}/cmake/phoenix-config.cmake.
 write_basic_package_version_file("${PROJECT_BINARY_DIR}/phoenix-config-version.cmake" COMPATIBILITY SameMinorVersion)
 install(FILES
   "${PROJECT_BINARY_DIR}/phoenix-config.cmake" "${PROJECT_BINARY_DIR}/phoenix-config-version.cmake"
-  "${PROJECT_SOURCE_DIR}/cmake/FindLiburing.cmake"
+  "${PROJECT_SOURCE_DIR}/cmake/FindLiburing.cmake" "${PROJECT_SOURCE_DIR}/cmake/FindLibfmt.cmake"
   "${PROJECT_SOURCE_DIR}/cmake/FindXxhash.cmake" "${PROJECT_SOURCE_DIR}/cmake/FindLz4.cmake"
   "${PROJECT_SOURCE_DIR}/cmake/FindSnappy.cmake" "${PROJECT_SOURCE_DIR}/cmake/FindZstd.cmake"
   "${PROJECT_SOURCE_DIR}/cmake/phoenix_check_coroutines.cmake"

@@ -1,5 +1,6 @@
 # Libraries and programs can share one precompiled header if neither -fPIC nor -fPIE is used.
 set(CMAKE_POSITION_INDEPENDENT_CODE OFF)
+link_libraries(libfmt::libfmt)
 add_subdirectory(peer)
 add_subdirectory(tools/resp_client)
 add_subdirectory(tools/bench)

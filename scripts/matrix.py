@@ -163,7 +163,8 @@ ROWS = {
     "gcc15": ("C++20, OpenSSL 4; the tests of net and codec", with_cmake, "gxx=15 openssl>=4", 20, RUNTIME),
     "gcc16": ("C++23; all programs and unit tests", with_cmake, "gxx=16", 23, UNIT_TESTS),
     "clang": ("libstdc++, C++23, Meson; the tests of codec", with_meson, "clangxx", 23),
-    "libc++": ("clang, C++20; simulated clusters", with_cmake, "clangxx libcxx-devel", 20, SIMULATION, "-stdlib=libc++"),
+    "libc++": ("clang, C++20; simulated clusters", with_cmake, "clangxx libcxx-devel", 20, SIMULATION,
+               "-stdlib=libc++ -DFMT_HEADER_ONLY"),
     "aarch64": ("cross-compiled, under QEMU; the tests of codec", on_aarch64),
     "service": ("the release build, inside services with the newest Asio and Boost.Asio", in_a_service),
 }

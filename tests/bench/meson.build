@@ -18,7 +18,7 @@ bench_programs = [
   ['phoenix_bench_latency', ['phoenix_bench_latency.cpp', 'round_trip.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_tiers', ['phoenix_bench_tiers.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
   ['phoenix_bench_levels', ['phoenix_bench_levels.cpp', 'round_trip.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
-  ['phoenix_bench_meshes', ['phoenix_bench_meshes.cpp', 'meshes/rivals.cpp', 'meshes/workloads.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep], []],
+  ['phoenix_bench_meshes', ['phoenix_bench_meshes.cpp', 'meshes/rivals.cpp', 'meshes/workloads.cpp', 'crdt/measure.cpp'], [phoenix_replication_dep, phoenix_net_sim_dep], []],
 ]
 if get_option('examples')
   bench_programs += [['phoenix_bench_raft', ['phoenix_bench_raft.cpp', 'crdt/measure.cpp'], [example_bench_dep], []]]

@@ -1,4 +1,4 @@
-phoenix_boost_tests(net phoenix::net phoenix_asio)
+phoenix_boost_tests(net phoenix::net_sim phoenix_asio)
 # In a single batch, some helpers of the conformance tests would clash with those of the TLS tests.
 set_target_properties(phoenix_tests_net PROPERTIES UNITY_BUILD_BATCH_SIZE 48)
 set_source_files_properties(boost_asio_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

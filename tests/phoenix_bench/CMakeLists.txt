@@ -1,4 +1,4 @@
-phoenix_boost_tests(phoenix_bench example_bench example_peer)
+phoenix_boost_tests(phoenix_bench example_bench example_peer phoenix::net_sim)
 if(PHOENIX_SANITIZE)
   # Most of the tests below measure times, which sanitizers distort.
   return()

@@ -14,7 +14,7 @@ int main(int count, char** arguments) {
          {"rolling",
           "all nodes are restarted, one after the other: none opens to clients before it has caught up",
           &run_rolling},
-         {"overtaken",
+         {"fenced",
           "clients write to an isolated node while another machine takes over its id: no write is lost",
           &run_fenced},
          {"clocks", "clocks are wrong by hours, and jump: this ends no link, and restarted nodes open again",
@@ -29,7 +29,7 @@ int main(int count, char** arguments) {
           "nodes keep their objects on disks that fail, and lose power, also all at once: no durable write "
           "is lost",
           &run_durable},
-         {"forgetting",
+         {"gc",
           "nodes restart, leave and return while keys are deleted: none comes back, and all are forgotten",
           &run_gc},
          {"members",

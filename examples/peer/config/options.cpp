@@ -124,7 +124,7 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.security = security;
     options.listen = listen;
     options.peers = peers;
-    options.members = members;
+    options.members = {members.begin(), members.end()};
     options.admits_restrictive_nodes = admits_restrictive_nodes;
     options.software = "phoenix-peer " PHOENIX_VERSION_STRING;
     options.session.compression = compression;

@@ -1,0 +1,81 @@
+"""Checks that the simulator finds the bug in each patch of this folder.
+
+A patch begins with a description, and a line "Scenario: NAME". It is applied to a copy of the tree in build/mutations.
+That scenario must then have a red seed, which must be green without the patch.
+"""
+
+import argparse
+import filecmp
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parents[1]
+COPY = ROOT / "build" / "mutations"
+SIMULATOR = COPY / "build/mutations/tests/simulation/phoenix-sim"
+SEEDS = 2000
+sys.path.insert(0, str(ROOT / "tests" / "lint"))
+
+import tree  # noqa: E402
+
+
+def run(*command, folder=COPY):
+    done = subprocess.run(command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    if done.returncode != 0:
+        sys.exit(f"{done.stdout}\nexpected this to succeed: {' '.join(map(str, command))}")
+
+
+def apply(patch, *options, folder=COPY):
+    run("patch", "-p1", "--force", "--fuzz=0", "--no-backup-if-mismatch", "--input", patch, *options, folder=folder)
+
+
+def restore_copy():
+    """Makes the copy equal to the tree. Equal files are left alone, so that they are not compiled again."""
+    for name in tree.list_files(ROOT):
+        if not (COPY / name).exists() or not filecmp.cmp(ROOT / name, COPY / name, shallow=False):
+            (COPY / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, COPY / name)
+
+
+def build():
+    run("cmake", "--build", "--preset", "mutations", "--target", "phoenix_sim")
+
+
+def is_found(patch, unchanged):
+    scenario = re.search(r"^Scenario: (\w+)$", patch.read_text(), re.MULTILINE)[1]
+    restore_copy()
+    apply(patch)
+    build()
+    search = [SIMULATOR, "--scenario", scenario, "--seeds", f"1..{SEEDS}", "--jobs", str(os.cpu_count()), "--stop"]
+    output = subprocess.run(search, cwd=COPY, capture_output=True, text=True).stdout
+    red = re.search(r"^RED seed (\d+): .*$", output, re.MULTILINE)
+    if red:
+        run(unchanged, "--scenario", scenario, "--seeds", red[1])
+    print(f"{patch.stem}: {scenario}: {red[0] if red else f'NOT FOUND in {SEEDS} seeds'}", flush=True)
+    return red is not None
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("names", nargs="*", metavar="NAME", help="patches to try, without .patch (default: all)")
+    parser.add_argument("--check", action="store_true", help="only check that the patches still apply")
+    given = parser.parse_args()
+    patches = [HERE / f"{name}.patch" for name in given.names] or sorted(HERE.glob("*.patch"))
+    for patch in patches:
+        apply(patch, "--dry-run", folder=ROOT)
+    if given.check:
+        return
+    restore_copy()
+    run("cmake", "--preset", "mutations")
+    build()
+    unchanged = shutil.copy(SIMULATOR, COPY / "unchanged-sim")
+    if missed := [patch.stem for patch in patches if not is_found(patch, unchanged)]:
+        sys.exit(f"not found: {', '.join(missed)}")
+
+
+if __name__ == "__main__":
+    main()
