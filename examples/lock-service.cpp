@@ -9,8 +9,8 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/group/lease_table.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 
 #include <iostream>
 
@@ -18,36 +18,13 @@ using namespace phoenix;
 using namespace std::chrono_literals;
 namespace raft = replication::raft;
 
-/// The state on which the nodes agree. Each command asks for the lock, and returns 1 if the lock was free.
-class lock_state final : public raft::state_machine {
-    std::vector<std::byte> apply(const raft::command& next) override {
-        const bool is_free = !leases_.holder("lock");
-        if (is_free) {
-            leases_.acquire(next, leases_.grant(next, 3s), "lock");
-        }
-        return {std::byte(is_free ? 1 : 0)};
-    }
-
-    std::optional<std::chrono::microseconds> next_deadline() const override {
-        return leases_.next_deadline();
-    }
-
-    void pass_time(std::chrono::microseconds now) override { leases_.expire(now); }
-
-    void snapshot(crdt::byte_writer& out) const override { leases_.snapshot(out); }
-
-    void restore(crdt::byte_reader& in) override { leases_.restore(in); }
-
-    raft::lease_table leases_;
-};
-
-net::task<> take_locks(raft::group locks, std::string name) {
-    for (const std::vector<std::byte> command;;) {
-        const raft::outcome asked = co_await locks.propose(command);
-        if (!asked.is_committed()) {
-            std::cerr << to_string(asked.kind) << ": " << asked.reason << std::endl;
-        } else if (asked.result.front() == std::byte(1)) {
-            std::cout << name << " has the lock, with number " << asked.index.value << std::endl;
+net::task<> take_locks(raft::kv locks, std::string name) {
+    for (;;) {
+        const auto taken = co_await locks.compare_and_set("lock", raft::kv::absent, name, 3s);
+        if (taken) {
+            std::cout << name << " has the lock, with number " << taken.value.value << std::endl;
+        } else if (taken.error != replication::errc::invalid_request) {
+            std::cerr << to_string(taken) << std::endl;
         }
         co_await net::sleep_for(500ms);
     }
@@ -66,11 +43,11 @@ int main(int count, char** arguments) {
     options.listen = net::endpoint::parse("127.0.0.1:790" + std::to_string(options.id));
     options.peers = {"127.0.0.1:7901", "127.0.0.1:7902", "127.0.0.1:7903"};
     net::loop here;
-    lock_state state;
+    const auto state = std::make_shared<raft::kv_machine>();
     // With a directory, the lock would survive a restart of all nodes.
     raft::raft_service service(here, options.id, {.bootstrap_expect = 3});
     replication::node self(here, {}, options);
     self.add(service);
-    net::task<> client = take_locks(service.open("locks", state), arguments[2]);
+    net::task<> client = take_locks(raft::kv(service.open("locks", *state), state), arguments[2]);
     here.run(net::when_any(net::until_signal(), self.run(), service.run(), std::move(client)));
 }

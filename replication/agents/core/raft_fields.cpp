@@ -96,7 +96,6 @@ void raft_field::write(crdt::byte_writer& out) const {
     out.write_varint(version);
     out.write_fixed64(type);
     write_blob(out, state);
-    out.write_varint(deadline);
     crdt::write_value(out, turns);
     out.write_varint(turn_ends);
     stamp.write(out);
@@ -112,7 +111,6 @@ raft_field raft_field::read(crdt::byte_reader& in) {
     made.type = in.read_fixed64();
     const std::span<const std::byte> state = read_blob(in);
     made.state.assign(state.begin(), state.end());
-    made.deadline = in.read_varint();
     made.turns = crdt::read_value<std::vector<node_id>>(in);
     made.turn_ends = in.read_varint();
     made.stamp = crdt::timestamp::read(in);
@@ -182,14 +180,14 @@ verdict raft_fields::execute(const raft::command& next) {
     if (const auto* const moved = std::get_if<move_command>(&command)) {
         return move(*moved, next);
     }
-    return confirm(std::get<confirm_command>(command));
+    return confirm(std::get<confirm_command>(command), next);
 }
 
 verdict raft_fields::write(const write_command& command, const raft::command& entry) {
     if (command.version != 0 && find(command.key) == nullptr) {
         return verdict::outdated;
     }
-    raft_field& field = fields_.edit(command.key);
+    raft_field& field = edit(command.key, entry.index);
     if (field.epoch > command.epoch) {
         return verdict::outdated;
     }
@@ -214,12 +212,13 @@ verdict raft_fields::write(const write_command& command, const raft::command& en
     field.stamp = command.stamp;
     field.has_copies = command.has_copies;
     field.state.assign(command.state.begin(), command.state.end());
-    set_deadline(command.key, field, command.ttl == 0 ? 0 : microseconds_of(entry.time) + command.ttl);
+    set_deadline(command.key, command.ttl == 0 ? raft::log_deadline()
+                                               : entry.time + std::chrono::microseconds(command.ttl));
     return verdict::accepted;
 }
 
 verdict raft_fields::move(const move_command& command, const raft::command& entry) {
-    raft_field& field = fields_.edit(command.key);
+    raft_field& field = edit(command.key, entry.index);
     if (field.epoch > command.from) {
         return verdict::outdated;
     }
@@ -236,18 +235,18 @@ verdict raft_fields::move(const move_command& command, const raft::command& entr
     field.awaited = command.members;
     field.version = entry.index.value;
     field.turns.clear();
-    set_deadline(command.key, field, 0);
+    set_deadline(command.key, std::nullopt);
     moving_.emplace(command.key);
     note_move(command.key);
     return verdict::accepted;
 }
 
-verdict raft_fields::confirm(const confirm_command& command) {
+verdict raft_fields::confirm(const confirm_command& command, const raft::command& entry) {
     const raft_field* const found = find(command.key);
     if (found == nullptr || found->epoch.number != command.epoch) {
         return verdict::outdated;
     }
-    raft_field& field = fields_.edit(command.key);
+    raft_field& field = edit(command.key, entry.index);
     std::erase(field.awaited, command.node);
     if (field.awaited.empty()) {
         moving_.erase(std::string(command.key));
@@ -263,51 +262,22 @@ void raft_fields::note_move(std::string_view key) {
     on_move_(key);
 }
 
-// --- Expiry.
+// --- The index of moving fields.
 
-void raft_fields::set_deadline(std::string_view key, raft_field& field, std::uint64_t deadline) {
-    if (field.deadline != 0) {
-        deadlines_.erase({field.deadline, std::string(key)});
-    }
-    field.deadline = deadline;
-    if (deadline != 0) {
-        deadlines_.emplace(deadline, key);
-    }
+void raft_fields::on_erase(std::string_view key) {
+    moving_.erase(std::string(key));
 }
 
-void raft_fields::pass_time(std::chrono::microseconds now) {
-    while (!deadlines_.empty() && deadlines_.begin()->first <= microseconds_of(now)) {
-        const auto expired = deadlines_.extract(deadlines_.begin());
-        moving_.erase(expired.value().second);
-        fields_.erase(expired.value().second);
-    }
-}
-
-std::optional<std::chrono::microseconds> raft_fields::next_deadline() const {
-    if (deadlines_.empty()) {
-        return std::nullopt;
-    }
-    return std::chrono::microseconds(deadlines_.begin()->first);
-}
-
-// --- Snapshots.
-
-void raft_fields::restore(crdt::byte_reader& /*in*/) {
-    fields_.clear();
+void raft_fields::restore(crdt::byte_reader& in) {
+    kv_store::restore(in);
     moving_.clear();
-    deadlines_.clear();
 }
 
-void raft_fields::restore_part(crdt::byte_reader& in) {
-    for (const auto& [key, field] : fields_.restore_part(in)) {
-        if (!field.awaited.empty()) {
-            moving_.insert(key);
-        }
-        if (field.deadline != 0) {
-            deadlines_.emplace(field.deadline, key);
-        }
-        note_move(key);
+void raft_fields::on_restored(const std::string& key, const raft_field& field) {
+    if (!field.awaited.empty()) {
+        moving_.insert(key);
     }
+    note_move(key);
 }
 
 } // namespace phoenix::replication::agents::detail

@@ -13,14 +13,12 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/agents/core/tier_epoch.hpp>
 #include <phoenix/replication/raft/group/outcome.hpp>
-#include <phoenix/replication/raft/group/snapshot_map.hpp>
-#include <phoenix/replication/raft/group/state_machine.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -36,14 +34,12 @@ struct raft_field {
     tier previous = tier::local;
     /// The members that have not confirmed the epoch yet, ascending.
     std::vector<node_id> awaited;
-    /// The log index of the last write or move.
+    /// The log index of the last write or move. Unlike the store's revision, it ignores turns and confirmations.
     std::uint64_t version = 0;
     /// A hash of the name of the state's type.
     std::uint64_t type = 0;
     /// The encoded state; empty for bottom. After a demotion, it is kept until all members have confirmed.
     std::vector<std::byte> state;
-    /// The group's time at which the field expires, in microseconds; 0 for never.
-    std::uint64_t deadline = 0;
     /// The nodes that have lost a race, in the order of their turns, and the group's time at which the first turn ends.
     std::vector<node_id> turns;
     std::uint64_t turn_ends = 0;
@@ -91,12 +87,13 @@ enum class verdict : std::uint8_t {
     invalid,  ///< this release cannot read the command
 };
 
-class raft_fields final : public raft::state_machine {
+class raft_fields final : public raft::kv_store<raft_field> {
 public:
     static constexpr std::chrono::microseconds turn_length = std::chrono::milliseconds(200);
 
     /// `on_move` is called with the key of a field whose epoch may have changed. It must not use this object.
-    explicit raft_fields(std::function<void(std::string_view)> on_move) : on_move_(std::move(on_move)) {}
+    explicit raft_fields(std::function<void(std::string_view)> on_move)
+        : kv_store("fields of agents, version 2"), on_move_(std::move(on_move)) {}
 
     [[nodiscard]] static std::vector<std::byte> encode(const write_command& command);
     [[nodiscard]] static std::vector<std::byte> encode(const move_command& command);
@@ -105,14 +102,11 @@ public:
     /// Precondition: the command was committed.
     [[nodiscard]] static verdict verdict_of(const raft::outcome& result) noexcept;
 
-    /// Returns null if the field has neither a value nor an epoch here. Valid until the caller is suspended.
-    [[nodiscard]] const raft_field* find(std::string_view key) const { return fields_.find(key); }
-
     /// Like find(), but also returns null for a field that will expire. Such a field must not decide a slot's tier, since
     /// a slot that is opened later would not see it.
     [[nodiscard]] const raft_field* find_lasting(std::string_view key) const {
-        const raft_field* const found = find(key);
-        return found != nullptr && found->deadline == 0 ? found : nullptr;
+        const record* const found = records().find(key);
+        return found != nullptr && !found->deadline ? &found->value : nullptr;
     }
 
     /// A number that changes whenever an epoch may have begun.
@@ -123,30 +117,19 @@ public:
 
     [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override;
     void validate(std::span<const std::byte> data) const override;
-    void pass_time(std::chrono::microseconds now) override;
-    [[nodiscard]] std::optional<std::chrono::microseconds> next_deadline() const override;
-
-    void snapshot(crdt::byte_writer& /*out*/) const override {}
-
-    [[nodiscard]] std::unique_ptr<raft::snapshot_parts> stream_parts() override {
-        return fields_.stream_parts();
-    }
-
     void restore(crdt::byte_reader& in) override;
-    void restore_part(crdt::byte_reader& in) override;
 
 private:
     [[nodiscard]] verdict execute(const raft::command& next);
     [[nodiscard]] verdict write(const write_command& command, const raft::command& entry);
     [[nodiscard]] verdict move(const move_command& command, const raft::command& entry);
-    [[nodiscard]] verdict confirm(const confirm_command& command);
-    void set_deadline(std::string_view key, raft_field& field, std::uint64_t deadline);
+    [[nodiscard]] verdict confirm(const confirm_command& command, const raft::command& entry);
+    void on_erase(std::string_view key) override;
+    void on_restored(const std::string& key, const raft_field& field) override;
     void note_move(std::string_view key);
 
-    raft::snapshot_map<std::string, raft_field> fields_;
-    /// Indexes of `fields_`: the fields with `awaited` members, and those with a deadline.
+    /// The keys of the fields with `awaited` members.
     std::set<std::string, std::less<>> moving_;
-    std::set<std::pair<std::uint64_t, std::string>> deadlines_;
     std::uint64_t moves_ = 1;
     std::function<void(std::string_view)> on_move_;
 };

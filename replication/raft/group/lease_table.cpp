@@ -12,7 +12,7 @@ lease_id lease_table::grant(const command& at, microseconds length) {
     length = std::clamp(length, microseconds(0), microseconds::max() / 2);
     const lease_id made{++last_id_};
     leases_.emplace(made, lease{length, at.time + length});
-    ends_.emplace(at.time + length, made);
+    ends_.reschedule(made, std::nullopt, at.time + length);
     return made;
 }
 
@@ -22,9 +22,8 @@ bool lease_table::renew(const command& at, lease_id which) {
         return false;
     }
     lease& renewed = found->second;
-    ends_.erase({renewed.end, which});
+    ends_.reschedule(which, renewed.end, at.time + renewed.length);
     renewed.end = at.time + renewed.length;
-    ends_.emplace(renewed.end, which);
     return true;
 }
 
@@ -56,7 +55,7 @@ std::vector<std::string> lease_table::revoke(lease_id which) {
     if (ended.empty()) {
         return {};
     }
-    ends_.erase({ended.mapped().end, which});
+    ends_.reschedule(which, ended.mapped().end, std::nullopt);
     std::vector<std::string> keys(ended.mapped().keys.begin(), ended.mapped().keys.end());
     for (const std::string& each : keys) {
         holders_.erase(each);
@@ -66,8 +65,8 @@ std::vector<std::string> lease_table::revoke(lease_id which) {
 
 std::vector<std::string> lease_table::expire(microseconds now) {
     std::vector<std::string> freed;
-    while (!ends_.empty() && ends_.begin()->first <= now) {
-        std::ranges::move(revoke(ends_.begin()->second), std::back_inserter(freed));
+    while (const std::optional<lease_id> ended = ends_.pop(now)) {
+        std::ranges::move(revoke(*ended), std::back_inserter(freed));
     }
     return freed;
 }
@@ -75,10 +74,6 @@ std::vector<std::string> lease_table::expire(microseconds now) {
 std::optional<lease_table::holding> lease_table::holder(std::string_view key) const {
     const auto found = holders_.find(key);
     return found != holders_.end() ? std::optional(found->second) : std::nullopt;
-}
-
-std::optional<microseconds> lease_table::next_deadline() const noexcept {
-    return ends_.empty() ? std::nullopt : std::optional(ends_.begin()->first);
 }
 
 void lease_table::snapshot(crdt::byte_writer& out) const {
@@ -107,7 +102,7 @@ void lease_table::restore(crdt::byte_reader& in) {
         lease& made = leases_[id];
         made.length = microseconds(in.read_varint(microseconds::max().count() / 2, "the length of a lease"));
         made.end = microseconds(in.read_varint());
-        ends_.emplace(made.end, id);
+        ends_.reschedule(id, std::nullopt, made.end);
         for (std::size_t keys = in.read_count(2, "keys"); keys > 0; --keys) {
             const std::string& key = *made.keys.emplace(in.read_string()).first;
             holders_[key] = {id, log_index(in.read_varint())};

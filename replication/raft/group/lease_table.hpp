@@ -16,6 +16,7 @@
 #pragma once
 
 #include <phoenix/crdt/core/byte_stream.hpp>
+#include <phoenix/replication/raft/group/deadline_queue.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
 
 #include <chrono>
@@ -26,7 +27,6 @@
 #include <set>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 namespace phoenix::replication::raft {
@@ -65,7 +65,7 @@ public:
     [[nodiscard]] std::optional<holding> holder(std::string_view key) const;
 
     /// The time at which the next lease ends.
-    [[nodiscard]] std::optional<std::chrono::microseconds> next_deadline() const noexcept;
+    [[nodiscard]] log_deadline next_deadline() const noexcept { return ends_.next(); }
 
     void snapshot(crdt::byte_writer& out) const;
 
@@ -82,7 +82,7 @@ private:
     std::uint64_t last_id_ = 0;
     std::map<lease_id, lease> leases_;
     /// One element for each lease.
-    std::set<std::pair<std::chrono::microseconds, lease_id>> ends_;
+    deadline_queue<lease_id> ends_;
     /// The keys of all leases.
     std::map<std::string, holding, std::less<>> holders_;
 };

@@ -47,6 +47,11 @@ public:
 
     [[nodiscard]] typename entries::const_iterator end() const noexcept { return entries_.end(); }
 
+    template <class Like>
+    [[nodiscard]] typename entries::const_iterator lower_bound(const Like& key) const {
+        return entries_.lower_bound(key);
+    }
+
     /// Returns null if the key is missing.
     template <class Like>
     [[nodiscard]] const Value* find(const Like& key) const {

@@ -146,6 +146,9 @@ texts text_list::all() const {
 
 lab_node::process::process(net::loop& here, const lab_node& of)
     : states(of.groups), service(here, of.node_settings.id, of.options), self(here, {}, of.node_settings) {
+    if (of.has_kv) {
+        groups.push_back(service.open("map", *map));
+    }
     for (text_list& each : states) {
         groups.push_back(service.open("texts" + std::to_string(groups.size()), each));
     }
@@ -167,6 +170,7 @@ service_lab::service_lab(const lab_options& options) : all(options.seed, plan_of
         added.node_settings = replication::testing::sim_lab::options(id, addresses);
         added.node_settings.session.silence_max = 20s;
         added.groups = options.groups;
+        added.has_kv = options.has_kv;
         added.options.directory = options.has_disks ? "/" : "";
         added.options.log.journal.segment_bytes = 65'536;
         if (options.snapshot_after != 0) {

@@ -12,6 +12,7 @@
 #include <phoenix/replication/raft/group/lease_table.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/raft/group/snapshot_map.hpp>
+#include <phoenix/replication/raft/kv.hpp>
 
 #include "frame_forger.hpp"
 
@@ -87,6 +88,8 @@ struct lab_options {
     /// The latency of each link; see net::sim::plan.
     net::nanoseconds latency = 100us;
     std::uint64_t bytes_per_second = 0;
+    /// If true, the first group is a kv instead of a list of texts.
+    bool has_kv = false;
 };
 
 struct lab_node {
@@ -94,6 +97,7 @@ struct lab_node {
     struct process {
         process(net::loop& here, const lab_node& of);
 
+        std::shared_ptr<kv_machine> map = std::make_shared<kv_machine>();
         std::deque<text_list> states;
         raft_service service;
         std::vector<raft::group> groups;
@@ -112,6 +116,7 @@ struct lab_node {
     service_options options;
     node_options node_settings;
     std::size_t groups = 1;
+    bool has_kv = false;
     /// If set, it replaces the content of the disk at the next start.
     std::optional<disk_image> next_disk;
     /// The texts of all log records at level info or above.
