@@ -1,6 +1,6 @@
 // Tests users, their rules and their enforcement, without sockets. tests/peers/access.py compares the replies with Redis's.
 #include "command_bench.hpp"
-#include <peer/acl/acl_file.hpp>
+#include <peer/commands/acl_file.hpp>
 #include <peer/commands/command.hpp>
 
 #include <boost/test/unit_test.hpp>

@@ -1,6 +1,8 @@
 #include <peer/acl/acl_table.hpp>
 
-#include <peer/commands/command.hpp>
+#include <peer/protocol/command_error.hpp>
+#include <peer/protocol/command_info.hpp>
+#include <peer/protocol/glob.hpp>
 
 #include <fmt/format.h>
 

@@ -1,13 +1,13 @@
-// The table of commands, and the request that is passed to their handlers.
+// The handlers of commands, and the request that is passed to them.
 #pragma once
 
 #include <peer/commands/executor.hpp>
 #include <peer/commands/steps.hpp>
 #include <peer/protocol/command_error.hpp>
+#include <peer/protocol/command_info.hpp>
 #include <peer/protocol/glob.hpp>
 
 #include <cstdint>
-#include <limits>
 #include <optional>
 #include <span>
 #include <string>
@@ -15,12 +15,6 @@
 #include <vector>
 
 namespace resp {
-
-/// True if a value may have been clamped: the sum of increments from several peers can exceed 64 bits.
-[[nodiscard]] constexpr bool is_at_end_of_range(std::int64_t value) noexcept {
-    return value == std::numeric_limits<std::int64_t>::max() ||
-           value == std::numeric_limits<std::int64_t>::min();
-}
 
 /// Writes the value of an existing string or field.
 inline void write_scalar(reply_writer& reply, const scalar& value) {
@@ -32,14 +26,34 @@ inline void write_scalar(reply_writer& reply, const scalar& value) {
     reply.bulk(value.text(room));
 }
 
+/// Returns the type of a value that a keyspace has found, which may be null.
+[[nodiscard]] redis_value::type type_of(const auto* value) noexcept {
+    return value != nullptr ? value->visible() : redis_value::type::none;
+}
+
+/// Returns null if the key does not exist. Throws a WRONGTYPE error if it has another type.
+template <class Value>
+[[nodiscard]] const Value* expect_type(const Value* value, redis_value::type type) {
+    const redis_value::type found = type_of(value);
+    if (found != type && found != redis_value::type::none) {
+        refuse_type();
+    }
+    return found == type ? value : nullptr;
+}
+
+/// An addition to a string or a field, which has been checked for overflow.
+struct increment {
+    std::int64_t amount;
+    std::int64_t sum;
+    /// True if the string or field did not exist.
+    bool is_new;
+};
+
 /// A request in progress. Its views are valid until the request has been answered.
-struct call {
-    executor& owner;
-    client_state& client;
+struct basic_call {
     /// The command's name, followed by its arguments.
     std::span<const std::string_view> arguments;
     reply_writer& reply;
-    outcome then;
     /// The number of elements added, removed or found so far.
     std::int64_t found = 0;
 
@@ -47,10 +61,24 @@ struct call {
 
     [[nodiscard]] std::string_view operator[](std::size_t index) const noexcept { return arguments[index]; }
 
+    [[nodiscard]] bool is(std::size_t index, std::string_view word) const noexcept {
+        return equals_nocase(arguments[index], word);
+    }
+};
+
+/// A request on ordinary keys, or on no keys. Its counterpart for keys that begin with "raft:" is `raft_call`.
+struct call : basic_call {
+    static constexpr bool is_ordinary = true;
+
+    executor& owner;
+    client_state& client;
+    outcome then = {};
+
     [[nodiscard]] keyspace& keys() const noexcept { return owner.keys(); }
 
-    /// Returns null if the key does not exist. Throws a WRONGTYPE error if the key has another type.
-    [[nodiscard]] const redis_value* find(std::string_view key, redis_value::type type) const;
+    [[nodiscard]] const redis_value* find(std::string_view key, redis_value::type type) const {
+        return expect_type(keys().find(key), type);
+    }
 
     /// Returns the buffer that holds a large argument, so that a stored value can share it; null if there is none.
     [[nodiscard]] const crdt::shared_bytes* owner_of(std::string_view argument) const noexcept {
@@ -59,8 +87,6 @@ struct call {
         }
         return nullptr;
     }
-
-    void reply_with(const scalar& value) const { write_scalar(reply, value); }
 
     /// Replies with one of the arguments.
     void echo(std::string_view argument) const {
@@ -77,9 +103,40 @@ struct call {
     /// Runs a long command up to its first pause, in which other clients are served. executor::resume() continues it.
     void begin(steps work);
 
-    [[nodiscard]] bool is(std::size_t index, std::string_view word) const noexcept {
-        return equals_nocase(arguments[index], word);
+    // --- Times, in milliseconds. Deadlines refer to the clock of the keys, and Unix times to that of the clients.
+
+    [[nodiscard]] std::uint64_t now() const { return keys().clock().now(); }
+
+    [[nodiscard]] std::int64_t unix_now() const { return keys().clients().now(); }
+
+    [[nodiscard]] std::uint64_t to_deadline(std::int64_t unix_time) const {
+        return keys().clients().to_cluster(unix_time);
     }
+
+    /// Precondition: the value has a deadline.
+    [[nodiscard]] std::int64_t unix_deadline(const redis_value& value) const {
+        return keys().clients().from_cluster(value.deadline());
+    }
+
+    // --- Writes. A deadline is in the future, or `never`.
+
+    void set(std::string_view key, std::string_view text, std::uint64_t deadline);
+    /// Replaces the contents of a key that exists, and keeps its deadline.
+    void rewrite(std::string_view key, std::string_view text);
+    /// Precondition: the key exists.
+    void set_deadline(std::string_view key, std::uint64_t deadline);
+
+    // --- Writes to the key in argument 1, whose type the caller has checked.
+
+    /// Appends argument 2 to the key's text `before`, and replies with the new length.
+    void append(std::string_view before);
+    void add(const increment& step);
+    /// Adds to the field that argument 2 names.
+    void add_to_field(const increment& step);
+    /// Stores the names and values in a range of the arguments, and counts the new fields in `found`.
+    void set_fields(std::size_t from, std::size_t to);
+    /// Removes an existing field from the key's value. Returns that value, or null if it is no longer stored.
+    [[nodiscard]] const redis_value* remove_field(const redis_value& hash, std::string_view name);
 };
 
 /// Number of elements that a command handles between two pauses. Such a step takes less than a millisecond.
@@ -99,67 +156,22 @@ steps handle_in_steps(call c, std::size_t next, std::size_t width, Handle handle
 
 /// Calls `handle(c, from, to)` for the arguments from `first` on, and then `finish(c)`. An element consists of `width`
 /// arguments. If there are many elements, `handle` gets them in chunks, and other clients are served in between.
-template <class Handle, class Finish>
-void handle_elements(call& c, std::size_t first, std::size_t width, Handle handle, Finish finish) {
-    if (c.count() - first <= elements_a_step * width) {
-        handle(c, first, c.count());
-        finish(c);
-    } else {
-        c.begin(handle_in_steps(c, first, width, handle, finish));
+/// An entry of the Raft log is always applied at once.
+template <class Call, class Handle, class Finish>
+void handle_elements(Call& c, std::size_t first, std::size_t width, Handle handle, Finish finish) {
+    if constexpr (Call::is_ordinary) {
+        if (c.count() - first > elements_a_step * width) {
+            return c.begin(handle_in_steps(c, first, width, handle, finish));
+        }
     }
+    handle(c, first, c.count());
+    finish(c);
 }
-
-/// Flags in the replies of COMMAND INFO.
-enum class command_flag : std::uint8_t {
-    write = 1,
-    read_only = 2,
-    fast = 4,
-    admin = 8,
-    no_auth = 16,
-    loading = 32,   ///< allowed while this peer is still loading its keys
-    immediate = 64, ///< runs immediately in a MULTI block instead of being queued; unknown to Redis
-    deny_oom = 128, ///< adds data, so it is refused above the memory limit
-};
-
-[[nodiscard]] constexpr unsigned operator|(command_flag a, command_flag b) noexcept {
-    return static_cast<unsigned>(a) | static_cast<unsigned>(b);
-}
-
-[[nodiscard]] constexpr unsigned operator|(unsigned a, command_flag b) noexcept {
-    return a | static_cast<unsigned>(b);
-}
-
-struct command {
-    /// In lower case.
-    std::string_view name;
-    /// The number of arguments, including the name; -2 means at least 2.
-    int arity;
-    unsigned flags;
-    /// The positions of the first and last key, and the step between keys, as in COMMAND INFO. 0 for keyless commands.
-    int first_key;
-    int last_key;
-    int key_step;
-    void (*handler)(call&);
-    /// For COMMAND DOCS.
-    std::string_view group;
-    std::string_view summary;
-
-    [[nodiscard]] bool has(command_flag flag) const noexcept {
-        return (flags & static_cast<unsigned>(flag)) != 0;
-    }
-
-    /// `count` includes the name.
-    [[nodiscard]] bool accepts(std::size_t count) const noexcept {
-        return arity >= 0 ? static_cast<int>(count) == arity : static_cast<int>(count) >= -arity;
-    }
-};
-
-[[nodiscard]] std::span<const command> all_commands() noexcept;
 
 /// Ignores case. Returns null for an unknown name.
 [[nodiscard]] const command* find_command(std::string_view name) noexcept;
 
-// --- The handlers, by source file: connection_commands.cpp
+// --- The handlers, by source file; data_commands.hpp has the others. First, connection_commands.cpp
 
 /// Answers an AUTH or HELLO whose outcome was outcome::kind::login. Errors become the reply.
 void answer_login(executor& run, client_state& client, std::span<const std::string_view> request,
@@ -167,9 +179,7 @@ void answer_login(executor& run, client_state& client, std::span<const std::stri
 
 void run_auth(call& c);
 void run_client(call& c);
-void run_echo(call& c);
 void run_hello(call& c);
-void run_ping(call& c);
 void run_quit(call& c);
 void run_readonly(call& c);
 void run_readwrite(call& c);
@@ -186,64 +196,24 @@ void run_acl(call& c);
 [[nodiscard]] std::string_view name_of(redis_value::type type) noexcept;
 
 void run_dbsize(call& c);
-void run_del(call& c);
-void run_exists(call& c);
 void run_flushall(call& c);
 void run_keys(call& c);
-void run_type(call& c);
 
 // --- scan_commands.cpp
 
-void run_hscan(call& c);
+/// Defined for `call` and `raft_call`.
+template <class Call>
+void run_hscan(Call& c);
 void run_scan(call& c);
 void run_sscan(call& c);
 
-// --- expiry_commands.cpp
-
-void run_expire(call& c);
-void run_expireat(call& c);
-void run_expiretime(call& c);
-void run_persist(call& c);
-void run_pexpire(call& c);
-void run_pexpireat(call& c);
-void run_pexpiretime(call& c);
-void run_pttl(call& c);
-void run_ttl(call& c);
-
-// --- string_commands.cpp
-
-void run_append(call& c);
-void run_decr(call& c);
-void run_decrby(call& c);
-void run_get(call& c);
-void run_getdel(call& c);
-void run_getex(call& c);
-void run_getset(call& c);
-void run_incr(call& c);
-void run_incrby(call& c);
-void run_mget(call& c);
-void run_mset(call& c);
-void run_psetex(call& c);
-void run_set(call& c);
-void run_setex(call& c);
-void run_setnx(call& c);
-void run_strlen(call& c);
-
-// --- set_commands.cpp and hash_commands.cpp
+// --- set_commands.cpp
 
 void run_sadd(call& c);
 void run_scard(call& c);
 void run_sismember(call& c);
 void run_smembers(call& c);
 void run_srem(call& c);
-void run_hdel(call& c);
-void run_hget(call& c);
-void run_hgetall(call& c);
-void run_hincrby(call& c);
-void run_hlen(call& c);
-void run_hmget(call& c);
-void run_hmset(call& c);
-void run_hset(call& c);
 
 // --- transaction_commands.cpp
 

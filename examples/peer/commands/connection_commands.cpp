@@ -128,21 +128,6 @@ std::string describe_client(const client_state& client, net::nanoseconds now) {
         client.protocol, client.library, client.library_version);
 }
 
-void run_ping(call& c) {
-    if (c.count() > 2) {
-        refuse_count("ping");
-    }
-    if (c.count() == 2) {
-        c.echo(c[1]);
-    } else {
-        c.reply.simple("PONG");
-    }
-}
-
-void run_echo(call& c) {
-    c.echo(c[1]);
-}
-
 void run_quit(call& c) {
     c.reply.ok();
     c.then.what = outcome::kind::close;
@@ -200,7 +185,7 @@ void run_hello(call& c) {
 
 void answer_login(executor& run, client_state& client, std::span<const std::string_view> request,
                   reply_writer& reply) {
-    call c{run, client, request, reply, {}};
+    call c{{request, reply}, run, client};
     try {
         if (c.is(0, "AUTH")) {
             answer_auth(c);

@@ -1,8 +1,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
-#include <peer/commands/command.hpp>
-#include <peer/consensus/raft_commands.hpp>
+#include <peer/commands/data_commands.hpp>
 
 #include <fmt/format.h>
 
@@ -37,7 +36,7 @@ constexpr std::array commands{
     command{"acl", -2, at_any_time, 0, 0, 0, run_acl, "server",
             "A container for commands on users and their permissions."},
     command{"append", 3, fast_adding, 1, 1, 1, run_append, "string",
-            "Appends a string to the value of a key."},
+            "Appends a string to the value of a key.", run_append},
     command{"auth", -2, before_login, 0, 0, 0, run_auth, "connection", "Authenticates the connection."},
     command{"client", -2, at_any_time, 0, 0, 0, run_client, "connection",
             "A container for client connection commands."},
@@ -47,57 +46,67 @@ constexpr std::array commands{
             "A container for configuration commands."},
     command{"dbsize", 1, fast_reading, 0, 0, 0, run_dbsize, "server", "Returns the number of keys."},
     command{"decr", 2, fast_adding, 1, 1, 1, run_decr, "string",
-            "Subtracts one from the integer value of a key."},
-    command{"decrby", 3, fast_adding, 1, 1, 1, run_decrby, "string",
-            "Subtracts a number from the integer value of a key."},
-    command{"del", -2, writing, 1, -1, 1, run_del, "generic", "Deletes keys."},
+            "Subtracts one from the integer value of a key.", run_decr},
+    command{"decrby", 3, fast_adding, 1, 1, 1, run_decr, "string",
+            "Subtracts a number from the integer value of a key.", run_decr},
+    command{"del", -2, writing, 1, -1, 1, run_del, "generic", "Deletes keys.", run_del},
     command{"discard", 1, of_blocks, 0, 0, 0, run_discard, "transactions", "Discards a MULTI block."},
-    command{"echo", 2, of_connections, 0, 0, 0, run_echo, "connection", "Returns the given string."},
+    command{"echo", 2, of_connections, 0, 0, 0, run_ping, "connection", "Returns the given string.",
+            run_ping},
     command{"exec", 1, flag::loading | flag::immediate, 0, 0, 0, run_exec, "transactions",
             "Runs a MULTI block."},
-    command{"exists", -2, fast_reading, 1, -1, 1, run_exists, "generic",
-            "Counts how many of the keys exist."},
-    command{"expire", -3, fast_writing, 1, 1, 1, run_expire, "generic",
-            "Sets the time to live of a key, in seconds."},
-    command{"expireat", -3, fast_writing, 1, 1, 1, run_expireat, "generic",
-            "Sets when a key expires, in seconds since 1970."},
-    command{"expiretime", 2, fast_reading, 1, 1, 1, run_expiretime, "generic",
-            "Returns when a key expires, in seconds since 1970."},
+    command{"exists", -2, fast_reading, 1, -1, 1, run_exists, "generic", "Counts how many of the keys exist.",
+            run_exists},
+    command{"expire", -3, fast_writing, 1, 1, 1, run_expire<seconds_from_now>, "generic",
+            "Sets the time to live of a key, in seconds.", run_expire<seconds_from_now>},
+    command{"expireat", -3, fast_writing, 1, 1, 1, run_expire<unix_seconds>, "generic",
+            "Sets when a key expires, in seconds since 1970.", run_expire<unix_seconds>},
+    command{"expiretime", 2, fast_reading, 1, 1, 1, run_ttl<unix_seconds>, "generic",
+            "Returns when a key expires, in seconds since 1970.", run_ttl<unix_seconds>},
     command{"flushall", -1, writing, 0, 0, 0, run_flushall, "server",
             "Deletes all keys that this peer sees."},
     command{"flushdb", -1, writing, 0, 0, 0, run_flushall, "server", "Deletes all keys that this peer sees."},
-    command{"get", 2, fast_reading, 1, 1, 1, run_get, "string", "Returns the string value of a key."},
+    command{"get", 2, fast_reading, 1, 1, 1, run_get, "string", "Returns the string value of a key.",
+            run_get},
     command{"getdel", 2, fast_writing, 1, 1, 1, run_getdel, "string",
-            "Returns the string value of a key and deletes the key."},
+            "Returns the string value of a key and deletes the key.", run_getdel},
     command{"getex", -2, fast_writing, 1, 1, 1, run_getex, "string",
-            "Returns the string value of a key and sets when it expires."},
-    command{"getset", 3, fast_adding, 1, 1, 1, run_getset, "string", "Sets a key and returns its old value."},
-    command{"hdel", -3, fast_writing, 1, 1, 1, run_hdel, "hash", "Deletes fields of a hash."},
+            "Returns the string value of a key and sets when it expires.", run_getex},
+    command{"getset", 3, fast_adding, 1, 1, 1, run_getset, "string", "Sets a key and returns its old value.",
+            run_getset},
+    command{"hdel", -3, fast_writing, 1, 1, 1, run_hdel, "hash", "Deletes fields of a hash.", run_hdel},
     command{"hello", -1, before_login, 0, 0, 0, run_hello, "connection", "Handshakes with the server."},
-    command{"hget", 3, fast_reading, 1, 1, 1, run_hget, "hash", "Returns the value of a field."},
-    command{"hgetall", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all fields and values of a hash."},
-    command{"hincrby", 4, fast_adding, 1, 1, 1, run_hincrby, "hash", "Adds to the integer value of a field."},
-    command{"hlen", 2, fast_reading, 1, 1, 1, run_hlen, "hash", "Returns the number of fields of a hash."},
-    command{"hmget", -3, fast_reading, 1, 1, 1, run_hmget, "hash", "Returns the values of fields."},
-    command{"hmset", -4, fast_adding, 1, 1, 1, run_hmset, "hash", "Sets fields of a hash."},
-    command{"hscan", -3, reading, 1, 1, 1, run_hscan, "hash", "Iterates over the fields of a hash."},
-    command{"hset", -4, fast_adding, 1, 1, 1, run_hset, "hash", "Sets fields of a hash."},
-    command{"incr", 2, fast_adding, 1, 1, 1, run_incr, "string", "Adds one to the integer value of a key."},
-    command{"incrby", 3, fast_adding, 1, 1, 1, run_incrby, "string",
-            "Adds a number to the integer value of a key."},
+    command{"hget", 3, fast_reading, 1, 1, 1, run_hget, "hash", "Returns the value of a field.", run_hget},
+    command{"hgetall", 2, reading, 1, 1, 1, run_hgetall, "hash", "Returns all fields and values of a hash.",
+            run_hgetall},
+    command{"hincrby", 4, fast_adding, 1, 1, 1, run_hincrby, "hash", "Adds to the integer value of a field.",
+            run_hincrby},
+    command{"hlen", 2, fast_reading, 1, 1, 1, run_hlen, "hash", "Returns the number of fields of a hash.",
+            run_hlen},
+    command{"hmget", -3, fast_reading, 1, 1, 1, run_hmget, "hash", "Returns the values of fields.",
+            run_hmget},
+    command{"hmset", -4, fast_adding, 1, 1, 1, run_hmset, "hash", "Sets fields of a hash.", run_hmset},
+    command{"hscan", -3, reading, 1, 1, 1, run_hscan, "hash", "Iterates over the fields of a hash.",
+            run_hscan},
+    command{"hset", -4, fast_adding, 1, 1, 1, run_hset, "hash", "Sets fields of a hash.", run_hset},
+    command{"incr", 2, fast_adding, 1, 1, 1, run_incr, "string", "Adds one to the integer value of a key.",
+            run_incr},
+    command{"incrby", 3, fast_adding, 1, 1, 1, run_incr, "string",
+            "Adds a number to the integer value of a key.", run_incr},
     command{"info", -1, at_any_time, 0, 0, 0, run_info, "server", "Returns information about this peer."},
     command{"keys", 2, reading, 0, 0, 0, run_keys, "generic", "Returns all keys that match a pattern."},
-    command{"mget", -2, fast_reading, 1, -1, 1, run_mget, "string", "Returns the string values of keys."},
-    command{"mset", -3, adding, 1, -1, 2, run_mset, "string", "Sets keys."},
+    command{"mget", -2, fast_reading, 1, -1, 1, run_mget, "string", "Returns the string values of keys.",
+            run_mget},
+    command{"mset", -3, adding, 1, -1, 2, run_mset, "string", "Sets keys.", run_mset},
     command{"multi", 1, of_blocks, 0, 0, 0, run_multi, "transactions", "Begins a block of commands."},
-    command{"persist", 2, fast_writing, 1, 1, 1, run_persist, "generic",
-            "Removes the time to live of a key."},
-    command{"pexpire", -3, fast_writing, 1, 1, 1, run_pexpire, "generic",
-            "Sets the time to live of a key, in milliseconds."},
-    command{"pexpireat", -3, fast_writing, 1, 1, 1, run_pexpireat, "generic",
-            "Sets when a key expires, in milliseconds since 1970."},
-    command{"pexpiretime", 2, fast_reading, 1, 1, 1, run_pexpiretime, "generic",
-            "Returns when a key expires, in milliseconds since 1970."},
+    command{"persist", 2, fast_writing, 1, 1, 1, run_persist, "generic", "Removes the time to live of a key.",
+            run_persist},
+    command{"pexpire", -3, fast_writing, 1, 1, 1, run_expire<milliseconds_from_now>, "generic",
+            "Sets the time to live of a key, in milliseconds.", run_expire<milliseconds_from_now>},
+    command{"pexpireat", -3, fast_writing, 1, 1, 1, run_expire<unix_millis>, "generic",
+            "Sets when a key expires, in milliseconds since 1970.", run_expire<unix_millis>},
+    command{"pexpiretime", 2, fast_reading, 1, 1, 1, run_ttl<unix_millis>, "generic",
+            "Returns when a key expires, in milliseconds since 1970.", run_ttl<unix_millis>},
     command{"phoenix.conflicts", -3, administrative, 0, 0, 0, run_phoenix_conflicts, "cluster",
             "Manages conflicts of agents: LIST host:port, or RESOLVE host:port field agent ticket number."},
     command{"phoenix.forget", -2, administrative, 0, 0, 0, run_phoenix_forget, "cluster",
@@ -128,11 +137,11 @@ constexpr std::array commands{
             "Measures the CPU time of each turn of the event loop: START|STOP."},
     command{"phoenix.updates", -1, administrative, 0, 0, 0, run_phoenix_updates, "cluster",
             "Returns the last writes at this peer, newest first: [count]."},
-    command{"ping", -1, quick, 0, 0, 0, run_ping, "connection", "Returns PONG, or its argument."},
-    command{"psetex", 4, adding, 1, 1, 1, run_psetex, "string",
-            "Sets a key with a time to live in milliseconds."},
-    command{"pttl", 2, fast_reading, 1, 1, 1, run_pttl, "generic",
-            "Returns the time to live of a key, in milliseconds."},
+    command{"ping", -1, quick, 0, 0, 0, run_ping, "connection", "Returns PONG, or its argument.", run_ping},
+    command{"psetex", 4, adding, 1, 1, 1, run_setex<milliseconds_from_now>, "string",
+            "Sets a key with a time to live in milliseconds.", run_setex<milliseconds_from_now>},
+    command{"pttl", 2, fast_reading, 1, 1, 1, run_ttl<milliseconds_from_now>, "generic",
+            "Returns the time to live of a key, in milliseconds.", run_ttl<milliseconds_from_now>},
     command{"quit", -1, before_login | flag::immediate, 0, 0, 0, run_quit, "connection",
             "Closes the connection."},
     command{"readonly", 1, of_connections, 0, 0, 0, run_readonly, "connection",
@@ -144,22 +153,25 @@ constexpr std::array commands{
     command{"scan", -2, reading, 0, 0, 0, run_scan, "generic", "Iterates over the keys."},
     command{"scard", 2, fast_reading, 1, 1, 1, run_scard, "set", "Returns the number of members of a set."},
     command{"select", 2, of_connections, 0, 0, 0, run_select, "connection",
-            "Selects the database, which must be 0."},
-    command{"set", -3, adding, 1, 1, 1, run_set, "string", "Sets a key to a string."},
-    command{"setex", 4, adding, 1, 1, 1, run_setex, "string", "Sets a key with a time to live in seconds."},
-    command{"setnx", 3, fast_adding, 1, 1, 1, run_setnx, "string", "Sets a key that does not exist."},
+            "Selects the database, which must be 0.", reply_ok},
+    command{"set", -3, adding, 1, 1, 1, run_set, "string", "Sets a key to a string.", run_set},
+    command{"setex", 4, adding, 1, 1, 1, run_setex<seconds_from_now>, "string",
+            "Sets a key with a time to live in seconds.", run_setex<seconds_from_now>},
+    command{"setnx", 3, fast_adding, 1, 1, 1, run_setnx, "string", "Sets a key that does not exist.",
+            run_setnx},
     command{"sismember", 3, fast_reading, 1, 1, 1, run_sismember, "set",
             "Returns 1 if a set has a member, and 0 otherwise."},
     command{"smembers", 2, reading, 1, 1, 1, run_smembers, "set", "Returns all members of a set."},
     command{"srem", -3, fast_writing, 1, 1, 1, run_srem, "set", "Removes members from a set."},
     command{"sscan", -3, reading, 1, 1, 1, run_sscan, "set", "Iterates over the members of a set."},
-    command{"strlen", 2, fast_reading, 1, 1, 1, run_strlen, "string",
-            "Returns the length of a string value."},
-    command{"ttl", 2, fast_reading, 1, 1, 1, run_ttl, "generic",
-            "Returns the time to live of a key, in seconds."},
-    command{"type", 2, fast_reading, 1, 1, 1, run_type, "generic", "Returns the type of a key."},
-    command{"unlink", -2, fast_writing, 1, -1, 1, run_del, "generic", "Deletes keys."},
-    command{"unwatch", 1, of_connections, 0, 0, 0, run_unwatch, "transactions", "Forgets the keys of WATCH."},
+    command{"strlen", 2, fast_reading, 1, 1, 1, run_strlen, "string", "Returns the length of a string value.",
+            run_strlen},
+    command{"ttl", 2, fast_reading, 1, 1, 1, run_ttl<seconds_from_now>, "generic",
+            "Returns the time to live of a key, in seconds.", run_ttl<seconds_from_now>},
+    command{"type", 2, fast_reading, 1, 1, 1, run_type, "generic", "Returns the type of a key.", run_type},
+    command{"unlink", -2, fast_writing, 1, -1, 1, run_del, "generic", "Deletes keys.", run_del},
+    command{"unwatch", 1, of_connections, 0, 0, 0, run_unwatch, "transactions", "Forgets the keys of WATCH.",
+            reply_ok},
     command{"wait", 3, none, 0, 0, 0, run_wait, "generic",
             "Waits until other nodes hold this connection's last write."},
     command{"waitaof", 4, none, 0, 0, 0, run_waitaof, "generic",
@@ -248,21 +260,6 @@ std::int64_t integer_argument(std::string_view text) {
     return *value;
 }
 
-const redis_value* call::find(std::string_view key, redis_value::type type) const {
-    const redis_value* const value = keys().find(key);
-    if (value == nullptr) {
-        return nullptr;
-    }
-    const redis_value::type visible = value->visible();
-    if (visible == redis_value::type::none) {
-        return nullptr;
-    }
-    if (visible != type) {
-        refuse_type();
-    }
-    return value;
-}
-
 namespace {
 
 /// Returns the kind of keys that a request uses. Refuses the request if it mixes agreed keys (those that begin with
@@ -272,7 +269,7 @@ namespace {
         if (is_revision_request(request)) {
             return key_kind::agreed;
         }
-        return is_raft_command(what.name) ? key_kind::none : key_kind::ordinary;
+        return what.raft_handler != nullptr ? key_kind::none : key_kind::ordinary;
     }
     const auto first = static_cast<std::size_t>(what.first_key);
     const auto step = static_cast<std::size_t>(what.key_step);
@@ -283,7 +280,7 @@ namespace {
             refuse("ERR a command can use either keys that begin with raft: or other keys");
         }
     }
-    if (is_agreed && what.name != "watch" && !is_raft_command(what.name)) {
+    if (is_agreed && what.name != "watch" && what.raft_handler == nullptr) {
         refuse(fmt::format("ERR '{}' is not supported for keys that begin with raft:", what.name));
     }
     return is_agreed ? key_kind::agreed : key_kind::ordinary;
@@ -502,7 +499,7 @@ std::uint64_t executor::estimate_delta(const command& what, std::span<const std:
         bytes = has_one_key ? bytes + element : std::max(bytes, element);
     }
     // APPEND writes the whole value.
-    const redis_value* const found = what.handler == run_append ? keys_.find(request[1]) : nullptr;
+    const redis_value* const found = what.handler == &run_append<call> ? keys_.find(request[1]) : nullptr;
     if (found != nullptr && found->visible() == redis_value::type::string) {
         scalar::digits room;
         bytes += found->string().text(room).size();
@@ -569,7 +566,7 @@ outcome executor::run(client_state& client, const command& what, std::span<const
             keys_.check_start_anew(request[1]);
         }
         client.has_written = client.has_written || what.has(command_flag::write);
-        call under_way{*this, client, request, reply, {}};
+        call under_way{{request, reply}, *this, client};
         const replication::operation_label label(updates_, what.name);
         what.handler(under_way);
         // A refused command needs no commit, since its handler throws before changing anything. It does not get here.
@@ -625,13 +622,6 @@ void executor::run_queued(client_state& client, std::span<const std::string_view
     outcome done = run(client, what, request, reply);
     while (done.what == outcome::kind::pause) {
         done = resume(client, reply);
-    }
-}
-
-void call::begin(steps work) {
-    if (work.resume()) {
-        client.under_way = std::move(work);
-        then.what = outcome::kind::pause;
     }
 }
 

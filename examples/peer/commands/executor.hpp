@@ -18,12 +18,13 @@
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/update_log.hpp>
 
-#include <peer/acl/access_control.hpp>
+#include <peer/commands/access_control.hpp>
 #include <peer/commands/steps.hpp>
 #include <peer/commands/transaction.hpp>
-#include <peer/consensus/raft_request.hpp>
 #include <peer/keyspace/keyspace.hpp>
+#include <peer/protocol/command_error.hpp>
 #include <peer/protocol/protocol.hpp>
+#include <peer/protocol/raft_request.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -35,7 +36,6 @@
 #include <string_view>
 #include <utility>
 #include <vector>
-#include <peer/protocol/command_error.hpp>
 
 namespace resp {
 

@@ -21,10 +21,6 @@ std::string_view name_of(redis_value::type type) noexcept {
 
 namespace {
 
-void reply_found(call& c) {
-    c.reply.integer(c.found);
-}
-
 /// Deletes all keys. Pauses more often than a scan, since deleting takes longer than reading.
 steps remove_all(call c) {
     // `end` is not updated after a pause. Otherwise, the loop might never end while clients keep adding keys.
@@ -65,32 +61,6 @@ steps list_keys(call c) {
 
 void run_dbsize(call& c) {
     c.reply.integer(static_cast<std::int64_t>(c.keys().size()));
-}
-
-void run_type(call& c) {
-    c.reply.simple(name_of(c.keys().type_of(c[1])));
-}
-
-void run_exists(call& c) {
-    const auto look = [](call& on, std::size_t from, std::size_t to) {
-        for (; from < to; ++from) {
-            on.found += on.keys().type_of(on[from]) != redis_value::type::none ? 1 : 0;
-        }
-    };
-    handle_elements(c, 1, 1, look, reply_found);
-}
-
-void run_del(call& c) {
-    const auto remove = [](call& on, std::size_t from, std::size_t to) {
-        for (; from < to; ++from) {
-            if (on.keys().remove(on[from])) {
-                ++on.found;
-            } else {
-                on.skip_write();
-            }
-        }
-    };
-    handle_elements(c, 1, 1, remove, reply_found);
 }
 
 void run_flushall(call& c) {

@@ -1,6 +1,7 @@
 // SCAN over the keys, SSCAN and HSCAN over the elements of one key.
 #include <peer/commands/command_options.hpp>
 #include <peer/commands/ordered_reply.hpp>
+#include <peer/commands/raft_call.hpp>
 
 #include <algorithm>
 #include <functional>
@@ -13,7 +14,7 @@ namespace resp {
 
 namespace {
 
-void reply_with(call& c, std::size_t cursor, const std::vector<std::string_view>& found) {
+void reply_with(basic_call& c, std::size_t cursor, const std::vector<std::string_view>& found) {
     c.reply.array(2);
     c.reply.bulk(std::to_string(cursor));
     c.reply.array(found.size());
@@ -26,8 +27,8 @@ void reply_with(call& c, std::size_t cursor, const std::vector<std::string_view>
 /// cannot be split, because elements have no stable position that a cursor could refer to. Redis does the same for
 /// small sets and hashes. Each element is written as `width` strings. Long scans pause, so that other clients are
 /// served. If the key changes during a pause, the scan starts again; the third attempt does not pause.
-template <class Collect, class Name, class Write>
-steps scan_elements(call c, std::string_view pattern, std::size_t width, Collect collect, Name name,
+template <class Call, class Collect, class Name, class Write>
+steps scan_elements(Call c, std::string_view pattern, std::size_t width, Collect collect, Name name,
                     Write write) {
     constexpr int attempts_max = 3;
     for (int attempt = 1;; ++attempt) {
@@ -97,29 +98,34 @@ void run_sscan(call& c) {
     c.begin(scan_elements(c, options.pattern, 1, collect, std::identity(), write));
 }
 
-void run_hscan(call& c) {
+template <class Call>
+void run_hscan(Call& c) {
     (void)cursor_argument(c[2]);
     if (c.find(c[1], redis_value::type::hash) == nullptr) {
         reply_with(c, 0, {});
         return;
     }
     const scan_options options(c.arguments, 3);
-    using field = std::pair<std::string_view, scalar>;
-    const auto collect = [](const call& on) {
-        const redis_value* const found = on.find(on[1], redis_value::type::hash);
-        if (found == nullptr) {
-            return std::vector<field>();
+    const auto collect = [](const Call& on) {
+        const auto* const found = on.find(on[1], redis_value::type::hash);
+        if constexpr (Call::is_ordinary) {
+            if (found != nullptr && found->field_count() > ordered_at_once) {
+                return found->unsorted_fields();
+            }
         }
-        return found->field_count() <= ordered_at_once ? found->fields() : found->unsorted_fields();
+        return found != nullptr ? found->fields() : decltype(found->fields())();
     };
-    const auto name = [](const field& each) {
+    const auto name = [](const auto& each) {
         return each.first;
     };
-    const auto write = [](reply_writer& reply, const field& each) {
+    const auto write = [](reply_writer& reply, const auto& each) {
         reply.bulk(each.first);
         write_scalar(reply, each.second);
     };
     c.begin(scan_elements(c, options.pattern, 2, collect, name, write));
 }
+
+template void run_hscan(call&);
+template void run_hscan(raft_call&);
 
 } // namespace resp

@@ -1,6 +1,6 @@
 #include <peer/config/access_flags.hpp>
 
-#include <peer/acl/acl_file.hpp>
+#include <peer/commands/acl_file.hpp>
 #include <peer/config/config_file.hpp>
 #include <peer/config/flag_file.hpp>
 #include <peer/config/number_options.hpp>

@@ -4,7 +4,6 @@
 
 #include <peer/commands/command.hpp>
 #include <peer/commands/member_commands.hpp>
-#include <peer/consensus/raft_commands.hpp>
 #include <peer/protocol/failure_reply.hpp>
 
 #include <fmt/format.h>

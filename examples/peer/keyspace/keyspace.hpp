@@ -41,11 +41,6 @@ public:
         return found != nullptr && !has_expired(*found) ? found : nullptr;
     }
 
-    [[nodiscard]] redis_value::type type_of(std::string_view key) const {
-        const redis_value* const found = find(key);
-        return found != nullptr ? found->visible() : redis_value::type::none;
-    }
-
     /// Prefetches the keys of requests that arrived together. Otherwise, short commands would spend most of their time
     /// on cache misses. Call this function before each request: with the whole group for the first request, and with an
     /// empty span for the others. If the first two requests have the same key, prefetches the requested members or

@@ -61,6 +61,9 @@ class scalar {
 public:
     using digits = std::array<char, 24>;
 
+    /// A string or field that does not exist.
+    scalar() = default;
+
     scalar(const crdt::shared_string* written, const counter_totals* counted) noexcept
         : written_(written), counted_(counted != nullptr && counted->is_present() ? counted : nullptr) {}
 
@@ -79,8 +82,8 @@ public:
     }
 
 private:
-    const crdt::shared_string* written_;
-    const counter_totals* counted_;
+    const crdt::shared_string* written_ = nullptr;
+    const counter_totals* counted_ = nullptr;
 };
 
 /// The contents of the slots, except for the counters. New slots are appended to fields().

@@ -16,7 +16,7 @@
 #include <phoenix/replication/shard/delta/full_sync.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
-#include <peer/acl/acl_file.hpp>
+#include <peer/commands/acl_file.hpp>
 #include <peer/commands/command.hpp>
 #include <peer/protocol/client_stream.hpp>
 #include <peer/server/admission.hpp>

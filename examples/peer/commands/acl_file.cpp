@@ -1,4 +1,4 @@
-#include <peer/acl/acl_file.hpp>
+#include <peer/commands/acl_file.hpp>
 
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/file.hpp>

@@ -1,4 +1,4 @@
-#include <peer/acl/access_control.hpp>
+#include <peer/commands/access_control.hpp>
 
 #include <phoenix/config.hpp>
 

@@ -1,6 +1,8 @@
-#include <peer/consensus/raft_request.hpp>
+#include <peer/protocol/raft_request.hpp>
 
 #include <phoenix/crdt/core/byte_stream.hpp>
+
+#include <peer/protocol/glob.hpp>
 
 #include <fmt/format.h>
 
@@ -51,6 +53,11 @@ raft_request raft_request::decode(std::span<const std::byte> from) {
     }
     in.expect_end();
     return made;
+}
+
+bool is_revision_request(std::span<const std::string_view> request) noexcept {
+    return request.size() == 3 && equals_nocase(request[0], "phoenix.raft") &&
+           equals_nocase(request[1], "revision");
 }
 
 } // namespace resp

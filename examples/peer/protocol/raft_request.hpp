@@ -50,4 +50,7 @@ struct raft_request {
     [[nodiscard]] static raft_request decode(std::span<const std::byte> from);
 };
 
+/// True for the request `PHOENIX.RAFT REVISION key`, which runs like a command on that key.
+[[nodiscard]] bool is_revision_request(std::span<const std::string_view> request) noexcept;
+
 } // namespace resp

@@ -1,0 +1,115 @@
+// A request on keys that begin with "raft:". Every peer of the group runs it, so its reply and its effects must depend
+// only on the keys and the request. The members are documented at their counterparts in `call`.
+#pragma once
+
+#include <peer/commands/command.hpp>
+#include <peer/keyspace/raft_keyspace.hpp>
+
+namespace resp {
+
+/// The maximum size of a string after APPEND, in bytes.
+inline constexpr std::size_t raft_value_bytes_max = 1024UL * 1024;
+
+inline void write_scalar(reply_writer& reply, raft_scalar value) {
+    reply.bulk(*value.written);
+}
+
+class raft_call : public basic_call {
+public:
+    static constexpr bool is_ordinary = false;
+
+    /// `since_1970` is the time of the request, in milliseconds.
+    raft_call(raft_keyspace& keys, std::span<const std::string_view> request, std::int64_t since_1970,
+              reply_writer& writer) noexcept
+        : basic_call{request, writer}, keys_(keys), since_1970_(since_1970) {}
+
+    [[nodiscard]] raft_keyspace& keys() const noexcept { return keys_; }
+
+    [[nodiscard]] const raft_value* find(std::string_view key, redis_value::type type) const {
+        return expect_type(keys_.find(key), type);
+    }
+
+    void echo(std::string_view argument) const { reply.bulk(argument); }
+
+    void skip_write() const noexcept {}
+
+    /// Runs a long command to its end, since an entry of the log is applied at once.
+    static void begin(steps work) {
+        while (work.resume()) {
+        }
+    }
+
+    /// The group's time at the last entry. It is rounded up, so that no key expires early.
+    [[nodiscard]] std::uint64_t now() const noexcept {
+        return static_cast<std::uint64_t>(std::chrono::ceil<std::chrono::milliseconds>(keys_.time()).count());
+    }
+
+    [[nodiscard]] std::int64_t unix_now() const noexcept { return since_1970_; }
+
+    /// Returns 0 for a time in the past.
+    [[nodiscard]] std::uint64_t to_deadline(std::int64_t unix_time) const noexcept {
+        return unix_time > since_1970_ ? now() + static_cast<std::uint64_t>(unix_time - since_1970_) : 0;
+    }
+
+    /// The inverse of to_deadline().
+    [[nodiscard]] std::uint64_t to_unix(std::uint64_t deadline) const noexcept {
+        return deadline != 0 ? deadline - now() + static_cast<std::uint64_t>(since_1970_) : 0;
+    }
+
+    [[nodiscard]] static std::int64_t unix_deadline(const raft_value& value) {
+        return static_cast<std::int64_t>(value.expiry->since_1970);
+    }
+
+    void set(std::string_view key, std::string_view text, std::uint64_t deadline) {
+        rewrite(key, text);
+        set_deadline(key, deadline);
+    }
+
+    void rewrite(std::string_view key, std::string_view text) { keys_.change(key) = std::string(text); }
+
+    void set_deadline(std::string_view key, std::uint64_t deadline) {
+        keys_.set_expiry(key, deadline != never ? std::optional(raft_expiry{deadline, to_unix(deadline)})
+                                                : std::nullopt);
+    }
+
+    void append(std::string_view before) {
+        if (before.size() + arguments[2].size() > raft_value_bytes_max) {
+            refuse("ERR string exceeds maximum allowed size (1 MiB)");
+        }
+        reply.integer(std::ssize(std::get<std::string>(keys_.change(arguments[1])).append(arguments[2])));
+    }
+
+    void add(const increment& step) { rewrite(arguments[1], std::to_string(step.sum)); }
+
+    void add_to_field(const increment& step) { set_field(arguments[2], std::to_string(step.sum)); }
+
+    void set_fields(std::size_t from, std::size_t to) {
+        for (; from < to; from += 2) {
+            found += set_field(arguments[from], arguments[from + 1]) ? 1 : 0;
+        }
+    }
+
+    [[nodiscard]] const raft_value* remove_field(const raft_value& hash, std::string_view name) {
+        if (hash.field_count() == 1) {
+            keys_.remove(arguments[1]);
+            return nullptr;
+        }
+        std::get<raft_hash>(keys_.change(arguments[1])).erase(std::string(name));
+        return &hash;
+    }
+
+private:
+    /// Creates the hash if the key is missing. Returns true if the field is new.
+    bool set_field(std::string_view name, std::string_view text) {
+        auto& content = keys_.change(arguments[1]);
+        if (!std::holds_alternative<raft_hash>(content)) {
+            content = raft_hash();
+        }
+        return std::get<raft_hash>(content).insert_or_assign(std::string(name), text).second;
+    }
+
+    raft_keyspace& keys_;
+    std::int64_t since_1970_;
+};
+
+} // namespace resp

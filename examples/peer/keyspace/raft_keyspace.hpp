@@ -1,0 +1,107 @@
+// The values and deadlines of the keys that begin with "raft:". Commands read them like a keyspace and its redis_values.
+#pragma once
+
+#include <phoenix/replication/raft/kv_store.hpp>
+
+#include <peer/keyspace/redis_value.hpp>
+#include <peer/protocol/protocol.hpp>
+#include <peer/protocol/raft_request.hpp>
+
+#include <array>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <variant>
+#include <vector>
+
+namespace resp {
+
+namespace raft = phoenix::replication::raft;
+
+/// A key's expiry on two clocks, in milliseconds. They differ: the group's clock stops while there is no leader.
+struct raft_expiry {
+    /// The expiry time on the group's clock.
+    std::uint64_t deadline = 0;
+    /// The expiry time as a Unix time, for EXPIRETIME.
+    std::uint64_t since_1970 = 0;
+};
+
+using raft_hash = std::map<std::string, std::string>;
+
+/// A string or a field of a hash, with the interface of `scalar`. Valid until the value changes.
+struct raft_scalar {
+    const std::string* written = nullptr;
+
+    [[nodiscard]] bool exists() const noexcept { return written != nullptr; }
+
+    [[nodiscard]] std::optional<std::int64_t> number() const {
+        return exists() ? parse_integer(*written) : 0;
+    }
+
+    [[nodiscard]] std::string_view text(scalar::digits& /*room*/) const noexcept { return *written; }
+};
+
+struct raft_value {
+    /// A hash is never empty.
+    std::variant<std::string, raft_hash> content;
+    std::optional<raft_expiry> expiry;
+
+    [[nodiscard]] redis_value::type visible() const noexcept {
+        return string().exists() ? redis_value::type::string : redis_value::type::hash;
+    }
+
+    [[nodiscard]] std::uint64_t deadline() const noexcept { return expiry ? expiry->deadline : never; }
+
+    [[nodiscard]] raft_scalar string() const noexcept { return {std::get_if<std::string>(&content)}; }
+
+    // The next three functions require a hash.
+    [[nodiscard]] std::size_t field_count() const { return std::get<raft_hash>(content).size(); }
+
+    [[nodiscard]] raft_scalar field(std::string_view name) const;
+    [[nodiscard]] std::vector<std::pair<std::string_view, raft_scalar>> fields() const;
+
+    void write(crdt::byte_writer& out) const;
+    [[nodiscard]] static raft_value read(crdt::byte_reader& in);
+};
+
+class raft_keyspace : public raft::kv_store<raft_value> {
+public:
+    raft_keyspace() : kv_store("keys of phoenix-peer, version 2") {}
+
+    [[nodiscard]] key_version version(std::string_view key) const;
+
+    [[nodiscard]] std::uint64_t changed(std::string_view key) const { return revision(key).value; }
+
+    // --- Changes, for the commands that apply() runs.
+
+    /// Returns the key's content, for the caller to modify. A missing key is created with an empty string.
+    [[nodiscard]] auto& change(std::string_view key) { return edit(key, index_).content; }
+
+    /// Sets or removes the deadline of a key that exists.
+    void set_expiry(std::string_view key, std::optional<raft_expiry> expiry);
+
+    /// Returns false if the key was missing.
+    bool remove(std::string_view key) { return erase(key); }
+
+    void snapshot(crdt::byte_writer& out) const override;
+    void restore(crdt::byte_reader& in) override;
+
+protected:
+    /// Sets the revision of the changes that follow.
+    void begin_entry(raft::log_index index) noexcept { index_ = index; }
+
+private:
+    static constexpr std::size_t buckets = 4096;
+
+    [[nodiscard]] static std::size_t bucket_of(std::string_view key) noexcept;
+
+    void on_erase(std::string_view key) override { ++deletions_[bucket_of(key)]; }
+
+    /// The number of deleted keys per hash bucket. Deleted keys leave no other trace, so WATCH needs these
+    /// counts to notice that a missing key was created and deleted again.
+    std::array<std::uint64_t, buckets> deletions_{};
+    raft::log_index index_;
+};
+
+} // namespace resp

@@ -1,0 +1,64 @@
+// An entry of the table of commands.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string_view>
+
+namespace resp {
+
+struct call;
+class raft_call;
+
+/// Flags in the replies of COMMAND INFO.
+enum class command_flag : std::uint8_t {
+    write = 1,
+    read_only = 2,
+    fast = 4,
+    admin = 8,
+    no_auth = 16,
+    loading = 32,   ///< allowed while this peer is still loading its keys
+    immediate = 64, ///< runs immediately in a MULTI block instead of being queued; unknown to Redis
+    deny_oom = 128, ///< adds data, so it is refused above the memory limit
+};
+
+[[nodiscard]] constexpr unsigned operator|(command_flag a, command_flag b) noexcept {
+    return static_cast<unsigned>(a) | static_cast<unsigned>(b);
+}
+
+[[nodiscard]] constexpr unsigned operator|(unsigned a, command_flag b) noexcept {
+    return a | static_cast<unsigned>(b);
+}
+
+struct command {
+    /// In lower case.
+    std::string_view name;
+    /// The number of arguments, including the name; -2 means at least 2.
+    int arity;
+    unsigned flags;
+    /// The positions of the first and last key, and the step between keys, as in COMMAND INFO. 0 for keyless commands.
+    int first_key;
+    int last_key;
+    int key_step;
+    void (*handler)(call&);
+    /// For COMMAND DOCS.
+    std::string_view group;
+    std::string_view summary;
+    /// Null unless the command supports keys that begin with "raft:", or may be in a MULTI block with them.
+    void (*raft_handler)(raft_call&) = nullptr;
+
+    [[nodiscard]] bool has(command_flag flag) const noexcept {
+        return (flags & static_cast<unsigned>(flag)) != 0;
+    }
+
+    /// `count` includes the name.
+    [[nodiscard]] bool accepts(std::size_t count) const noexcept {
+        return arity >= 0 ? static_cast<int>(count) == arity : static_cast<int>(count) >= -arity;
+    }
+};
+
+/// The table, sorted by name. It is defined with the handlers, in commands/executor.cpp.
+[[nodiscard]] std::span<const command> all_commands() noexcept;
+
+} // namespace resp
