@@ -1,15 +1,16 @@
-"""The specification law: every header, C++ name and test in the tables of SPECIFICATION.md exists.
+"""The specification law: every header, C++ name and test in the tables of the specification page exists.
 
 A row has four cells: functions of the specification, C++ names, tests, and a note. A name is a link to its header,
 whose code must contain each part of the name. A test is a link to the file that defines the test case.
 """
 
+import posixpath
 import re
 import sys
 
 import tree
 
-PAGE = "SPECIFICATION.md"
+PAGE = "docs/reference/specification.md"
 LINK = re.compile(r"\[`?([^\]`]+)`?\]\(([^)]+)\)")
 
 
@@ -26,7 +27,8 @@ def check_cell(root, files, cell, kind, exists):
     links = LINK.findall(cell)
     if not links or LINK.sub("", cell).strip(", "):
         yield f"expected a link for each {kind}, found '{cell.strip()}'"
-    for name, path in links:
+    for name, target in links:
+        path = posixpath.normpath(posixpath.join(posixpath.dirname(PAGE), target))
         if path not in files:
             yield f"expected the file {path}, found none"
         elif not exists(tree.strip_literals(tree.read(root, path)), name):

@@ -25,7 +25,7 @@ from peers.processes import HOST, ROOT, Cluster, Process, expect_timely, free_po
 from raft_group import ask
 
 ALERTS = ROOT / "examples/peer/alerts.yml"
-TABLE = ROOT / "replication/telemetry/METRICS.md"
+TABLE = ROOT / "docs/reference/metrics.md"
 # These series exist only briefly. tests/replication/telemetry covers the series of transfers.
 FLEETING = ("phoenix_transfer_", "phoenix_forgetting_blocked")
 CLUSTER_NAME = os.fsdecode(b'tea "\\\n\xff')
