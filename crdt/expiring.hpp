@@ -18,14 +18,27 @@
 #include <cstdint>
 #include <limits>
 #include <span>
+#include <type_traits>
 #include <utility>
+#include <vector>
 
 namespace phoenix::crdt {
+
+namespace detail {
+
+template <class T>
+struct digest_of : std::type_identity<T> {};
+
+template <decomposable T>
+struct digest_of<T> : std::type_identity<typename T::digest_type> {};
+
+} // namespace detail
 
 template <removable T>
 class expiring {
 public:
     using value_type = T;
+    using digest_type = std::pair<typename detail::digest_of<T>::type, causal_digest>;
 
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
@@ -57,18 +70,13 @@ public:
     template <class Update>
     void update(const replica_id& here, std::uint64_t now, expiring& delta, Update&& update) {
         if (!exists(now)) {
-            delta.join(remove_all(here));
-            delta.join(expire_at(here, never));
+            start_anew(here, delta);
         }
         std::forward<Update>(update)(value_, delta.value_);
     }
 
     /// Sets the deadline; `never` removes it. exists() must be true; otherwise, expired data would reappear.
-    expiring expire_at(const replica_id& here, std::uint64_t time) {
-        expiring delta;
-        delta.deadline_ = deadline_.set(here, time);
-        return delta;
-    }
+    expiring expire_at(const replica_id& here, std::uint64_t time);
 
     // --- The requirements of removable, retiring and foldable (gc.hpp).
 
@@ -137,12 +145,9 @@ public:
         return delta;
     }
 
-    // --- The requirements of delta_crdt (lattice.hpp).
+    // --- The requirements of delta_crdt and decomposable (lattice.hpp).
 
-    void join(const expiring& theirs) {
-        value_.join(theirs.value_);
-        deadline_.join(theirs.deadline_);
-    }
+    void join(const expiring& theirs);
 
     [[nodiscard]] expiring delta_and_merge(const expiring& theirs) {
         expiring fresh;
@@ -156,6 +161,34 @@ public:
     }
 
     [[nodiscard]] bool is_bottom() const { return crdt::is_bottom(value_) && deadline_.is_bottom(); }
+
+    [[nodiscard]] digest_type digest(std::uint64_t seed = 0) const
+        requires decomposable<T>
+    {
+        return {crdt::digest(value_, seed), deadline_.digest(seed)};
+    }
+
+    [[nodiscard]] expiring delta_since(const digest_type& theirs) const
+        requires decomposable<T>
+    {
+        expiring delta;
+        delta.value_ = value_.delta_since(theirs.first);
+        delta.deadline_ = deadline_.delta_since(theirs.second);
+        return delta;
+    }
+
+    [[nodiscard]] std::vector<expiring> decompose() const
+        requires decomposable<T>
+    {
+        std::vector<expiring> parts;
+        for (T& part : value_.decompose()) {
+            parts.emplace_back().value_ = std::move(part);
+        }
+        for (auto& part : deadline_.decompose()) {
+            parts.emplace_back().deadline_ = std::move(part);
+        }
+        return parts;
+    }
 
     friend bool operator==(const expiring&, const expiring&) = default;
 
@@ -188,8 +221,29 @@ public:
     }
 
 private:
+    void start_anew(const replica_id& here, expiring& delta);
+
     T value_;
     mv_register<std::uint64_t> deadline_;
 };
+
+template <removable T>
+expiring<T> expiring<T>::expire_at(const replica_id& here, std::uint64_t time) {
+    expiring delta;
+    delta.deadline_ = deadline_.set(here, time);
+    return delta;
+}
+
+template <removable T>
+void expiring<T>::join(const expiring& theirs) {
+    value_.join(theirs.value_);
+    deadline_.join(theirs.deadline_);
+}
+
+template <removable T>
+void expiring<T>::start_anew(const replica_id& here, expiring& delta) {
+    delta.join(remove_all(here));
+    delta.join(expire_at(here, never));
+}
 
 } // namespace phoenix::crdt

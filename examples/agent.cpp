@@ -27,7 +27,7 @@ struct configuration {
 
 // Each field declares its policy once. replication/agents/README.md lists the possible policies.
 struct worker_state {
-    field<pn_counter> request_count{policy::request_count};            // may lag
+    field<counter> request_count{policy::request_count};               // may lag
     field<configuration> settings{policy::configuration};              // must be agreed on
     field<log<std::string>> audit{policy::audit_log};                  // must be on disk
     field<std::string> last_result{policy::cache_data.with_ttl(5min)}; // stays on its node
@@ -83,7 +83,7 @@ net::task<> cache_prices(agent<worker_state>* worker, std::string prices) {
 
 net::task<> count_everywhere(server* at) {
     // A call can ask for more than the field's policy promises.
-    const pn_counter requests = co_await at->worker.request_count.read(consistency_level::all, 20s);
+    const counter requests = co_await at->worker.request_count.read(consistency_level::all, 20s);
     std::cout << "  node " << at->self.base().self().node << " asks all nodes: requests " << requests.value()
               << std::endl;
 }

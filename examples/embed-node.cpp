@@ -3,10 +3,7 @@
 //   embed-node 2 7902 7901
 // Each process adds one visit per second to a shared counter, and writes the new count into a shared map. When the peer
 // changes these objects, the process prints them. After Ctrl-C, it waits up to 8 s until the peer has all changes.
-#include <phoenix/crdt/lww_map.hpp>
-#include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/asio/asio_driver.hpp>
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/replication/node.hpp>
 
@@ -23,8 +20,8 @@
 #include <system_error>
 
 using namespace phoenix;
-using counter = crdt::pn_counter;
-using last_visits = crdt::lww_map<std::string, std::int64_t>;
+using replication::counter;
+using last_visits = replication::map<std::string, std::int64_t>;
 
 /// The program's own periodic work, on an Asio timer.
 class visitor {
@@ -50,10 +47,7 @@ private:
 
     void visit() {
         visits_.edit([](auto count) { count.increment(); });
-        // The write with the latest timestamp wins. stamp() is later than all timestamps that the node has received.
-        last_.change([&](auto& map, auto& me) {
-            return map.put(me, "node " + std::to_string(me.node), visits_->value(), self_.stamp());
-        });
+        last_.edit([&](auto map) { map.put("node " + std::to_string(self_.self().node), visits_->value()); });
     }
 
     replication::node& self_;
@@ -67,20 +61,16 @@ int main(int argc, char** argv) try {
         std::cerr << "usage: embed-node ID PORT PEER_PORT\n";
         return 2;
     }
-    replication::type_registry types;
-    types.add<counter>("counter");
-    types.add<last_visits>("last visits");
-
     replication::node_options options;
     options.id = net::parse_number<std::uint64_t>(argv[1]);
     options.cluster = "hello";
     options.secret = "a real cluster reads this from a file";
-    options.listen = {net::endpoint::parse(std::string("127.0.0.1:") + argv[2])};
+    options.listen = std::string("127.0.0.1:") + argv[2];
     options.peers = {std::string("127.0.0.1:") + argv[3]};
 
     asio::io_context host;
     net::loop loop(net::make_asio_driver(host));
-    replication::node self(loop, std::move(types), options);
+    replication::node self(loop, options);
     visitor visits(host, self);
     const auto watching = self.on_remote_change([&](const replication::change& seen) {
         if (seen.object.key() != "last") {

@@ -4,7 +4,6 @@
 // Type a name to add it to the set and increment the counter, or `-` and a name to remove it. Ctrl-D ends the process.
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/replication/client_writes.hpp>
 #include <phoenix/replication/node.hpp>
@@ -23,6 +22,7 @@ int main(int argc, char** argv) try {
         std::cerr << "usage: hello-clients ID PORT PEER_PORT\n";
         return 2;
     }
+    // python/crdts.py implements these two encodings, which are simpler than those of the default types.
     replication::type_registry types;
     types.add<counter>("counter");
     types.add<names>("names");
@@ -31,7 +31,7 @@ int main(int argc, char** argv) try {
         .id = net::parse_number<std::uint64_t>(argv[1]),
         .cluster = "hello",
         .secret = "a real cluster reads this from a file",
-        .listen = net::endpoint::parse(std::string("127.0.0.1:") + argv[2]),
+        .listen = std::string("127.0.0.1:") + argv[2],
         .peers = {std::string("127.0.0.1:") + argv[3]},
     };
 

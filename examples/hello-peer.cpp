@@ -4,9 +4,6 @@
 // Each line that you type adds a name to the set and increments the counter. After Ctrl-D, a process waits up to 8 s
 // until its peer has all changes, and then exits. Type more names into the remaining process, then restart the stopped
 // one: it receives the new names.
-#include <phoenix/crdt/or_set.hpp>
-#include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/replication/node.hpp>
 
@@ -16,28 +13,24 @@
 #include <thread>
 
 using namespace phoenix;
-using counter = crdt::pn_counter;
-using names = crdt::or_set<std::string>;
+using replication::counter;
+using names = replication::set<std::string>;
 
 int main(int argc, char** argv) try {
     if (argc != 4) {
         std::cerr << "usage: hello-peer ID PORT PEER_PORT\n";
         return 2;
     }
-    replication::type_registry types;
-    types.add<counter>("counter");
-    types.add<names>("names");
-
     const replication::node_options options{
         .id = net::parse_number<std::uint64_t>(argv[1]),
         .cluster = "hello",
         .secret = "a real cluster reads this from a file",
-        .listen = net::endpoint::parse(std::string("127.0.0.1:") + argv[2]),
+        .listen = std::string("127.0.0.1:") + argv[2],
         .peers = {std::string("127.0.0.1:") + argv[3]},
     };
 
     net::loop loop;
-    replication::node self(loop, std::move(types), options);
+    replication::node self(loop, options);
     auto hits = self.open<counter>("hits");
     auto guests = self.open<names>("guests");
 

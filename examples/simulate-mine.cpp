@@ -28,15 +28,13 @@ struct bid {
 /// The service that a machine runs each time it starts. It places a bid, and sets `shown` to the highest bid that it
 /// has seen. Time and random numbers must come from the loop, so that two runs with the same seed are identical.
 net::task<> auction(net::sim::node& self, std::uint64_t& shown) {
-    replication::type_registry types;
-    types.add<bid>("bid");
     replication::node_options options;
     options.id = self.number();
     options.cluster = "auction";
     options.secret = "known to this test alone";
     options.listen = {net::endpoint::any_v4(7000)};
     options.peers = {"10.0.0." + std::to_string(self.number() % 3 + 1) + ":7000"}; // machine N is at 10.0.0.N
-    replication::node peer(self.here(), types, options);
+    replication::node peer(self.here(), options);
     auto lot = peer.open<bid>("lot 7");
     const auto watch = lot.on_change([&shown](const bid& now) { shown = now.amount; });
     lot.change([&](auto& now, auto&) { return now.delta_and_merge({self.here().random() % 1'000'000}); });

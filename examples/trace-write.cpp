@@ -2,7 +2,6 @@
 //
 // The machines are simulated, so the program needs no arguments, and prints the same times in each run. The calls of
 // on_trace() and traced() are the same on real machines. replication/telemetry/TRACING.md explains the events.
-#include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
@@ -63,7 +62,7 @@ net::task<> handle_request(net::loop* here, replication::node* self, net::wall_t
     co_await net::sleep_for(5s); // the links are up by then
     *began = here->wall_now();
     const auto count = [self] {
-        self->open<crdt::pn_counter>("hits").edit([](auto counter) { counter.increment(); });
+        self->open<replication::counter>("hits").edit([](auto counter) { counter.increment(); });
     };
     const std::string_view header = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     if (const auto context = replication::trace_context::parse(header)) {
@@ -74,8 +73,6 @@ net::task<> handle_request(net::loop* here, replication::node* self, net::wall_t
 }
 
 net::task<> serve(net::sim::node* machine, span_recorder* spans, net::wall_time* began) {
-    replication::type_registry types;
-    types.add<crdt::pn_counter>("counter");
     replication::node_options options;
     options.id = machine->number();
     options.cluster = "tea";
@@ -84,7 +81,7 @@ net::task<> serve(net::sim::node* machine, span_recorder* spans, net::wall_time*
     if (options.id > 1) {
         options.peers = {"10.0.0." + std::to_string(options.id - 1) + ":7000"}; // machine N is at 10.0.0.N
     }
-    replication::node self(machine->here(), types, options);
+    replication::node self(machine->here(), options);
     const auto tracing = self.on_trace([spans](const auto& event) { spans->add(event); });
     if (options.id == 1) {
         co_await net::when_all(self.run(), handle_request(&machine->here(), &self, began));

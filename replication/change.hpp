@@ -1,6 +1,6 @@
 // The notification that an object has changed.
 //
-//   subscription watching = self.on_change([](const change& seen) { ... seen.state<crdt::pn_counter>() ... });
+//   subscription watching = self.on_change([](const change& seen) { ... seen.state<counter>() ... });
 #pragma once
 
 #include <phoenix/replication/core/subscription.hpp>
@@ -22,11 +22,15 @@ struct change {
     /// The join of all changes since the last notification; null unless a subscriber of this object has asked for it.
     const object_delta* news = nullptr;
 
-    /// Returns the object's state; null if the state is not a `T`.
+    /// Returns the object's state; null if the state is not a `T`. Ignores the deadline.
     template <class T>
     [[nodiscard]] const T* state() const noexcept {
-        const auto* const typed = dynamic_cast<const typed_object<T>*>(&object);
-        return typed != nullptr ? &typed->state() : nullptr;
+        const auto* const typed = dynamic_cast<const typed_object<stored_type<T>>*>(&object);
+        if constexpr (std::is_same_v<stored_type<T>, T>) {
+            return typed != nullptr ? &typed->state() : nullptr;
+        } else {
+            return typed != nullptr ? &typed->state().at(0) : nullptr;
+        }
     }
 };
 

@@ -1,9 +1,9 @@
 // A client: a process that keeps a live copy of a cluster's objects and can change them, but is not a member.
 //
-//   replication::client self(loop, types, {.cluster = "tea", .secret = secret, .members = {"peers.internal:7001"}});
+//   replication::client self(loop, {.cluster = "tea", .secret = secret, .members = {"peers.internal:7001"}});
 //   children.spawn(self.run());
 //   co_await self.caught_up();
-//   const auto hits = self.open<crdt::pn_counter>("hits");
+//   const auto hits = self.open<counter>("hits");
 //   const crdt::counter_operations::increment three{3};
 //   const client_write_result written = co_await hits.apply(three);
 //   if (written) { std::cout << hits->value(); }         // includes the write
@@ -22,6 +22,7 @@
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/transport/security_options.hpp>
 #include <phoenix/replication/transport/session_options.hpp>
+#include <phoenix/replication/types.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -126,6 +127,10 @@ public:
     /// client_options::validate(), or net::tls_errc::invalid_credentials.
     client(net::loop& owner, type_registry types, const client_options& options);
 
+    /// A client with all types that the program opens (type_registry::with_opened_types).
+    client(net::loop& owner, const client_options& options)
+        : client(owner, type_registry().with_opened_types(), options) {}
+
     client(const client&) = delete;
     client& operator=(const client&) = delete;
     ~client();
@@ -139,6 +144,7 @@ public:
     /// Returns a handle that is valid as long as the client. Throws errc::unknown_type if T is not registered.
     template <crdt::delta_crdt T>
     [[nodiscard]] client_object<T> open(std::string key) {
+        type_registry::declare_opened<T>();
         return client_object<T>(*this, std::move(key));
     }
 
@@ -188,8 +194,8 @@ public:
         if (found == nullptr || found->is_expired(now)) {
             return bottom;
         }
-        const T& state = static_cast<const typed_object<T>*>(found)->state();
-        if constexpr (expirable<T>) {
+        const auto& state = static_cast<const typed_object<stored_type<T>>*>(found)->state();
+        if constexpr (expirable<stored_type<T>>) {
             return state.at(now);
         } else {
             return state;
@@ -237,7 +243,7 @@ private:
     friend class client;
 
     client_object(client& owner, std::string key)
-        : owner_(&owner), type_(&owner.objects().types().at<T>()), key_(std::move(key)) {}
+        : owner_(&owner), type_(&owner.objects().types().at<stored_type<T>>()), key_(std::move(key)) {}
 
     [[nodiscard]] net::task<client_write_result> write(codec::client_write message,
                                                        const client_write_options& options) const {

@@ -1,8 +1,8 @@
 // Lets clients (client.hpp) change the objects of a type. Without this, they can only read them.
 //
-//   replication::node self(loop, types, options);
-//   accept_client_writes<crdt::pn_counter>(self);
-//   accept_client_writes<crdt::expiring<crdt::or_set<std::string>>>(self);
+//   replication::node self(loop, options);
+//   accept_client_writes<counter>(self);
+//   accept_client_writes<set<std::string>>(self);
 //
 // The node applies each operation (crdt::operable) as a write of its own. An operation of your own type must change
 // nothing if it throws std::system_error. If it has a crdt::timestamp named `time`, the node replaces that by its own.
@@ -38,7 +38,7 @@ void apply_client_operation(node& member, object<T>& target, const codec::client
     using operation_type = typename value::operation;
     static_assert(crdt::operable<value>, "clients can change only types that are crdt::operable");
     operation_type operation = [&]() -> operation_type {
-        if (write.type == member.objects().types().at<T>().id()) {
+        if (write.type == member.objects().types().at<stored_type<T>>().id()) {
             return crdt::decode<operation_type>(write.operation);
         }
         if constexpr (std::is_void_v<PreviousOperation>) {
@@ -70,7 +70,7 @@ void apply_client_write(node& member, const codec::client_write& write) {
         } else {
             throw_error(errc::invalid_request, "removing an object: expected a removable type");
         }
-    } else if constexpr (!expirable<T>) {
+    } else if constexpr (!expirable<stored_type<T>>) {
         throw_error(errc::invalid_request, "changing a deadline: expected a crdt::expiring type");
     } else if (write.action == codec::client_action::expire) {
         target.expire_after(std::chrono::microseconds(write.lifetime_us));
@@ -84,9 +84,10 @@ void apply_client_write(node& member, const codec::client_write& write) {
 /// registered.
 template <crdt::delta_crdt T, class PreviousOperation = void>
 void accept_client_writes(node& member) {
-    member.set_client_handler(member.objects().types().at<T>(), [&member](const codec::client_write& write) {
-        apply_client_write<T, PreviousOperation>(member, write);
-    });
+    member.set_client_handler(member.objects().types().at<stored_type<T>>(),
+                              [&member](const codec::client_write& write) {
+                                  apply_client_write<T, PreviousOperation>(member, write);
+                              });
 }
 
 } // namespace phoenix::replication

@@ -1,16 +1,14 @@
 // A node: the entry point for programs that share objects with other processes.
 //
 //   net::loop loop;
-//   replication::type_registry types;
-//   types.add<crdt::pn_counter>("counter");
 //   replication::node_options options;
 //   options.id = 1;                                          // 1 to 2^64 - 3, unique in the cluster
 //   options.cluster = "tea";
 //   options.secret = read_secret();                          // the same on all nodes
-//   options.listen = net::endpoint::parse("127.0.0.1:7001");
+//   options.listen = "127.0.0.1:7001";
 //   options.peers = {"127.0.0.1:7002", "127.0.0.1:7003"};    // all other nodes; a node ignores its own address
-//   replication::node self(loop, std::move(types), options);
-//   auto hits = self.open<crdt::pn_counter>("hits");
+//   replication::node self(loop, options);
+//   auto hits = self.open<replication::counter>("hits");
 //   hits.edit([](auto counter) { counter.increment(); });
 //   loop.run(self.run());                                // until the loop stops
 //
@@ -32,6 +30,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/change.hpp>
@@ -71,10 +70,6 @@ namespace phoenix::crdt {
 class buffer_allocator;
 }
 
-namespace phoenix::net {
-class loop;
-}
-
 namespace phoenix::replication {
 
 class causal_token;
@@ -98,12 +93,15 @@ namespace detail {
 class node_impl;
 }
 
-/// One address or several: `options.listen = net::endpoint::parse("127.0.0.1:7001")`.
+/// One address or several: `options.listen = "127.0.0.1:7001"`. Invalid text throws net::errc::invalid_endpoint.
 class listen_addresses : public std::vector<net::endpoint> {
 public:
     using std::vector<net::endpoint>::vector;
 
     listen_addresses(const net::endpoint& only) : vector{only} {}
+
+    template <std::convertible_to<std::string_view>... Text>
+    listen_addresses(const Text&... addresses) : vector{net::endpoint::parse(addresses)...} {}
 
     listen_addresses(std::vector<net::endpoint> all) noexcept : vector(std::move(all)) {}
 };
@@ -176,6 +174,10 @@ public:
     /// (errc::invalid_options, net::errc::invalid_endpoint) or an unavailable address.
     node(net::loop& owner, type_registry types, const node_options& options);
 
+    /// A node with all types that the program opens (type_registry::with_opened_types).
+    node(net::loop& owner, const node_options& options)
+        : node(owner, type_registry().with_opened_types(), options) {}
+
     node(const node&) = delete;
     node& operator=(const node&) = delete;
     ~node();
@@ -232,9 +234,10 @@ public:
     /// writes. The function is called on the loop's thread, about once a second while a member is absent.
     void set_memory_gauge(std::function<std::size_t()> gauge);
 
-    /// Opens an object. Throws errc::unknown_type if T is not registered.
+    /// Opens an object; types.hpp has the usual types. Throws errc::unknown_type if the node's registry lacks T.
     template <crdt::delta_crdt T>
     [[nodiscard]] object<T> open(std::string key) {
+        type_registry::declare_opened<T>();
         return object<T>(objects_, changes_, std::move(key), this);
     }
 
@@ -254,7 +257,7 @@ public:
     /// The allocator for large values (crdt/buffer_builder.hpp). A running node releases unused buffers in steps.
     [[nodiscard]] crdt::buffer_allocator& buffers() noexcept;
 
-    /// Returns a timestamp later than any that this node has issued or accepted. Use it for types ordered by write
+    /// Returns a timestamp later than any that this node has issued or accepted. Use it for crdt types that take a
     /// time: `prices.edit([&](auto map) { map.put("tea", 3, self.stamp()); })`. If you used a clock of your own, a
     /// write could get an earlier timestamp than the value that it replaces, and would be lost silently.
     [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }

@@ -1,15 +1,15 @@
 // A typed handle on one object of a node.
 //
-//   object<crdt::pn_counter> hits = self.open<crdt::pn_counter>("hits");      // `self` is the node
+//   object<counter> hits = self.open<counter>("hits");      // `self` is the node
 //   hits.edit([](auto counter) { counter.increment(3); });
 //   std::cout << hits->value();
-//   object<crdt::or_set<std::string>> names = self.open<crdt::or_set<std::string>>("names");
+//   object<set<std::string>> names = self.open<set<std::string>>("names");
 //   names.edit([](auto set) { set.add("ann"); });
 //   const subscription watching = names.on_change([](const auto& all, const auto& added) { ... });
 //   names.remove();
 //   const auto add_bob = [](auto set) { set.add("bob"); };
 //   const acknowledgements written = co_await names.edit(add_bob, consistency_level::majority, 50ms);      // consistency_level.hpp
-//   auto visits = self.open<crdt::expiring<crdt::folding_counter>>("visits");
+//   auto visits = self.open<counter>("visits");
 //   visits.edit([](auto counter) { counter.increment(); });
 //   visits.expire_after(std::chrono::minutes(1));
 //
@@ -22,6 +22,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/change.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/types.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -48,7 +49,8 @@ namespace detail {
 
 } // namespace detail
 
-template <crdt::delta_crdt T>
+/// A handle on an object that was opened as a `Value`. Leave T at its default.
+template <crdt::delta_crdt Value, class T = stored_type<Value>>
 class object {
 public:
     /// Throws errc::unknown_type if T is not registered. `store`, `changes` and `owner` must outlive the handle.
@@ -71,7 +73,7 @@ public:
     void edit(Edit&& edit) {
         if constexpr (expirable<T>) {
             update([&](auto& value, auto& delta) {
-                crdt::edit(value, store_->self(), delta, std::forward<Edit>(edit));
+                detail::edit_with_clock(*store_, value, store_->self(), delta, std::forward<Edit>(edit));
             });
         } else {
             store().template edit<T>(key_, std::forward<Edit>(edit));
@@ -118,8 +120,8 @@ public:
     /// Throws like edit().
     bool remove() {
         static_assert(crdt::removable<T>,
-                      "remove() expects a removable type (crdt/gc.hpp): a folding_counter instead of a "
-                      "pn_counter, or an or_map instead of an lww_map, for example");
+                      "remove() expects a removable type (crdt/gc.hpp): a counter instead of a "
+                      "pn_counter, or a map instead of an lww_map, for example");
         const stored_object* const found = store().find_object(*type_, key_);
         if (found == nullptr || found->is_removed()) {
             return false;
@@ -136,7 +138,7 @@ public:
     /// nodes read it as bottom; its memory is freed later. T must be a crdt::expiring; see crdt/expiring.hpp for
     /// details. Returns false, without any change, if the object is empty or has expired. Throws like edit().
     bool expire_at(std::uint64_t cluster_time) {
-        static_assert(expirable<T>, "only a crdt::expiring<T> has a deadline: register and open that type");
+        static_assert(expirable<T>, "a deadline needs a counter, set, map, value or crdt::expiring<T>");
         if (!state().exists(store_->wall_time())) {
             return false;
         }

@@ -1,7 +1,7 @@
 // Prints frames as text or as JSON lines, with keys, type names and decoded deltas (telemetry/TRAFFIC.md).
 //
 //   printable_types types;
-//   types.add<crdt::pn_counter>("counter");
+//   types.add<counter>();
 //   frame_printer printer(types, {.is_json = true});
 //   std::cout << printer.print(frame);
 #pragma once

@@ -9,6 +9,7 @@
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/replication/core/reflection.hpp>
 #include <phoenix/replication/core/type_id.hpp>
+#include <phoenix/replication/types.hpp>
 
 #include <boost/pfr/core.hpp>
 
@@ -48,7 +49,7 @@ template <class Value>
         return "[" + arguments + "]";
     } else if constexpr (std::is_aggregate_v<Value>) {
         boost::pfr::for_each_field(value, add);
-        return agents::detail::name_of<Value>() + "(" + arguments + ")";
+        return name_of<Value>() + "(" + arguments + ")";
     } else if constexpr (crdt::byte_value<Value>) {
         return crdt::value_text(value);
     } else {
@@ -70,7 +71,7 @@ public:
     template <crdt::explainable T>
     void add(const std::string& name, std::uint32_t version = 1) {
         decoder added{name, [](std::span<const std::byte> delta) {
-                          return crdt::explain(crdt::decode<T>(delta));
+                          return crdt::explain(crdt::decode<stored_type<T>>(delta));
                       }};
         using operand = typename detail::operand_of<T>::type;
         if constexpr (requires { typename operand::operation; }) {
@@ -79,6 +80,11 @@ public:
             };
         }
         add(added, version);
+    }
+
+    template <crdt::explainable T>
+    void add() {
+        add<T>(default_name<T>(), default_version<T>());
     }
 
     /// Adds functions of your own, for example for a type without explain().

@@ -1,7 +1,7 @@
 // A member of an agent's state: a value with a policy.
 //
 //   struct worker_state {
-//       field<pn_counter> request_count{policy::request_count};
+//       field<counter> request_count{policy::request_count};
 //       field<std::string> region{policy::configuration};
 //   };
 //   const auto increment = [](auto counter) { counter.increment(); };

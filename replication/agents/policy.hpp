@@ -1,6 +1,6 @@
 // The policy of a field: where its value is kept, and what an update guarantees.
 //
-//   field<pn_counter> hits{policy::request_count};
+//   field<counter> hits{policy::request_count};
 //   field<std::string> owner{policy::crdt.with_conflicts(conflict_strategy::manual)};
 //   field<log<event>> payments{policy::persistent.with_durability(durability_level::replicated).with_factor(2)};
 //   field<std::string> page{policy::cache.with_ttl(30s)};

@@ -15,14 +15,7 @@ constexpr std::size_t kind_bytes_max = 64;
 
 /// Returns the name under which the cells of a field are registered with the node.
 [[nodiscard]] std::string cell_type_name(const detail::field_definition& field, bool is_crdt) {
-    constexpr std::size_t shown_max = 160;
-    if (!is_crdt) {
-        return "field";
-    }
-    if (field.type.size() <= shown_max) {
-        return "field:" + field.type;
-    }
-    return fmt::format("field:{}#{}", field.type.substr(0, shown_max), crdt::bytes_hash(field.type));
+    return is_crdt ? "field:" + replication::detail::shortened_name(field.type) : "field";
 }
 
 } // namespace

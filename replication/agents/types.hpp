@@ -14,40 +14,19 @@
 
 #include <phoenix/crdt/append_log.hpp>
 #include <phoenix/crdt/flag.hpp>
-#include <phoenix/crdt/lww_map.hpp>
-#include <phoenix/crdt/memberwise.hpp>
-#include <phoenix/crdt/or_set.hpp>
-#include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/replication/types.hpp>
 
 namespace phoenix::replication::agents {
 
-namespace detail {
-
-/// Precedes the compiler's error about an unsatisfied constraint by one with advice.
-template <class Element>
-struct check_element {
-    static_assert(crdt::byte_value<Element>,
-                  "the elements of a CRDT must be serializable: add `static constexpr bool is_memberwise = "
-                  "true;` to a struct (crdt/memberwise.hpp)");
-    using type = void;
-};
-
-} // namespace detail
-
-using crdt::pn_counter;
-
-using counter = crdt::pn_counter;
-
-template <class Element, class = typename detail::check_element<Element>::type>
-using set = crdt::or_set<Element>;
-
-template <class Key, class Value, class = typename detail::check_element<Value>::type>
-using map = crdt::lww_map<Key, Value>;
+using replication::counter;
+using replication::map;
+using replication::set;
+using replication::value;
 
 /// Can be enabled and disabled any number of times. Enabling wins over a concurrent disabling.
 using flag = crdt::enable_wins_flag;
 
-template <class Entry, class = typename detail::check_element<Entry>::type>
+template <class Entry, class = replication::detail::checked<Entry>>
 using log = crdt::append_log<Entry>;
 
 } // namespace phoenix::replication::agents

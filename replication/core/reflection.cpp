@@ -1,6 +1,8 @@
 #include <phoenix/replication/core/reflection.hpp>
 
-namespace phoenix::replication::agents::detail {
+#include <fmt/format.h>
+
+namespace phoenix::replication::detail {
 
 std::string last_identifier(std::string_view signature) {
     constexpr std::string_view start = "Named = ";
@@ -25,6 +27,12 @@ std::string last_identifier(std::string_view signature) {
     return last;
 }
 
+std::string shortened_name(const std::string& name) {
+    constexpr std::size_t shown_max = 160;
+    return name.size() <= shown_max ? name
+                                    : fmt::format("{}#{}", name.substr(0, shown_max), crdt::bytes_hash(name));
+}
+
 std::string with_arguments(std::string name, std::initializer_list<std::string> arguments) {
     const char* separator = "";
     name += '<';
@@ -37,4 +45,4 @@ std::string with_arguments(std::string name, std::initializer_list<std::string> 
     return name + '>';
 }
 
-} // namespace phoenix::replication::agents::detail
+} // namespace phoenix::replication::detail

@@ -1,4 +1,4 @@
-// The names of a struct's members, and of types. Nodes identify fields by these names.
+// The names of a struct's members, and of types. Nodes identify fields and types by these names.
 //
 //   member_name<worker_state, 1>()              // "settings"
 //   type_name<crdt::or_set<std::string>>()      // "or_set<string>"
@@ -20,13 +20,16 @@
 #include <type_traits>
 #include <utility>
 
-namespace phoenix::replication::agents::detail {
+namespace phoenix::replication::detail {
 
 /// Returns the last identifier of the first template argument in a __PRETTY_FUNCTION__, ignoring nested arguments.
 [[nodiscard]] std::string last_identifier(std::string_view signature);
 
 /// Returns "name<one,other>". Leaves out allocators and comparisons, which do not affect a container's encoding.
 [[nodiscard]] std::string with_arguments(std::string name, std::initializer_list<std::string> arguments);
+
+/// Returns `name`, with a hash in place of everything after the first 160 bytes.
+[[nodiscard]] std::string shortened_name(const std::string& name);
 
 /// Returns the name of a constant template argument. A char counts as unsigned on all processors.
 template <class Number>
@@ -105,6 +108,14 @@ struct class_name<Template<Arguments...>> {
     }
 };
 
+/// The form of crdt::bounded_counter.
+template <template <auto, auto> class Template, auto First, auto Second>
+struct class_name<Template<First, Second>> {
+    [[nodiscard]] static std::string get(const std::string& /*enclosing*/) {
+        return with_arguments(name_of<Template<First, Second>>(), {number_name(First), number_name(Second)});
+    }
+};
+
 /// The form of std::array.
 template <template <class, auto> class Template, class Element, auto Number>
 struct class_name<Template<Element, Number>> {
@@ -138,6 +149,9 @@ template <class T>
     } else if constexpr (std::is_enum_v<T>) {
         // An enum cannot declare a type_name, so a struct's name must not depend on it.
         return enclosing.empty() ? name_of<T>() : "enum";
+    } else if constexpr (crdt::detail::ordered_container<T>) {
+        // The plain names belong to the CRDTs of types.hpp.
+        return "std::" + class_name<T>::get(enclosing);
     } else {
         return class_name<T>::get(enclosing);
     }
@@ -165,4 +179,4 @@ std::string type_name(const std::string& enclosing) {
     return name;
 }
 
-} // namespace phoenix::replication::agents::detail
+} // namespace phoenix::replication::detail

@@ -93,7 +93,8 @@ private:
 
     template <class T, class Argument, class Body>
     [[nodiscard]] operation<T, Argument> add_operation(const std::string& name, Body body) {
-        static_assert(!expirable<T>, "placed objects do not expire: use the type without crdt::expiring");
+        static_assert(!expirable<stored_type<T>>,
+                      "placed objects do not expire: use a type of crdt/, without crdt::expiring");
         return operation<T, Argument>(add_operation(
             name, [body](object_store& objects, std::string_view key, std::span<const std::byte> argument) {
                 const bool had_delta = has_delta<T>(objects, key);

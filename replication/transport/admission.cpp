@@ -108,7 +108,9 @@ std::string find_objection(const admission_party& judge, const admission_party& 
                                    ? "the nodes have no type in common, so check the address and the cluster "
                                      "name. To link them anyway, which stops all writes, " +
                                          option + "both"
-                                   : "use the same types and limits, or " + option + name;
+                                   : "use the same types and limits (type_registry::add declares a type that "
+                                     "a program does not open), or " +
+                                         option + name;
     return fmt::format("{} refuses node {}: {}: {}", name, applicant.node, restriction, advice);
 }
 

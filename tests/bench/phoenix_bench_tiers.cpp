@@ -5,6 +5,7 @@
 //
 // A state_node and a plain node run on one loop, each as a cluster of its own. Both do the same work in alternating
 // slices, and each result is the median over these slices. The scenes with a disk write below the current directory.
+#include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>

@@ -3,6 +3,7 @@
 
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/replication/agents/core/field_slot.hpp>
+#include <phoenix/replication/types.hpp>
 
 #include <concepts>
 #include <optional>
@@ -98,17 +99,19 @@ public:
 private:
     void change(T& state, T& delta, const crdt::replica_id& writer) override {
         if constexpr (has_editor<T>) {
-            crdt::edit(state, writer, delta, [&]<class Editor>(Editor editor) {
-                if constexpr (std::invocable<Function&, Editor&, crdt::timestamp>) {
-                    function_(editor, this->slot_.stamp());
-                } else if constexpr (std::invocable<Function&, Editor&>) {
-                    function_(editor);
-                } else {
-                    static_assert(std::invocable<Function&, Editor&>,
-                                  "update() of a CRDT passes an editor: declare the parameter as auto, as in "
-                                  "[](auto counter) { counter.increment(); }");
-                }
-            });
+            replication::detail::edit_with_clock(
+                this->slot_, state, writer, delta, [&]<class Editor>(Editor editor) {
+                    if constexpr (std::invocable<Function&, Editor&, crdt::timestamp>) {
+                        function_(editor, this->slot_.stamp());
+                    } else if constexpr (std::invocable<Function&, Editor&>) {
+                        function_(editor);
+                    } else {
+                        static_assert(
+                            std::invocable<Function&, Editor&>,
+                            "update() of a CRDT passes an editor: declare the parameter as auto, as in "
+                            "[](auto counter) { counter.increment(); }");
+                    }
+                });
         } else {
             static_assert(
                 std::is_invocable_r_v<T, Function&, T&, const crdt::replica_id&>,

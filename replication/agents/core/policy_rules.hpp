@@ -65,7 +65,7 @@ template <class T>
     RULE(!chosen.ttl() || (chosen.ttl()->count() > 0 && *chosen.ttl() <= std::chrono::years(100)), \
          "expected a TTL from 1 ms to 100 years: leave it out for no TTL") \
     RULE(!chosen.ttl() || can_expire(chosen, field), \
-         "a TTL needs a removable CRDT, such as folding_counter, or_set or or_map") \
+         "a TTL needs a removable CRDT, such as counter, set or map") \
     RULE(!field.is_crdt || has_only(conflict_strategy::last_writer, chosen, field) || \
              has_only(conflict_strategy::semantic, chosen, field), \
          "a CRDT merges by its own rules: give a conflict strategy only to a plain value") \
@@ -77,7 +77,7 @@ template <class T>
              chosen.conflicts() == conflict_strategy::custom, \
          "expected one conflict strategy: remove with_conflicts() or the function") \
     RULE(chosen.conflicts() != conflict_strategy::semantic || field.has_semantics, \
-         "semantic merging needs a CRDT or a crdt::conflict::value: use field<pn_counter> to count, or policy::crdt")
+         "semantic merging needs a CRDT or a crdt::conflict::value: use field<counter> to count, or policy::crdt")
 // clang-format on
 
 /// Returns the advice of the first rule that the policy violates; null if the field can have this policy.

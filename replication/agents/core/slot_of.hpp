@@ -16,6 +16,10 @@
 
 namespace phoenix::replication::agents::detail {
 
+using replication::detail::member_count;
+using replication::detail::member_name;
+using replication::detail::type_name;
+
 template <class T>
 concept plain_value = !mergeable<T> && std::semiregular<T> && crdt::byte_value<T>;
 

@@ -169,7 +169,8 @@ void recovery::expect_known_types() const {
             throw_error(
                 errc::unknown_type,
                 fmt::format("reading {}: it contains changes of the type with id {}, which this program has "
-                            "not registered. Register the type, or start with an empty directory",
+                            "not registered. Register the type with type_registry::add, even if the program "
+                            "no longer opens it, or start with an empty directory",
                             directory_, type));
         }
     }

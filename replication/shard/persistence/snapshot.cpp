@@ -342,7 +342,8 @@ private:
             throw_error(
                 errc::unknown_type,
                 fmt::format("reading a snapshot: it contains objects of the type with id {}, which this "
-                            "program has not registered. Register the type, or start with an empty folder",
+                            "program has not registered. Register the type with type_registry::add, even if "
+                            "the program no longer opens it, or start with an empty folder",
                             type));
         }
     }

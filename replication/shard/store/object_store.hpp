@@ -320,7 +320,7 @@ public:
     [[nodiscard]] object_watch* find_watch(const object_type& type, std::string_view key) const noexcept;
 
 private:
-    template <crdt::delta_crdt T>
+    template <crdt::delta_crdt Value, class T>
     friend class object;
 
     /// A guard whose destructor completes a local change and notifies the observers, even if the change throws.

@@ -32,6 +32,35 @@ object_type::object_type(std::string name, std::uint32_t version, durability kep
     }
 }
 
+type_registry::opened_type::opened_type(const void* type_tag, std::string type_name,
+                                        void (type_registry::*add_type)(durability))
+    : tag(type_tag), name(std::move(type_name)), add(add_type) {
+    list().insert(std::ranges::upper_bound(list(), name, {}, &opened_type::name), this);
+}
+
+type_registry::opened_type::~opened_type() {
+    std::erase(list(), this);
+}
+
+std::vector<const type_registry::opened_type*>& type_registry::opened_type::list() {
+    static std::vector<const opened_type*> entries;
+    return entries;
+}
+
+type_registry type_registry::with_opened_types() const {
+    std::vector<const opened_type*> missing = opened_type::list();
+    std::erase_if(missing, [this](const opened_type* each) { return find_tag(each->tag) != nullptr; });
+    type_registry result = *this;
+    for (const opened_type* const each : missing) {
+        const bool is_unique = std::ranges::count(missing, each->name, &opened_type::name) == 1 &&
+                               std::ranges::count(types_, each->name, &object_type::name) == 0;
+        if (is_unique && result.find_tag(each->tag) == nullptr) {
+            (result.*each->add)(durability::interval);
+        }
+    }
+    return result;
+}
+
 void type_registry::insert(std::unique_ptr<const object_type> added) {
     for (const auto& each : types_) {
         if (each->name_ == added->name_ || each->traits_.tag == added->traits_.tag) {
@@ -72,8 +101,10 @@ std::vector<std::uint64_t> type_registry::ids() const {
 }
 
 void type_registry::throw_unregistered() {
-    throw_error(errc::unknown_type,
-                "opening an object: its C++ type is not registered: call type_registry::add first");
+    throw_error(
+        errc::unknown_type,
+        "opening an object: its C++ type is not registered: call type_registry::add first, or "
+        "use with_opened_types(). If two types have the same default name, add one under another name");
 }
 
 } // namespace phoenix::replication

@@ -1,8 +1,13 @@
 // The types of a node's objects, each with the name that all nodes use for it.
 //
 //   type_registry types;
-//   types.add<crdt::pn_counter>("counter");
 //   types.add<cart, old_cart>("cart", 2);     // version 2 of a type of your own; it also reads version 1
+//   types.add<counter>(durability::disk);
+//   types.add<set<int>>();                    // a type that only other programs of the cluster open
+//   replication::node node(loop, types.with_opened_types(), options);
+//
+// Most programs need no registry: a node without one has all types that the program opens anywhere. Use a registry to
+// choose a name, a version or a durability, and to add types that other programs or earlier releases have written.
 //
 // All nodes must use the same type for a name, and the same encoding for each version of a type. Raise the version when
 // the encoding changes. Nodes may register different sets of types, so a rolling upgrade can add a type. Objects of a
@@ -19,6 +24,7 @@
 #pragma once
 
 #include <phoenix/crdt/lattice.hpp>
+#include <phoenix/replication/core/reflection.hpp>
 #include <phoenix/replication/shard/store/typed_object.hpp>
 
 #include <cstddef>
@@ -104,6 +110,23 @@ private:
     durability kept_;
 };
 
+/// Returns the name of a type that is registered without one, such as "map<string,int64>". It is the same for all
+/// compilers and processors. A class appears with its unqualified name, or its `static constexpr std::string_view
+/// type_name` if it has one. A memberwise struct also lists the types of its members: "value<point{int32,int32}>".
+template <class T>
+[[nodiscard]] std::string default_name() {
+    return detail::shortened_name(detail::type_name<T>());
+}
+
+/// Returns the version of a type that is registered without a name: T::type_version if it exists, and otherwise 1.
+template <class T>
+[[nodiscard]] constexpr std::uint32_t default_version() noexcept {
+    if constexpr (requires { T::type_version; }) {
+        return T::type_version;
+    }
+    return 1;
+}
+
 class type_registry {
 public:
     /// Registers T. `Previous` is the C++ type of the preceding version, if T converts to and from it. Throws
@@ -113,12 +136,27 @@ public:
     void add(std::string name, std::uint32_t version = 1, durability kept = durability::interval) {
         crdt::require_delta_crdt<T>();
         if constexpr (crdt::delta_crdt<T>) {
-            insert(
-                std::unique_ptr<const object_type>(new type_of<T, Previous>(std::move(name), version, kept)));
+            insert(std::unique_ptr<const object_type>(
+                new type_of<stored_type<T>, stored_type<Previous>>(std::move(name), version, kept)));
         }
     }
 
-    /// Returns null if T is not registered.
+    /// Registers T with its default_name() and default_version().
+    template <class T>
+    void add(durability kept = durability::interval);
+
+    /// Returns a copy that also has each type for which the program contains a call of node::open() or client::open(),
+    /// whether that call has run or not. Leaves out types that are registered already, and types whose default name is
+    /// not unique. The result is complete once main() has begun. Don't call this while another thread loads a plugin.
+    [[nodiscard]] type_registry with_opened_types() const;
+
+    /// Makes T one of the types of with_opened_types(). Compiling the call is enough; running it does nothing.
+    template <class T>
+    static void declare_opened() noexcept {
+        static_cast<void>(&opened<T>);
+    }
+
+    /// Returns null if T, which is a stored_type, is not registered.
     template <class T>
     [[nodiscard]] const object_type* find() const noexcept {
         return find_tag(&tag<T>);
@@ -148,6 +186,24 @@ private:
     /// A variable whose address identifies T.
     template <class T>
     static constexpr char tag = 0;
+
+    /// An entry of the program's list of opened types. The list changes only while code is loaded or unloaded.
+    struct opened_type {
+        opened_type(const void* type_tag, std::string type_name, void (type_registry::*add_type)(durability));
+        opened_type(const opened_type&) = delete;
+        opened_type& operator=(const opened_type&) = delete;
+        ~opened_type();
+
+        /// Returns the entries, sorted by name, so that the order of linking has no effect.
+        [[nodiscard]] static std::vector<const opened_type*>& list();
+
+        const void* tag;
+        std::string name;
+        void (type_registry::*add)(durability);
+    };
+
+    template <class T>
+    static inline const opened_type opened{&tag<stored_type<T>>, default_name<T>(), &type_registry::add<T>};
 
     template <class T, class Previous>
     class type_of final : public object_type {
@@ -208,5 +264,10 @@ private:
 
     std::vector<std::shared_ptr<const object_type>> types_;
 };
+
+template <class T>
+void type_registry::add(durability kept) {
+    add<T>(default_name<T>(), default_version<T>(), kept);
+}
 
 } // namespace phoenix::replication

@@ -1,6 +1,7 @@
 // The implementation of stored_object for one C++ type.
 #pragma once
 
+#include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/net/core/frame_pool.hpp>
@@ -38,6 +39,18 @@ concept expirable =
     crdt::removable<T> && requires(T& state, const crdt::replica_id& here, std::uint64_t time) {
         { state.expire_at(here, time) } -> std::same_as<T>;
     };
+
+template <class T>
+struct stored_type_of : std::type_identity<T> {};
+
+template <class T>
+    requires(T::is_expiring)
+struct stored_type_of<T> : std::type_identity<crdt::expiring<T>> {};
+
+/// The state that a store keeps for an object that is opened as a T. It is a crdt::expiring<T> if T declares
+/// `static constexpr bool is_expiring = true`, as the default types do, and otherwise a T.
+template <class T>
+using stored_type = typename stored_type_of<T>::type;
 
 template <crdt::delta_crdt T>
 class typed_object final : public stored_object {

@@ -1,11 +1,13 @@
 // Typical mistakes with fields. This file must not compile: it must produce exactly the errors quoted after `says:`.
 // A compiler reports a failed assertion once for each type, so similar mistakes use different types.
+#include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/agents/types.hpp>
 
 using namespace phoenix::replication::agents;
 using namespace std::chrono_literals;
+using phoenix::crdt::pn_counter;
 using phoenix::net::task;
 
 /// Uses a struct as a node does, which must cause no further errors.
@@ -34,12 +36,12 @@ struct impossible_policies {
     // says: the cache holds plain values: use policy::crdt
     field<counter> cached_count{policy::cache};
     // says: a TTL needs a removable CRDT, such as
-    field<counter> expiring_count{policy::crdt.with_ttl(1min)};
+    field<pn_counter> expiring_count{policy::crdt.with_ttl(1min)};
     // says: a CRDT merges by its own rules: give a conflict strategy only to a plain value
     field<counter> decided_count{manual};
     // says: a cached field has no concurrent writes: leave the conflict strategy out
     field<int> decided_page{policy::cache.with_conflicts(conflict_strategy::manual)};
-    // says: semantic merging needs a CRDT or a crdt::conflict::value: use field<pn_counter>
+    // says: semantic merging needs a CRDT or a crdt::conflict::value: use field<counter>
     field<int> count{policy::request_count};
     // says: a custom strategy needs a function: pass
     field<int> custom{policy::crdt.with_conflicts(conflict_strategy::custom)};
@@ -123,7 +125,7 @@ void wrong_calls(field<counter>& hits, field<std::string>& name, field<int>& lim
     // says: update() cannot await its function
     (void)limit.update(add_later);
     // says: update() of a CRDT passes an editor: declare the parameter as auto
-    (void)hits.update([](pn_counter& /*count*/) {});
+    (void)hits.update([](counter& /*count*/) {});
     // says: destroys a temporary struct or lambda twice
     (void)name.update([prefix](std::string& text) { text = prefix; });
     // says: a task is not its result: write co_await before the call

@@ -25,6 +25,8 @@ struct worker {
     field<std::string> name;
     field<set<std::string>> tags;
     field<map<std::string, int>> scores;
+    field<counter> recent{policy::crdt.with_ttl(10s)};
+    field<value<std::string>> motto{policy::consensus};
 };
 
 struct in_memory {
@@ -85,11 +87,23 @@ BOOST_AUTO_TEST_CASE(an_update_that_may_still_be_committed_is_unknown) {
                                           R"({outcome="rejected",tier="consensus"} 0)"}));
 }
 
+BOOST_AUTO_TEST_CASE(the_default_counter_can_have_a_ttl) {
+    apply(1, on(1).recent.update([](auto count) { count.increment(); }));
+    BOOST_TEST(finish(2, on(2).recent.read(consistency_level::all)).value() == 1);
+    world.run_for(11s);
+    BOOST_TEST(finish(2, on(2).recent.read()).value() == 0);
+}
+
+BOOST_AUTO_TEST_CASE(the_default_value_can_be_a_field) {
+    apply(1, on(1).motto.update([](auto motto) { motto.set("tea"); }));
+    BOOST_TEST(finish(2, on(2).motto.read()).get_or("") == "tea");
+}
+
 BOOST_AUTO_TEST_CASE(the_last_writer_of_a_key_in_a_map_wins) {
     world.isolate(machine(1));
-    apply(2, on(2).scores.update([](auto scores, crdt::timestamp now) { scores.put("ann", 5, now); }));
+    apply(2, on(2).scores.update([](auto scores) { scores.put("ann", 5); }));
     world.run_for(500ms);
-    apply(1, on(1).scores.update([](auto scores, crdt::timestamp now) { scores.put("ann", 3, now); }));
+    apply(1, on(1).scores.update([](auto scores) { scores.put("ann", 3); }));
     world.rejoin(machine(1));
     BOOST_TEST(*finish(2, on(2).scores.read(consistency_level::all, 20s)).find("ann") == 3);
 }

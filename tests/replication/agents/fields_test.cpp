@@ -4,6 +4,7 @@
 #include <phoenix/crdt/conflict/resource_allocation.hpp>
 #include <phoenix/crdt/conflict/state_machine.hpp>
 #include <phoenix/crdt/conflict/value.hpp>
+#include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/agents/cache/cache_status.hpp>
 #include <phoenix/replication/agents/exchange/schema_exchange.hpp>
@@ -54,11 +55,11 @@ struct worker {
     field<std::string> payment{on_two_disks};
     field<std::string> name;
     field<set<std::string>> tags;
-    field<map<std::string, int>> scores;
+    field<crdt::lww_map<std::string, int>> scores;
     field<flag> is_active;
     field<set<std::string>> visitors{policy::crdt.with_ttl(10s)};
     field<std::string> draft{policy::local};
-    field<map<std::string, int>> jobs{policy::consensus};
+    field<crdt::lww_map<std::string, int>> jobs{policy::consensus};
 };
 
 [[nodiscard]] std::optional<std::string> check_workers(const int& workers) {
@@ -948,14 +949,14 @@ BOOST_AUTO_TEST_CASE(names_do_not_depend_on_the_compiler) {
     BOOST_TEST((detail::member_name<of_a_function, 0>()) == "größe");
     BOOST_TEST(detail::number_name('\x90') == "144");
     BOOST_TEST(detail::type_name<renamed>() == "renamed");
-    BOOST_TEST(detail::type_name<counter>() == "pn_counter");
+    BOOST_TEST(detail::type_name<counter>() == "counter");
     BOOST_TEST(detail::type_name<flag>() == "enable_wins_flag");
-    BOOST_TEST(detail::type_name<set<std::string>>() == "or_set<string>");
+    BOOST_TEST(detail::type_name<set<std::string>>() == "set<string>");
     BOOST_TEST(detail::type_name<log<tuning>>() == "append_log<tuning{string,int32}>");
     BOOST_TEST(detail::type_name<tree>() == "tree{enum,vector<tree>}");
-    BOOST_TEST((detail::type_name<map<std::string, long>>()) == "lww_map<string,int64,0>");
+    BOOST_TEST((detail::type_name<crdt::lww_map<std::string, long>>()) == "lww_map<string,int64,0>");
     BOOST_TEST((detail::type_name<std::map<unsigned, std::vector<double>>>()) ==
-               "map<uint32,vector<float64>>");
+               "std::map<uint32,vector<float64>>");
 }
 
 BOOST_AUTO_TEST_SUITE_END()
