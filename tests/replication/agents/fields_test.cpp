@@ -947,7 +947,7 @@ BOOST_AUTO_TEST_CASE(names_do_not_depend_on_the_compiler) {
 
     BOOST_TEST((detail::member_name<worker, 1>()) == "settings");
     BOOST_TEST((detail::member_name<of_a_function, 0>()) == "größe");
-    BOOST_TEST(detail::number_name('\x90') == "144");
+    BOOST_TEST(replication::detail::number_name('\x90') == "144");
     BOOST_TEST(detail::type_name<renamed>() == "renamed");
     BOOST_TEST(detail::type_name<counter>() == "counter");
     BOOST_TEST(detail::type_name<flag>() == "enable_wins_flag");
