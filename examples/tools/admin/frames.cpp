@@ -44,6 +44,10 @@ exit_code print_recordings(frames_options options) {
     types.add<resp::redis_value>("redis_value", 2);
     types.add<crdt::pn_counter>("counter");
     types.add<crdt::or_set<std::string>>("names");
+    types.add<replication::counter>();
+    types.add<replication::set<std::string>>();
+    types.add<replication::value<std::string>>();
+    types.add<replication::map<std::string, std::string>>();
     options.print.links.insert(options.links.begin(), options.links.end());
     for (const std::uint64_t number : options.peers) {
         options.print.peers.emplace(number);
