@@ -1,6 +1,6 @@
 // The messages of the cache: requests to a key's owner, the revocation of leases, and the promises that back an owner.
 //
-//   const frame asked = encode(cache_request{.id = 1, .key = "price"});
+//   const frame asked = encode(cache_request{.key = "price"});
 //   const auto reply = decode<cache_reply>(received, bounds);
 //
 // Apart from the hello, send them only to peers that have sent their hello. No duration is negative.
@@ -25,8 +25,6 @@ enum class cache_action : std::uint8_t { get, put, put_if, invalidate };
 struct cache_request {
     static constexpr frame_kind kind = frame_kind::cache_request;
 
-    /// Repeated in the reply.
-    std::uint64_t id = 0;
     cache_action action = cache_action::get;
     std::string key = {};
     std::vector<std::byte> value = {};
@@ -51,7 +49,6 @@ enum class cache_outcome : std::uint8_t {
 struct cache_reply {
     static constexpr frame_kind kind = frame_kind::cache_reply;
 
-    std::uint64_t id = 0;
     cache_outcome outcome = cache_outcome::done;
     /// The version of the entry that a get has found; 0 for a miss.
     std::uint64_t version = 0;

@@ -2,21 +2,11 @@
 
 #include <phoenix/codec/detail/flat.hpp>
 
-#include <fmt/format.h>
-
 #include <client_generated.h>
 
 namespace phoenix::codec {
 
 namespace {
-
-template <class Enum>
-[[nodiscard]] Enum read_client_enum(std::string_view field, std::uint8_t number, Enum last) {
-    if (number > static_cast<std::uint8_t>(last)) {
-        detail::refuse(field, fmt::format("at most {}", static_cast<int>(last)), number);
-    }
-    return static_cast<Enum>(number);
-}
 
 [[nodiscard]] std::string read_client_key(std::span<const std::byte> key) {
     return std::string(std::string_view(reinterpret_cast<const char*>(key.data()), key.size()));
@@ -100,7 +90,7 @@ client_objects decode<client_objects>(std::span<const std::byte> payload, const 
         const auto key = keys.first(key_ends[row]).subspan(row > 0 ? key_ends[row - 1] : 0);
         const auto state = states.first(state_ends[row]).subspan(row > 0 ? state_ends[row - 1] : 0);
         message.entries.push_back(
-            {read_client_enum("client_objects.actions", actions[row], copy_action::erase),
+            {detail::read_enum("client_objects.actions", actions[row], copy_action::erase),
              types[row],
              read_client_key(key),
              {state.begin(), state.end()}});
@@ -138,10 +128,10 @@ client_write decode<client_write>(std::span<const std::byte> payload, const limi
                          .type = flat.type(),
                          .key = read_client_key(detail::bytes(flat.key())),
                          .action =
-                             read_client_enum("client_write.action", flat.action(), client_action::persist),
+                             detail::read_enum("client_write.action", flat.action(), client_action::persist),
                          .operation = {operation.begin(), operation.end()},
                          .lifetime_us = flat.lifetime_us(),
-                         .level = read_client_enum("client_write.level", flat.level(), client_level::all),
+                         .level = detail::read_enum("client_write.level", flat.level(), client_level::all),
                          .level_nodes = flat.level_nodes(),
                          .is_durable = flat.is_durable(),
                          .timeout_ms = flat.timeout_ms()};
@@ -163,7 +153,7 @@ client_result decode<client_result>(std::span<const std::byte> payload, const li
     const std::string_view reason = detail::text(flat.reason());
     detail::require_at_most("client_result.reason", client_result::reason_bytes_max, reason.size());
     return {flat.number(),
-            read_client_enum("client_result.outcome", flat.outcome(), client_outcome::unavailable),
+            detail::read_enum("client_result.outcome", flat.outcome(), client_outcome::unavailable),
             std::string(reason)};
 }
 

@@ -88,6 +88,14 @@ std::string_view to_string(frame_kind kind) noexcept {
         return "list_status";
     case frame_kind::list_request:
         return "list_request";
+    case frame_kind::rpc_request:
+        return "rpc_request";
+    case frame_kind::rpc_reply:
+        return "rpc_reply";
+    case frame_kind::rpc_cancel:
+        return "rpc_cancel";
+    case frame_kind::rpc_value:
+        return "rpc_value";
     case frame_kind::raft_hello:
         return "raft_hello";
     case frame_kind::raft_survey:

@@ -78,6 +78,9 @@ enum class frame_kind : std::uint8_t {
     raft_member_list = 160,
     list_status = 161,
     list_request = 162,
+    rpc_request = 163,
+    rpc_reply = 164,
+    rpc_cancel = 165,
     presence_owners = 166,
     presence_neighbours = 167,
     presence_fetch = 168,
@@ -87,6 +90,7 @@ enum class frame_kind : std::uint8_t {
     placement_request = 172,
     placement_reply = 173,
     short_envelope = 174,
+    rpc_value = 175,
     compact_ack = 176,
     batch_prune = 177,
     cache_request = 178,
@@ -167,6 +171,7 @@ enum class lane : std::uint8_t { control = 0, bulk = 1 };
     case frame_kind::cache_request:
     case frame_kind::cache_reply:
     case frame_kind::cache_revocation:
+    case frame_kind::rpc_value:
         return lane::bulk;
     default:
         return lane::control;

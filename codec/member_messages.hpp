@@ -60,4 +60,7 @@ struct members {
 template <>
 members decode<members>(std::span<const std::byte> payload, const limits& bounds);
 
+/// Returns a copy of `own` whose limits for frames, entries, keys and objects do not exceed the known limits of `to`.
+[[nodiscard]] limits lowered(limits own, const member& to) noexcept;
+
 } // namespace phoenix::codec

@@ -20,6 +20,7 @@
 #include <phoenix/codec/presence_messages.hpp>
 #include <phoenix/codec/raft_messages.hpp>
 #include <phoenix/codec/repair_messages.hpp>
+#include <phoenix/codec/rpc_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/codec/state_messages.hpp>
 #include <phoenix/codec/trace_messages.hpp>

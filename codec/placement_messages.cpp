@@ -13,14 +13,6 @@ namespace phoenix::codec {
 
 namespace {
 
-template <class Enum>
-[[nodiscard]] Enum checked_enum(std::string_view where, std::uint8_t found, Enum last) {
-    if (found > static_cast<std::uint8_t>(last)) {
-        detail::refuse(where, fmt::format("at most {}", static_cast<int>(last)), found);
-    }
-    return static_cast<Enum>(found);
-}
-
 void check_placement(const placement_copies& message) {
     for (const placement_copy& each : message.copies) {
         if (each.group >= message.groups) {
@@ -32,7 +24,6 @@ void check_placement(const placement_copies& message) {
 
 void check_placement(const placement_request& message, const limits& bounds) {
     detail::require_at_most("placement_request.key", bounds.key_bytes_max, message.key.size());
-    detail::require_at_most("placement_request.wait_us", placement_request::wait_us_max, message.wait_us);
 }
 
 void check_placement(const placement_reply& message, const limits& bounds) {
@@ -62,9 +53,9 @@ placement_copies decode<placement_copies>(std::span<const std::byte> payload, co
     const auto& flat = detail::verified<wire::PlacementCopies>(placement_copies::kind, payload, bounds);
     placement_copies message{flat.space(), flat.groups(), flat.factor(), flat.view(), {}, flat.is_leaving()};
     for (const auto& row : detail::rows<wire::PlacementCopy>("placement_copies.copies", flat.copies())) {
-        message.copies.push_back({row.group(),
-                                  checked_enum("placement_copies.stage", row.stage(), copy_stage::loaded),
-                                  row.is_holder() != 0, row.serves() != 0, row.incarnation(), row.offer()});
+        message.copies.push_back(
+            {row.group(), detail::read_enum("placement_copies.stage", row.stage(), copy_stage::loaded),
+             row.is_holder() != 0, row.serves() != 0, row.incarnation(), row.offer()});
     }
     check_placement(message);
     return message;
@@ -76,9 +67,9 @@ frame encode(const placement_request& message, const limits& bounds) {
                                 message.key.size() + message.argument.size());
     const auto key = out.column(std::as_bytes(std::span(message.key)));
     const auto argument = out.column(std::span(message.argument));
-    return out.finish(wire::CreatePlacementRequest(out.flat(), message.id, message.space,
+    return out.finish(wire::CreatePlacementRequest(out.flat(), message.space,
                                                    static_cast<std::uint8_t>(message.action), message.target,
-                                                   key, argument, message.copies, message.wait_us));
+                                                   key, argument, message.copies));
 }
 
 template <>
@@ -87,14 +78,13 @@ placement_request decode<placement_request>(std::span<const std::byte> payload, 
     const auto key = detail::bytes(flat.key());
     const auto argument = detail::bytes(flat.argument());
     placement_request message{
-        .id = flat.id(),
+
         .space = flat.space(),
-        .action = checked_enum("placement_request.action", flat.action(), placement_action::remove),
+        .action = detail::read_enum("placement_request.action", flat.action(), placement_action::remove),
         .target = flat.target(),
         .key = std::string(std::string_view(reinterpret_cast<const char*>(key.data()), key.size())),
         .argument = {argument.begin(), argument.end()},
-        .copies = flat.copies(),
-        .wait_us = flat.wait_us()};
+        .copies = flat.copies()};
     check_placement(message, bounds);
     return message;
 }
@@ -110,9 +100,8 @@ frame encode(const placement_reply& message, const limits& bounds) {
     const auto flat_missing = out.column(missing);
     const auto state = out.column(std::span(message.state));
     const auto error = out.text(message.error);
-    return out.finish(wire::CreatePlacementReply(out.flat(), message.id,
-                                                 static_cast<std::uint8_t>(message.status), flat_nodes,
-                                                 flat_missing, state, error));
+    return out.finish(wire::CreatePlacementReply(out.flat(), static_cast<std::uint8_t>(message.status),
+                                                 flat_nodes, flat_missing, state, error));
 }
 
 template <>
@@ -121,13 +110,12 @@ placement_reply decode<placement_reply>(std::span<const std::byte> payload, cons
     const auto nodes = detail::column("placement_reply.nodes", flat.nodes());
     const auto missing = detail::column("placement_reply.missing", flat.missing());
     const auto state = detail::bytes(flat.state());
-    placement_reply message{.id = flat.id(),
-                            .status =
-                                checked_enum("placement_reply.status", flat.status(), reply_status::failed),
-                            .nodes = {nodes.begin(), nodes.end()},
-                            .missing = {missing.begin(), missing.end()},
-                            .state = {state.begin(), state.end()},
-                            .error = std::string(detail::text(flat.error()))};
+    placement_reply message{
+        .status = detail::read_enum("placement_reply.status", flat.status(), reply_status::failed),
+        .nodes = {nodes.begin(), nodes.end()},
+        .missing = {missing.begin(), missing.end()},
+        .state = {state.begin(), state.end()},
+        .error = std::string(detail::text(flat.error()))};
     check_placement(message, bounds);
     return message;
 }

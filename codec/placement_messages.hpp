@@ -87,9 +87,7 @@ enum class placement_action : std::uint8_t { read, operate, remove };
 
 struct placement_request {
     static constexpr frame_kind kind = frame_kind::placement_request;
-    static constexpr std::uint64_t wait_us_max = std::uint64_t{1} << 40;
 
-    std::uint64_t id = 0;
     std::uint64_t space = 0;
     placement_action action = placement_action::read;
     /// The id of the operation for `operate`; otherwise the id of the object's type.
@@ -98,8 +96,6 @@ struct placement_request {
     std::vector<std::byte> argument = {};
     /// The number of holders that must acknowledge the request.
     std::uint32_t copies = 0;
-    /// The longest time that the receiver waits for these acknowledgements.
-    std::uint64_t wait_us = 0;
 
     friend bool operator==(const placement_request&, const placement_request&) = default;
 };
@@ -114,7 +110,6 @@ enum class reply_status : std::uint8_t {
 struct placement_reply {
     static constexpr frame_kind kind = frame_kind::placement_reply;
 
-    std::uint64_t id = 0;
     reply_status status = reply_status::done;
     /// Ids of the holders that have acknowledged the request, and of those that have not; both ascending.
     std::vector<std::uint64_t> nodes = {};

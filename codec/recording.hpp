@@ -59,9 +59,15 @@ struct recording_note {
 /// True if frames of this kind can contain such fields.
 [[nodiscard]] bool depends_on_secret(frame_kind kind) noexcept;
 
+/// True for the kinds that contain other frames.
+[[nodiscard]] constexpr bool is_envelope(frame_kind kind) noexcept {
+    return kind == frame_kind::placement_frames || kind == frame_kind::rpc_request ||
+           kind == frame_kind::rpc_reply;
+}
+
 /// True if the field consists of whole frames.
 [[nodiscard]] constexpr bool holds_frames(frame_kind kind, std::string_view field) noexcept {
-    return kind == frame_kind::placement_frames && field == "frames";
+    return is_envelope(kind) && (field == "frames" || field == "body");
 }
 
 /// Returns a copy with zeros in the fields that depend on the secret. A malformed payload becomes all zeros.

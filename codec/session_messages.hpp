@@ -81,8 +81,6 @@ namespace feature {
 inline constexpr std::uint64_t tracing = 128;
 /// The messages in list_messages.hpp. Only nodes that use an agreed member list announce this bit.
 inline constexpr std::uint64_t raft_member_list = 1024;
-/// The sender answers a visitor's `conflict_request` (state_messages.hpp).
-inline constexpr std::uint64_t conflicts = 32768;
 /// The sender has a Raft service, which answers each `raft_survey` once it has started.
 inline constexpr std::uint64_t raft_survey = 1048576;
 

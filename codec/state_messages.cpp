@@ -51,14 +51,6 @@ private:
     std::size_t row_ = 0;
 };
 
-template <class Enum>
-[[nodiscard]] Enum read_state_enum(std::string_view where, std::uint8_t found, Enum last) {
-    if (found > static_cast<std::uint8_t>(last)) {
-        detail::refuse(where, fmt::format("at most {}", static_cast<int>(last)), found);
-    }
-    return static_cast<Enum>(found);
-}
-
 void check_declared_fields(std::span<const declared_field> fields) {
     detail::require_at_most("field_schema.fields", field_schema::fields_max, fields.size());
     std::size_t bytes = 0;
@@ -147,7 +139,7 @@ frame encode(const conflict_request& message, const limits& bounds) {
 template <>
 conflict_request decode<conflict_request>(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = detail::verified<wire::ConflictRequest>(conflict_request::kind, payload, bounds);
-    return {read_state_enum("conflict_request.action", flat.action(), conflict_action::resolve),
+    return {detail::read_enum("conflict_request.action", flat.action(), conflict_action::resolve),
             std::string(detail::text(flat.field())), std::string(detail::text(flat.agent())), flat.ticket(),
             flat.write()};
 }
@@ -163,12 +155,11 @@ std::size_t listed_conflict::bytes() const noexcept {
 }
 
 frame encode(const conflict_reply& message, const limits& bounds) {
-    detail::require_at_most("conflict_reply.reason", bounds.text_bytes_max, message.reason.size());
     std::vector<std::uint64_t> tickets;
     std::vector<std::uint32_t> write_ends;
     std::vector<wire::ConflictingWrite> writes;
     text_column_writer column{bounds.frame_bytes_max};
-    std::size_t bytes = message.reason.size();
+    std::size_t bytes = 0;
     for (const listed_conflict& each : message.conflicts) {
         bytes += each.bytes();
         detail::require_at_most("conflict_reply in bytes", bounds.frame_bytes_max, bytes);
@@ -183,14 +174,12 @@ frame encode(const conflict_reply& message, const limits& bounds) {
         write_ends.push_back(static_cast<std::uint32_t>(writes.size()));
     }
     detail::message_builder out(conflict_reply::kind, bounds, bytes);
-    const auto reason = out.text(message.reason);
     const auto flat_tickets = out.column<std::uint64_t>(tickets);
     const auto flat_write_ends = out.column<std::uint32_t>(write_ends);
     const auto flat_writes = out.rows<wire::ConflictingWrite, wire::ConflictingWrite>(writes);
     const auto text_ends = out.column<std::uint32_t>(column.ends);
     const auto texts = out.column(std::as_bytes(std::span(column.texts)));
-    return out.finish(wire::CreateConflictReply(out.flat(), static_cast<std::uint8_t>(message.outcome),
-                                                reason, message.omitted, flat_tickets, flat_write_ends,
+    return out.finish(wire::CreateConflictReply(out.flat(), message.omitted, flat_tickets, flat_write_ends,
                                                 flat_writes, text_ends, texts));
 }
 
@@ -202,15 +191,10 @@ conflict_reply decode<conflict_reply>(std::span<const std::byte> payload, const 
     const auto writes = detail::rows<wire::ConflictingWrite>("conflict_reply.writes", flat.writes());
     detail::require_rows("conflict_reply.write_ends", tickets.size(), write_ends.size());
     detail::require_ends("conflict_reply.write_ends", write_ends, writes.size());
-    detail::require_at_most("conflict_reply.reason", bounds.text_bytes_max,
-                            detail::text(flat.reason()).size());
     text_column_reader texts("conflict_reply.text_ends", flat,
                              texts_per_row * tickets.size() + writes.size());
 
-    conflict_reply message{
-        .outcome = read_state_enum("conflict_reply.outcome", flat.outcome(), conflict_outcome::unknown),
-        .reason = std::string(detail::text(flat.reason())),
-        .omitted = flat.omitted()};
+    conflict_reply message{.omitted = flat.omitted()};
     for (std::size_t row = 0; row < tickets.size(); ++row) {
         listed_conflict conflict{texts.next(), texts.next(), tickets[row], texts.next()};
         for (const auto& each : writes.first(write_ends[row]).subspan(row > 0 ? write_ends[row - 1] : 0)) {

@@ -41,7 +41,7 @@ struct field_schema {
     friend bool operator==(const field_schema&, const field_schema&) = default;
 };
 
-/// Asks for a commit_reply once the receiver has applied the entry `index`. Replaces an unanswered query.
+/// Asks for a commit_reply once the receiver has applied the entry `index`.
 struct commit_query {
     static constexpr frame_kind kind = frame_kind::commit_query;
 
@@ -98,21 +98,12 @@ struct listed_conflict {
     friend bool operator==(const listed_conflict&, const listed_conflict&) = default;
 };
 
-enum class conflict_outcome : std::uint8_t {
-    done,
-    unconfirmed, ///< the decision was applied, but a guarantee of the field's policy was not met in time
-    rejected,    ///< nothing was done
-    unknown,     ///< the decision may have been applied, or may still be
-};
-
+/// Empty after `resolve`.
 struct conflict_reply {
     static constexpr frame_kind kind = frame_kind::conflict_reply;
-    /// An upper bound for the size of the payload without `reason` and `conflicts`.
+    /// An upper bound for the size of the payload without `conflicts`.
     static constexpr std::size_t overhead_bytes = 160;
 
-    conflict_outcome outcome = conflict_outcome::done;
-    /// The reason, unless the outcome is `done`.
-    std::string reason = {};
     std::vector<listed_conflict> conflicts = {};
     /// The number of conflicts that did not fit into the message.
     std::uint64_t omitted = 0;

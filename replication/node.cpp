@@ -260,6 +260,10 @@ update_log& node::updates() noexcept {
     return impl_->updates();
 }
 
+replication::rpc& node::rpc() noexcept {
+    return impl_->calls();
+}
+
 telemetry::registry& node::metrics() noexcept {
     return impl_->metrics();
 }

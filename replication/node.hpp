@@ -40,6 +40,7 @@
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/peer_event.hpp>
 #include <phoenix/replication/presence/presence_options.hpp>
+#include <phoenix/replication/rpc.hpp>
 #include <phoenix/replication/shard/delta/delta_options.hpp>
 #include <phoenix/replication/shard/gc/gc_options.hpp>
 #include <phoenix/replication/shard/persistence/durability_options.hpp>
@@ -185,6 +186,9 @@ public:
     /// one of its frame kinds is in use already, or would be refused by peers. If the protocol is also a
     /// telemetry::metric_source, its metrics become part of metrics().
     void add(protocol& added);
+
+    /// Remote procedure calls between this node and the other members.
+    [[nodiscard]] replication::rpc& rpc() noexcept;
 
     /// Lets clients (CLIENTS.md) change objects of a type; client_writes.hpp does this with the usual handler. `handler`
     /// makes the write, or rejects it by throwing std::system_error before any change. Another exception closes the

@@ -56,7 +56,7 @@ public:
           fields(owner, *this, agreement, std::move(declared), more.cache, !options.directory.empty()),
           self(owner, fields.declared().types(), options),
           raft_parent_(more.raft.directory.empty() ? options.directory : std::string()) {
-        fields.attach(self.objects());
+        fields.attach(self.objects(), self.rpc());
         self.add(agreement);
         for (protocol* const each : fields.protocols()) {
             self.add(*each);

@@ -4,6 +4,7 @@
 #include <phoenix/codec/identity.hpp>
 #include <phoenix/codec/limits.hpp>
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -29,6 +30,25 @@ inline void require_rows(std::string_view where, std::size_t count, std::size_t 
     if (found != count) [[unlikely]] {
         refuse(where, std::to_string(count) + " elements, one for each row", found);
     }
+}
+
+template <class Enum>
+[[nodiscard]] Enum read_enum(std::string_view where, std::uint8_t found, Enum last) {
+    if (found > static_cast<std::uint8_t>(last)) [[unlikely]] {
+        refuse(where, "at most " + std::to_string(static_cast<int>(last)), found);
+    }
+    return static_cast<Enum>(found);
+}
+
+[[nodiscard]] inline std::chrono::nanoseconds read_duration(std::string_view where, std::uint64_t count) {
+    if (count > static_cast<std::uint64_t>(std::chrono::nanoseconds::max().count())) [[unlikely]] {
+        refuse(where, "a duration from 0 to 2^63 - 1 ns", count);
+    }
+    return std::chrono::nanoseconds(count);
+}
+
+[[nodiscard]] inline std::uint64_t write_duration(std::string_view where, std::chrono::nanoseconds duration) {
+    return read_duration(where, static_cast<std::uint64_t>(duration.count())).count();
 }
 
 /// Checks the positions at which the parts of a column end: none may be lower than the one before it, and the last must

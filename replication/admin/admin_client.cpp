@@ -6,7 +6,10 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/transport/handshaker.hpp>
 #include <phoenix/replication/transport/link_credentials.hpp>
+#include <phoenix/replication/transport/rpc_protocol.hpp>
 #include <phoenix/replication/transport/socket_transport.hpp>
+
+#include <fmt/format.h>
 
 #include <array>
 #include <cstdint>
@@ -59,6 +62,7 @@ struct admin_client::connection {
     handshaker doorman;
     std::optional<frame_stream> frames;
     session_peer node;
+    std::uint64_t last_call = 0;
 };
 
 admin_client::admin_client(net::loop& owner, admin_options options)
@@ -79,10 +83,6 @@ const crdt::replica_id& admin_client::node() const noexcept {
     return connection_->node.replica;
 }
 
-std::uint64_t admin_client::features() const noexcept {
-    return connection_->node.features;
-}
-
 const codec::limits& admin_client::limits() const noexcept {
     return connection_->who.frames;
 }
@@ -98,6 +98,25 @@ net::task<> admin_client::connect(net::endpoint where) {
         std::rethrow_exception(met.failure);
     }
     own.node = *met.welcomed;
+}
+
+net::task<result<codec::frame>> admin_client::call(std::string_view method, codec::frame body) {
+    // The node needs no timeout: the end of the connection cancels the call.
+    const codec::rpc_request request{++connection_->last_call, std::string(method), net::nanoseconds::max(),
+                                     std::move(body)};
+    codec::frame question;
+    try {
+        question = codec::encode(request, limits());
+    } catch (const std::system_error& e) {
+        co_return result<>::rejected(errc::limit_exceeded, e.what());
+    }
+    const codec::frame answer = co_await ask(question, codec::frame_kind::rpc_reply);
+    const auto reply = codec::decode<codec::rpc_reply>(answer, limits());
+    if (reply.id != request.id) {
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected a reply to request {}, found one to {}", request.id, reply.id));
+    }
+    co_return result<codec::frame>(status_of(reply), reply.body);
 }
 
 net::task<codec::frame> admin_client::ask(codec::frame question, codec::frame_kind expected) {

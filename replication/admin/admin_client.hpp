@@ -15,12 +15,14 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/result.hpp>
 #include <phoenix/replication/transport/security_options.hpp>
 
 #include <chrono>
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 
 namespace phoenix::replication {
 
@@ -50,11 +52,12 @@ public:
     /// The connected node.
     [[nodiscard]] const crdt::replica_id& node() const noexcept;
 
-    /// The optional parts of the wire protocol that the connected node supports: codec::welcome::features.
-    [[nodiscard]] std::uint64_t features() const noexcept;
-
     /// The limits for questions and answers.
     [[nodiscard]] const codec::limits& limits() const noexcept;
+
+    /// Calls a method that the node serves for admin clients. The value is the body of the reply, if it has one. A request
+    /// that does not fit into a frame is rejected. Throws like ask().
+    [[nodiscard]] net::task<result<codec::frame>> call(std::string_view method, codec::frame body);
 
     /// Sends a question, and returns the node's answer, which has the kind `expected`. Throws std::system_error if the
     /// connection ends, or if no answer arrives in time. Do not call ask() again after an error.

@@ -24,7 +24,7 @@ public:
 
     /// Returns `head` and the frame, without a final line break; an empty text if the filters reject the frame.
     [[nodiscard]] std::string render(std::vector<std::string> head) {
-        if (!is_selected_ && frame_.kind() != codec::frame_kind::placement_frames) {
+        if (!is_selected_ && !codec::is_envelope(frame_.kind())) {
             return {};
         }
         const std::string_view name = codec::to_string(frame_.kind());
@@ -52,8 +52,7 @@ public:
         } else {
             head.insert(head.end(), members_.begin(), members_.end());
         }
-        return block(std::move(head),
-                     frame_.kind() == codec::frame_kind::placement_frames ? "frames" : "objects", children_,
+        return block(std::move(head), codec::is_envelope(frame_.kind()) ? "frames" : "objects", children_,
                      indent_);
     }
 

@@ -24,7 +24,7 @@ namespace phoenix::replication {
 /// A frame is printed if it passes all filters. An empty filter passes everything.
 struct print_options {
     bool is_json = false;
-    /// Also selects frames inside `placement_frames`.
+    /// Also selects frames inside `placement_frames`, and the bodies of calls.
     std::set<codec::frame_kind> kinds = {};
     /// Selects the frames that contain one of these keys, and hides their other objects.
     std::set<std::string, std::less<>> keys = {};

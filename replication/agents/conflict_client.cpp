@@ -1,8 +1,9 @@
 #include <phoenix/replication/agents/conflict_client.hpp>
 
-#include <phoenix/codec/session_messages.hpp>
+#include <phoenix/codec/rpc_messages.hpp>
 #include <phoenix/codec/state_messages.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/replication/agents/exchange/conflict_server.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <fmt/format.h>
@@ -13,9 +14,10 @@ namespace phoenix::replication {
 
 namespace {
 
-[[nodiscard]] net::task<codec::conflict_reply> ask_about_conflicts(admin_client* via, codec::frame request) {
-    const codec::frame reply = co_await via->ask(request, codec::frame_kind::conflict_reply);
-    co_return codec::decode<codec::conflict_reply>(reply.payload(), via->limits());
+void expect_fields(const result<>& answer, node_id node) {
+    if (answer.error == errc::unknown_method) {
+        throw_error(errc::refused, fmt::format("expected a node with fields, but node {} has none", node));
+    }
 }
 
 [[nodiscard]] agents::field_conflict to_field_conflict(const codec::listed_conflict& listed) {
@@ -26,37 +28,17 @@ namespace {
     return made;
 }
 
-[[nodiscard]] agents::update_result to_update_result(const codec::conflict_reply& reply) {
-    switch (reply.outcome) {
-    case codec::conflict_outcome::done:
-        return {};
-    case codec::conflict_outcome::unconfirmed:
-        return agents::update_result::unconfirmed(reply.reason);
-    case codec::conflict_outcome::rejected:
-        return agents::update_result::rejected(reply.reason);
-    case codec::conflict_outcome::unknown:
-        break;
-    }
-    return agents::update_result::unknown(reply.reason);
-}
-
 } // namespace
-
-net::task<> conflict_client::connect(net::endpoint where) {
-    co_await visitor_.connect(where);
-    if ((visitor_.features() & codec::feature::conflicts) == 0) {
-        throw_error(errc::refused,
-                    fmt::format("expected a node with fields, but node {} has none", visitor_.node().node));
-    }
-}
 
 net::task<conflict_list> conflict_client::list() {
     const codec::frame request = codec::encode(codec::conflict_request{}, visitor_.limits());
-    const codec::conflict_reply reply = co_await ask_about_conflicts(&visitor_, request);
-    if (reply.outcome != codec::conflict_outcome::done) {
-        throw_error(errc::unavailable,
-                    fmt::format("node {} cannot list its conflicts: {}", visitor_.node().node, reply.reason));
+    const result<codec::frame> answer = co_await visitor_.call(agents::conflict_server::method, request);
+    expect_fields(answer, visitor_.node().node);
+    if (!answer) {
+        throw_error(errc::unavailable, fmt::format("node {} cannot list its conflicts: {}",
+                                                   visitor_.node().node, answer.reason));
     }
+    const auto reply = codec::decode_body<codec::conflict_reply>(answer.value, visitor_.limits());
     conflict_list found;
     for (const codec::listed_conflict& each : reply.conflicts) {
         found.conflicts.push_back(to_field_conflict(each));
@@ -70,15 +52,17 @@ net::task<agents::update_result> conflict_client::resolve(std::string field, std
     const codec::conflict_request decision{codec::conflict_action::resolve, std::move(field),
                                            std::move(agent), ticket, write};
     const codec::frame request = codec::encode(decision, visitor_.limits());
+    result<codec::frame> answer;
     try {
-        const codec::conflict_reply reply = co_await ask_about_conflicts(&visitor_, request);
-        co_return to_update_result(reply);
+        answer = co_await visitor_.call(agents::conflict_server::method, request);
     } catch (const std::system_error& e) {
         if (net::is_canceled(e.code())) {
             throw;
         }
         co_return agents::update_result::unknown(std::string("the node did not answer: ") + e.what());
     }
+    expect_fields(answer, visitor_.node().node);
+    co_return agents::update_result{static_cast<agents::update_outcome>(answer.outcome), answer.reason};
 }
 
 } // namespace phoenix::replication

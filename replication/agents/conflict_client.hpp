@@ -35,8 +35,8 @@ public:
     /// Throws errc::invalid_options.
     conflict_client(net::loop& owner, admin_options options) : visitor_(owner, std::move(options)) {}
 
-    /// Throws like visitor::connect(), and errc::refused if the node has no fields.
-    [[nodiscard]] net::task<> connect(net::endpoint where);
+    /// Throws like visitor::connect(). The other functions throw errc::refused if the node has no fields.
+    [[nodiscard]] net::task<> connect(net::endpoint where) { return visitor_.connect(where); }
 
     /// Throws like visitor::ask(), and errc::unavailable with the reason if the node cannot list its conflicts.
     [[nodiscard]] net::task<conflict_list> list();

@@ -58,20 +58,7 @@ void join(codec::member& known, const codec::member& row) {
     known.exclusion = exclusion;
 }
 
-template <class Limit>
-void lower(Limit& limit, Limit other) noexcept {
-    limit = other != 0 ? std::min(limit, other) : limit;
-}
-
 } // namespace
-
-codec::limits lowered(codec::limits own, const codec::member& to) noexcept {
-    lower(own.object_bytes_max, to.object_bytes_max);
-    lower(own.frame_bytes_max, to.frame_bytes_max);
-    lower(own.entries_max, to.entries_max);
-    lower(own.key_bytes_max, to.key_bytes_max);
-    return own;
-}
 
 member_list::member_list(node_id self, std::vector<node_id> configured)
     : self_(self), configured_(std::move(configured)) {

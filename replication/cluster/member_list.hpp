@@ -27,9 +27,6 @@
 
 namespace phoenix::replication {
 
-/// Returns a copy of `own` whose limits for frames, entries, keys and objects do not exceed the known limits of `to`.
-[[nodiscard]] codec::limits lowered(codec::limits own, const codec::member& to) noexcept;
-
 class member_list {
 public:
     /// `configured` contains all members' ids. If it is empty, every known node is a member until it is forgotten.

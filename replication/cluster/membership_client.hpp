@@ -15,6 +15,7 @@ namespace phoenix::replication {
 
 class failure_detector;
 class membership;
+class rpc;
 
 class membership_client {
 public:
@@ -30,6 +31,9 @@ public:
     /// Called once, after attach(). The function returns a text that names the dialled addresses without a link; empty if
     /// there are none. It belongs to the node, too.
     virtual void attach_dialler(const std::function<std::string()>& /*missing_peers*/) {}
+
+    /// Called once, after attach(), with node::rpc(). A copy stays valid after the node is gone.
+    virtual void attach_rpc(rpc& /*calls*/) {}
 };
 
 } // namespace phoenix::replication

@@ -16,6 +16,12 @@ public:
             return "invalid options";
         case errc::unknown_type:
             return "unknown type";
+        case errc::unknown_method:
+            return "unknown method";
+        case errc::overloaded:
+            return "too many unanswered calls";
+        case errc::handler_failed:
+            return "the handler failed";
         case errc::protocol_violation:
             return "protocol violation";
         case errc::limit_exceeded:
@@ -73,6 +79,9 @@ public:
         case errc::storage_in_use:
             return condition == std::errc::device_or_resource_busy;
         case errc::limit_exceeded:
+        case errc::unknown_method:
+        case errc::overloaded:
+        case errc::handler_failed:
         case errc::refused:
         case errc::cryptography_failed:
         case errc::fenced:

@@ -18,6 +18,7 @@ public:
 private:
     template <class Event>
     friend class callback_list;
+    friend class rpc_protocol;
 
     explicit subscription(std::shared_ptr<void> callback) noexcept : callback_(std::move(callback)) {}
 

@@ -11,6 +11,7 @@
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
+#include <phoenix/replication/transport/rpc_service.hpp>
 
 #include <fmt/format.h>
 
@@ -98,6 +99,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
           options.presence, options.delta.frames,
           [this, timeout = options.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
       clients_(objects_, *this, options.delta.frames, options.session.client_bytes_max),
+      rpc_(std::make_shared<rpc_service>(owner, options.id, options.delta.frames)),
       protocols_(owner, options.id), subscribers_(owner, objects_, protocols_), next_tick_(owner, work_),
       reads_(owner, delta_, barriers_, quorum_, work_), memory_(memory_shares_of(options)),
       updates_(options.updates_kept), admits_restrictive_nodes_(options.admits_restrictive_nodes) {
@@ -121,6 +123,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     add(gc_);
     add(*presence_);
     add(clients_);
+    add(*rpc_.service());
     publish_capabilities();
     if (!options.directory.empty()) {
         disk_.emplace(owner, objects_, delta_, members_, clocks_, options.cluster, options.directory,
@@ -157,13 +160,11 @@ void node_impl::add(protocol& added) {
     if (auto* const client = dynamic_cast<membership_client*>(&added)) {
         client->attach(objects_.self(), others());
         client->attach_detector(detector_);
+        client->attach_rpc(rpc_);
         client->attach_dialler([this] { return missing_peers(); });
     }
     if (std::ranges::count(added.kinds(), codec::frame_kind::raft_survey) > 0) {
         mesh_.announce_feature(codec::feature::raft_survey);
-    }
-    if (std::ranges::count(added.kinds(), codec::frame_kind::conflict_request) > 0) {
-        mesh_.announce_feature(codec::feature::conflicts);
     }
     if (auto* const source = dynamic_cast<member_source*>(&added)) {
         set_source(*source);
@@ -253,6 +254,7 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     children.spawn(self->synchronize());
     children.spawn(self->close_full_batches());
     children.spawn(self->subscribers_.run());
+    children.spawn(self->rpc_.service()->run());
     children.spawn(self->mesh_.run());
     if (self->disk_) {
         children.spawn(self->disk_->run());

@@ -84,6 +84,8 @@ public:
 
     [[nodiscard]] client_server& clients() noexcept { return clients_; }
 
+    [[nodiscard]] rpc& calls() noexcept { return rpc_; }
+
     [[nodiscard]] object_store& objects() noexcept { return objects_; }
 
     [[nodiscard]] crdt::buffer_allocator& buffers() noexcept { return delta_.buffers(); }
@@ -320,6 +322,7 @@ private:
     /// Shared with the handles of presence.hpp.
     const std::shared_ptr<presence_service> presence_;
     client_server clients_;
+    rpc rpc_;
     protocol_host protocols_;
     notifier subscribers_;
     telemetry::registry metrics_{[this](const std::string& what) {

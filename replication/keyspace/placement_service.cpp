@@ -5,6 +5,7 @@
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
+#include <phoenix/replication/rpc.hpp>
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
 
 #include <fmt/format.h>
@@ -32,9 +33,19 @@ struct placement_service::parts {
         return found != spaces.end() ? &found->second.machine : nullptr;
     }
 
+    [[nodiscard]] detail::space_machine& announced(std::uint64_t id) {
+        detail::space_machine* const space = find(id);
+        if (space == nullptr) {
+            throw_error(errc::protocol_violation,
+                        fmt::format("expected a key space that this node has announced, found {}", id));
+        }
+        return *space;
+    }
+
     detail::service_state shared;
     detail::request_client client{shared};
     std::map<std::uint64_t, hosted_space> spaces;
+    subscription serving;
     leaving_step leaving = leaving_step::none;
     /// The node's condition at the last observe_node(): the changes of its member list, its number of peers, its
     /// identity, its phase, whether it was overtaken, and `leaving`.
@@ -46,9 +57,6 @@ struct placement_service::parts {
 placement_service::placement_service(const placement_options& options) : parts_(std::make_unique<parts>()) {
     options.validate();
     parts_->shared.options = options;
-    parts_->shared.request_tick = [this] {
-        request_tick();
-    };
 }
 
 placement_service::~placement_service() = default;
@@ -79,7 +87,7 @@ std::uint64_t placement_service::add_operation(const std::string& name, operatio
 
 std::span<const codec::frame_kind> placement_service::kinds() const noexcept {
     using enum codec::frame_kind;
-    static constexpr std::array all{placement_copies, placement_frames, placement_request, placement_reply};
+    static constexpr std::array all{placement_copies, placement_frames};
     return all;
 }
 
@@ -99,6 +107,15 @@ void placement_service::attach(const crdt::replica_id& self, const membership& o
 
 void placement_service::attach_detector(const failure_detector& detector) {
     parts_->shared.detector = &detector;
+}
+
+void placement_service::attach_rpc(rpc& calls) {
+    parts_->shared.calls = calls.service();
+    parts_->serving = calls.service()->serve<codec::placement_request>(
+        parts_->shared.method(), [this](const rpc_call& served, codec::placement_request request) {
+            detail::space_machine& space = parts_->announced(request.space);
+            space.accept(parts_->shared.node.loop->now(), served, std::move(request));
+        });
 }
 
 void placement_service::observe_node(net::monotonic_time now) {
@@ -140,7 +157,7 @@ void placement_service::observe_node(net::monotonic_time now) {
 // --- Links.
 
 void placement_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    parts_->shared.links.try_emplace(link, detail::service_link{peer});
+    parts_->shared.links.try_emplace(link, peer);
     for (auto& [id, space] : parts_->spaces) {
         space.machine.link_up(link);
     }
@@ -150,35 +167,20 @@ void placement_service::link_down(net::monotonic_time now, link_id link) noexcep
     for (auto& [id, space] : parts_->spaces) {
         space.machine.link_down(now, link);
     }
-    parts_->client.link_down(link);
     parts_->shared.links.erase(link);
 }
 
 void placement_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
     const codec::limits& bounds = parts_->shared.node.delta.frames;
-    const auto announced = [this](std::uint64_t id) -> detail::space_machine& {
-        detail::space_machine* const space = parts_->find(id);
-        if (space == nullptr) {
-            throw_error(errc::protocol_violation,
-                        fmt::format("expected a key space that this node has announced, found {}", id));
-        }
-        return *space;
-    };
     if (frame.kind() == codec::frame_kind::placement_copies) {
         const auto message = codec::decode<codec::placement_copies>(frame, bounds);
         // During a rolling upgrade, a peer may announce a key space that this node lacks.
         if (detail::space_machine* const space = parts_->find(message.space)) {
             space->receive(now, link, message);
         }
-    } else if (frame.kind() == codec::frame_kind::placement_frames) {
-        const codec::placement_envelope envelope = codec::read_envelope(frame.payload(), bounds);
-        announced(envelope.address.space).receive(now, link, envelope);
-    } else if (frame.kind() == codec::frame_kind::placement_request) {
-        auto request = codec::decode<codec::placement_request>(frame, bounds);
-        detail::space_machine& space = announced(request.space);
-        space.accept(now, link, std::move(request));
     } else {
-        parts_->client.receive(link, codec::decode<codec::placement_reply>(frame, bounds));
+        const codec::placement_envelope envelope = codec::read_envelope(frame.payload(), bounds);
+        parts_->announced(envelope.address.space).receive(now, link, envelope);
     }
 }
 
@@ -196,9 +198,6 @@ void placement_service::tick(net::monotonic_time now, protocol_output& out) {
     std::ranges::move(shared.out.failed, std::back_inserter(out.failed));
     std::ranges::move(shared.out.records, std::back_inserter(out.records));
     shared.out.clear();
-    for (codec::placement_reply& each : std::exchange(shared.local_replies, {})) {
-        parts_->client.receive(detail::local_link, std::move(each));
-    }
 }
 
 net::monotonic_time placement_service::next_tick() const noexcept {

@@ -111,6 +111,7 @@ private:
     void configure(const domain_settings& node) override;
     void attach(const crdt::replica_id& self, const membership& others) override;
     void attach_detector(const failure_detector& detector) override;
+    void attach_rpc(rpc& calls) override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;

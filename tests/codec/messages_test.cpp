@@ -299,7 +299,9 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::conflict_reply) == 186);
     BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 187);
     BOOST_TEST(static_cast<int>(frame_kind::client_result) == 191);
-    BOOST_TEST(named == 74);
+    BOOST_TEST(static_cast<int>(frame_kind::rpc_request) == 163);
+    BOOST_TEST(static_cast<int>(frame_kind::rpc_value) == 175);
+    BOOST_TEST(named == 78);
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {
@@ -314,19 +316,21 @@ BOOST_AUTO_TEST_CASE(the_size_of_a_list_of_conflicts_is_known_before_it_is_encod
     random_source from;
     for (std::size_t left = case_count(200); left > 0; --left) {
         const auto reply = some<conflict_reply>(from);
-        std::size_t bytes = reply.reason.size();
+        std::size_t bytes = 0;
         for (const listed_conflict& each : reply.conflicts) {
             bytes += each.bytes();
         }
         BOOST_TEST(encode(reply).payload().size() >= bytes);
         BOOST_TEST(encode(reply).payload().size() <= bytes + conflict_reply::overhead_bytes);
+        const rpc_reply outer{.id = 1, .body = encode(reply)};
+        BOOST_TEST(encode(outer).payload().size() <= outer.body.payload().size() + rpc_reply::overhead_bytes);
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_cache_revocation_fits_every_frame_and_cannot_overtake_a_reply) {
     std::string key(cache_key_bytes_max, 'k');
     BOOST_TEST((encode(cache_revocation{1, false, key}, {.frame_bytes_max = 1024}).on() ==
-                encode(cache_reply{}).on()));
+                encode(rpc_request{.body = encode(cache_request{})}).on()));
     key += 'k';
     (void)refusal(errc::limit_exceeded, [&] { (void)encode(cache_request{.key = key}); });
     (void)refusal(errc::malformed_message,

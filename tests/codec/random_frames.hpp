@@ -313,8 +313,7 @@ inline conflict_request some(random_frames& from) {
 
 template <>
 inline conflict_reply some(random_frames& from) {
-    conflict_reply made{
-        static_cast<conflict_outcome>(from.below(4)), from.text(from.below(20)), {}, from.number()};
+    conflict_reply made{{}, from.number()};
     for (std::size_t left = from.below(4); left > 0; --left) {
         made.conflicts.push_back(
             {from.text(from.below(20)), from.text(from.below(20)), from.number(), from.text(from.below(20))});
@@ -345,29 +344,22 @@ inline placement_copies some(random_frames& from) {
 template <>
 inline placement_request some(random_frames& from) {
     return {from.number(),
-            from.number(),
             static_cast<placement_action>(from.below(3)),
             from.number(),
             from.text(from.below(20)),
             from.bytes(from.below(40)),
-            static_cast<std::uint32_t>(from.below(9)),
-            from.below(1'000'000)};
+            static_cast<std::uint32_t>(from.below(9))};
 }
 
 template <>
 inline placement_reply some(random_frames& from) {
-    return {from.number(),
-            static_cast<reply_status>(from.below(4)),
-            from.some_types(),
-            from.some_types(),
-            from.bytes(from.below(40)),
-            from.text(from.below(20))};
+    return {static_cast<reply_status>(from.below(4)), from.some_types(), from.some_types(),
+            from.bytes(from.below(40)), from.text(from.below(20))};
 }
 
 template <>
 inline cache_request some(random_frames& from) {
-    return {from.number(),
-            static_cast<cache_action>(from.below(4)),
+    return {static_cast<cache_action>(from.below(4)),
             from.text(from.below(20)),
             from.bytes(from.below(40)),
             from.number(),
@@ -377,8 +369,7 @@ inline cache_request some(random_frames& from) {
 
 template <>
 inline cache_reply some(random_frames& from) {
-    return {from.number(),   static_cast<cache_outcome>(from.below(5)),
-            from.number(),   from.bytes(from.below(40)),
+    return {static_cast<cache_outcome>(from.below(5)), from.number(), from.bytes(from.below(40)),
             from.duration(), from.duration()};
 }
 
@@ -704,7 +695,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(62)) {
+    switch (from.below(66)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -827,6 +818,17 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<client_write>(from));
     case 60:
         return encode(some<client_result>(from));
+    case 61:
+        return encode(rpc_request{from.number(), from.text(from.below(20)), from.duration(),
+                                  encode(some<cache_request>(from))});
+    case 62:
+        return encode(from.coin()
+                          ? rpc_reply{.id = from.number(), .body = encode(some<cache_reply>(from))}
+                          : rpc_reply{from.number(), rpc_outcome::rejected, 3, from.text(from.below(20))});
+    case 63:
+        return encode(rpc_cancel{from.number()});
+    case 64:
+        return encode(rpc_value{from.bytes(from.below(40))});
     default:
         return some_batch(from, 20);
     }

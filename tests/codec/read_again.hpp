@@ -61,6 +61,14 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<batch_trace>(payload, reading), writing);
     case frame_kind::field_schema:
         return encode(decode<field_schema>(payload, reading), writing);
+    case frame_kind::rpc_request:
+        return encode(decode<rpc_request>(payload, reading), writing);
+    case frame_kind::rpc_reply:
+        return encode(decode<rpc_reply>(payload, reading), writing);
+    case frame_kind::rpc_cancel:
+        return encode(decode<rpc_cancel>(payload, reading), writing);
+    case frame_kind::rpc_value:
+        return encode(decode<rpc_value>(payload, reading), writing);
     case frame_kind::commit_query:
         return encode(decode<commit_query>(payload, reading), writing);
     case frame_kind::commit_reply:

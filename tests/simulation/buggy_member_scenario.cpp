@@ -127,6 +127,7 @@ private:
         buggy_process process(on->here(), options_of(id), state_options(), ledger_);
         running_[id] = &process;
         accept_writes(process.node().base());
+        const replication::subscription serving = process.node().base().rpc().serve(nap, &take_nap);
         const replication::scope_exit at_end([this, id] { running_[id] = nullptr; });
         apply_cuts();
         co_await net::with_scope(&buggy_run::serve, this, id);
@@ -170,6 +171,11 @@ private:
                 co_await visit();
             } else if (id == buggy_ && random_.below(2) == 0) {
                 co_await use_client();
+            } else {
+                // Half of these calls time out, and are cancelled.
+                const node_id peer(random_.between(1, nodes));
+                const std::uint64_t time_ms = random_.below(100);
+                [[maybe_unused]] const auto slept = co_await node.base().rpc().call(peer, nap, time_ms, 50ms);
             }
         } else if (!node.base().is_loading()) {
             if (id == 1 && is_agreed_ && node.members()->status().number == 0) {
@@ -207,6 +213,14 @@ private:
                                                             : inner_address_of(buggy_ % nodes + 1);
         co_await client.connect(address);
         co_await client.list();
+    }
+
+    static constexpr replication::rpc_method<std::uint64_t, std::uint64_t> nap{"nap"};
+
+    static net::task<std::uint64_t> take_nap(std::uint64_t time_ms) {
+        const std::chrono::milliseconds time(time_ms % 1000);
+        co_await net::sleep_for(time);
+        co_return time_ms;
     }
 
     using client_set = crdt::or_set<std::string>;

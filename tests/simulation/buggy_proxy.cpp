@@ -4,6 +4,7 @@
 #include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/frame_shortener.hpp>
 #include <phoenix/codec/placement_messages.hpp>
+#include <phoenix/codec/rpc_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
@@ -92,6 +93,10 @@ private:
             return maybe_alter(proof(route_.is_outgoing, sent_hello_));
         case kind::placement_frames:
             return alter_envelope(frame);
+        case kind::rpc_request:
+            return maybe_alter(codec::encode(with_altered_body<codec::rpc_request>(frame)));
+        case kind::rpc_reply:
+            return maybe_alter(codec::encode(with_altered_body<codec::rpc_reply>(frame), {}, frame.on()));
         case kind::batch:
         case kind::transfer_objects:
             return maybe_pack(frame);
@@ -102,6 +107,15 @@ private:
 
     [[nodiscard]] codec::frame maybe_alter(const codec::frame& frame) {
         return bugs_.strikes(frame.kind()) ? bugs_.alter(frame) : frame;
+    }
+
+    template <class Message>
+    [[nodiscard]] Message with_altered_body(const codec::frame& frame) {
+        auto message = codec::decode<Message>(frame, {});
+        if (!message.body.empty()) {
+            message.body = maybe_alter(message.body);
+        }
+        return message;
     }
 
     /// Nodes send almost all reports and envelopes in short forms, whose fields no schema describes. Bulk envelopes are

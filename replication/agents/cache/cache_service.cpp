@@ -2,13 +2,14 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/agents/cache/detail/cache_client.hpp>
+#include <phoenix/replication/agents/cache/detail/cache_owner.hpp>
 #include <phoenix/replication/agents/exchange/member_view.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/rpc.hpp>
 
 #include <algorithm>
 #include <array>
-#include <iterator>
 #include <utility>
 
 namespace phoenix::replication::agents {
@@ -34,7 +35,8 @@ struct cache_service::parts {
     detail::cache_context shared;
     detail::authority authority{shared};
     detail::cache_owner owner{shared, authority};
-    detail::cache_client client{shared, owner};
+    detail::cache_client client{shared};
+    subscription serving;
 
     const crdt::replica_id* node_self = nullptr;
     const membership* others = nullptr;
@@ -48,9 +50,6 @@ struct cache_service::parts {
 cache_service::cache_service(net::loop& owner, const cache_options& options) {
     options.validate();
     parts_ = std::make_unique<parts>(owner, options);
-    parts_->shared.request_tick = [this] {
-        request_tick();
-    };
 }
 
 cache_service::~cache_service() = default;
@@ -108,7 +107,7 @@ node_id cache_service::owner_of(std::string_view key) const noexcept {
 
 std::span<const codec::frame_kind> cache_service::kinds() const noexcept {
     using enum codec::frame_kind;
-    static constexpr std::array all{cache_request, cache_reply, cache_revocation, cache_promise};
+    static constexpr std::array all{cache_revocation, cache_promise};
     return all;
 }
 
@@ -119,6 +118,21 @@ void cache_service::attach(const crdt::replica_id& self, const membership& other
     parts_->node_self = &self;
     parts_->others = &others;
     parts_->listed.attach(others);
+}
+
+void cache_service::attach_rpc(rpc& calls) {
+    parts_->shared.calls = calls.service();
+    parts_->serving = calls.service()->serve<codec::cache_request>(
+        parts_->shared.method(), [this](const rpc_call& call, codec::cache_request request) {
+            if (call.id.link != own_link) {
+                parts_->observe_node();
+            }
+            if (request.action == codec::cache_action::get) {
+                parts_->owner.read(parts_->shared.now(), call.id, request);
+            } else {
+                parts_->owner.update(parts_->shared.now(), call.id, std::move(request));
+            }
+        });
 }
 
 void cache_service::parts::observe_node() {
@@ -145,14 +159,12 @@ void cache_service::parts::observe_node() {
 }
 
 void cache_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    parts_->shared.links.try_emplace(
-        link, detail::cache_link{peer.replica, lowered(detail::any_frame, peer.capabilities)});
+    parts_->shared.links.try_emplace(link, detail::cache_link{peer.replica});
     parts_->shared.send(link, codec::cache_promise{codec::promise_step::hello});
 }
 
 void cache_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     // Leases and promises stay in force: the other side may not have noticed yet.
-    parts_->client.link_down(link);
     parts_->shared.links.erase(link);
 }
 
@@ -160,17 +172,8 @@ void cache_service::receive(net::monotonic_time /*now*/, link_id link, const cod
     detail::cache_context& shared = parts_->shared;
     parts_->observe_node();
     const net::monotonic_time now = shared.now();
-    if (frame.kind() == codec::frame_kind::cache_request) {
-        auto request = codec::decode<codec::cache_request>(frame, detail::any_frame);
-        if (request.action == codec::cache_action::get) {
-            parts_->owner.read(now, link, request);
-        } else if (const auto reply = parts_->owner.update(now, link, request)) {
-            shared.send(link, *reply);
-        }
-    } else if (frame.kind() == codec::frame_kind::cache_reply) {
-        parts_->client.receive(now, link, codec::decode<codec::cache_reply>(frame, detail::any_frame));
-    } else if (frame.kind() == codec::frame_kind::cache_revocation) {
-        const auto message = codec::decode<codec::cache_revocation>(frame, detail::any_frame);
+    if (frame.kind() == codec::frame_kind::cache_revocation) {
+        const auto message = codec::decode<codec::cache_revocation>(frame, {});
         if (message.is_confirmation) {
             shared.store.release(message.lease, link);
         } else {
@@ -178,7 +181,7 @@ void cache_service::receive(net::monotonic_time /*now*/, link_id link, const cod
             shared.send(link, codec::cache_revocation{.lease = message.lease, .is_confirmation = true});
         }
     } else {
-        parts_->receive_promise(now, link, codec::decode<codec::cache_promise>(frame, detail::any_frame));
+        parts_->receive_promise(now, link, codec::decode<codec::cache_promise>(frame, {}));
     }
 }
 
@@ -198,19 +201,14 @@ void cache_service::parts::receive_promise(net::monotonic_time now, link_id link
     }
 }
 
-void cache_service::tick(net::monotonic_time /*now*/, protocol_output& out) {
+void cache_service::tick(net::monotonic_time /*now*/, protocol_output& /*out*/) {
     detail::cache_context& shared = parts_->shared;
     parts_->observe_node();
     const net::monotonic_time now = shared.now();
     const net::monotonic_time next_ask = parts_->authority.tick(now);
-    for (codec::cache_reply& each : parts_->owner.tick(now)) {
-        parts_->client.receive(now, detail::own_link, std::move(each));
-    }
+    parts_->owner.tick(now);
     shared.store.collect(now);
     parts_->next_tick = std::min({next_ask, parts_->owner.next_tick(), shared.store.next_collection()});
-    out.frames.reserve(out.frames.size() + shared.outbox.size());
-    std::ranges::move(shared.outbox, std::back_inserter(out.frames));
-    shared.outbox.clear();
 }
 
 net::monotonic_time cache_service::next_tick() const noexcept {

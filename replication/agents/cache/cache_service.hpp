@@ -81,6 +81,7 @@ public:
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void attach(const crdt::replica_id& self, const membership& others) override;
+    void attach_rpc(rpc& calls) override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;

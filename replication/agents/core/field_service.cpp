@@ -64,7 +64,6 @@ field_service::~field_service() {
 void field_service::start(net::scope& children) {
     children.spawn(watch_members());
     children.spawn(confirm_moves());
-    children.spawn(conflict_server_.run());
 }
 
 // --- Slots.

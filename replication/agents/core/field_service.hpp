@@ -28,14 +28,17 @@ public:
     ~field_service() override;
 
     /// The protocols to add to the node.
-    [[nodiscard]] std::array<protocol*, 4> protocols() noexcept {
-        return {&cache_, &announcements_, &commits_, &conflict_server_};
+    [[nodiscard]] std::array<protocol*, 3> protocols() noexcept {
+        return {&cache_, &announcements_, &commits_};
     }
 
-    /// Call before any of the functions below. `store` is that of the node.
-    void attach(object_store& store) noexcept { context_.store = &store; }
+    /// Call before any of the functions below. `store` and `calls` are those of the node.
+    void attach(object_store& store, rpc& calls) {
+        context_.store = &store;
+        conflict_server_.serve(calls);
+    }
 
-    /// Starts the tasks that confirm moves and answer visitors.
+    /// Starts the tasks that confirm moves.
     void start(net::scope& children);
 
     /// Returns the slot of a field, and creates it if the field is not open.

@@ -5,12 +5,20 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/rpc.hpp>
+#include <phoenix/replication/transport/rpc_service.hpp>
 
 #include <algorithm>
-#include <array>
 #include <system_error>
 
 namespace phoenix::replication::agents {
+
+namespace {
+
+constexpr wire_method commit_method{"phoenix.commits"};
+constexpr net::nanoseconds commit_retry_pause = std::chrono::milliseconds(250);
+
+} // namespace
 
 // --- Writers.
 
@@ -51,25 +59,17 @@ raft::log_index commit_exchange::applied_here() const noexcept {
     return group_ ? group_->applied() : raft::log_index();
 }
 
-const commit_exchange::peer_progress* commit_exchange::find_latest(node_id node) const noexcept {
-    const peer_progress* latest = nullptr;
-    for (const auto& [link, peer] : peers_) {
-        if (peer.replica.node == node && (latest == nullptr || latest->replica < peer.replica)) {
-            latest = &peer;
-        }
-    }
-    return latest;
-}
-
 acknowledgements commit_exchange::count(raft::log_index index, consistency_level wanted) const {
     const bool has_self =
         group_ && group_->applied() >= index && (group_->is_durable() || !wanted.is_durable());
-    const auto has_applied = [&](const peer_progress* peer) {
+    const auto has_applied = [&](node_id node) {
+        const std::optional<link_id> link = calls_->link_to(node);
+        const peer_progress* const peer = link ? &peers_.at(*link) : nullptr;
         return peer != nullptr && peer->applied >= index && (peer->is_durable || !wanted.is_durable());
     };
     acknowledgements found;
     for (const node_id node : members_.all()) {
-        const bool counts = node == members_.self() ? has_self : has_applied(find_latest(node));
+        const bool counts = node == members_.self() ? has_self : has_applied(node);
         (counts ? found.nodes : found.missing).push_back(node);
     }
     found.others = found.nodes.size() - (has_self ? 1 : 0);
@@ -81,64 +81,71 @@ acknowledgements commit_exchange::count(raft::log_index index, consistency_level
 
 // --- The node.
 
-std::span<const codec::frame_kind> commit_exchange::kinds() const noexcept {
-    static constexpr std::array all{codec::frame_kind::commit_query, codec::frame_kind::commit_reply};
-    return all;
-}
-
 void commit_exchange::attach(const crdt::replica_id& /*self*/, const membership& others) {
     members_.attach(others);
 }
 
-void commit_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    peers_.emplace(link, peer_progress{peer.replica});
+void commit_exchange::attach_rpc(rpc& calls) {
+    calls_ = calls.service();
+    if (group_) {
+        serving_ = calls_->serve<codec::commit_query>(
+            commit_method, [this](const rpc_call& call, codec::commit_query query) {
+                const auto added = owed_.emplace(raft::log_index(query.index), call.id);
+                calls_->on_cancel(call.id, [this, added] { owed_.erase(added); });
+            });
+    }
+}
+
+void commit_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& /*peer*/) {
+    peers_.emplace(link, peer_progress{});
 }
 
 void commit_exchange::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
-    peers_.erase(link);
+    if (const auto gone = peers_.extract(link)) {
+        calls_->cancel(gone.mapped().call);
+    }
 }
 
-void commit_exchange::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
+void commit_exchange::ask(link_id link, raft::log_index index) {
     peer_progress& peer = peers_.at(link);
-    if (frame.kind() == codec::frame_kind::commit_query) {
-        const auto query = codec::decode<codec::commit_query>(frame, {});
-        if (group_) {
-            peer.owed = raft::log_index(query.index);
-            owes_answers_ = true;
-        }
-        return;
-    }
-    const auto reply = codec::decode<codec::commit_reply>(frame, {});
-    peer.applied = raft::log_index(reply.applied);
-    peer.is_durable = reply.is_durable;
-    if (peer.asked && *peer.asked <= peer.applied) {
+    calls_->cancel(peer.call);
+    peer.asked = index;
+    const auto record = [this, &peer, index](const result<codec::commit_reply>& reply) {
         peer.asked.reset();
-    }
-    wake_writers();
+        if (!reply || reply.value.applied < index.value) {
+            peer.retry = net::later(loop_.now(), commit_retry_pause);
+            return;
+        }
+        peer.applied = raft::log_index(reply.value.applied);
+        peer.is_durable = reply.value.is_durable;
+        wake_writers();
+    };
+    peer.call = calls_->start<codec::commit_reply>(link, commit_method, codec::commit_query{index.value},
+                                                   net::nanoseconds::max(), record);
 }
 
-void commit_exchange::tick(net::monotonic_time /*now*/, protocol_output& out) {
+void commit_exchange::tick(net::monotonic_time now, protocol_output& /*out*/) {
     const raft::log_index applied = applied_here();
     if (members_.refresh() || applied != applied_at_tick_) {
         wake_writers();
     }
     applied_at_tick_ = applied;
-    if (awaited_.empty() && !owes_answers_) {
+    while (!owed_.empty() && owed_.begin()->first <= applied) {
+        calls_->reply(owed_.extract(owed_.begin()).mapped(),
+                      codec::commit_reply{applied.value, group_->is_durable()});
+    }
+    retry_due_ = net::no_deadline;
+    if (awaited_.empty()) {
         return;
     }
-    owes_answers_ = false;
-    for (auto& [link, peer] : peers_) {
-        if (peer.owed && *peer.owed <= applied) {
-            out.send(link, codec::encode(codec::commit_reply{applied.value, group_ && group_->is_durable()}));
-            peer.owed.reset();
-        }
-        owes_answers_ = owes_answers_ || peer.owed;
-
+    for (const auto& [link, peer] : peers_) {
         // Ask for the lowest index that is in doubt, so that no writer waits for the entry of another.
         const auto lowest = awaited_.upper_bound(peer.applied);
-        if (lowest != awaited_.end() && (!peer.asked || *lowest < *peer.asked)) {
-            out.send(link, codec::encode(codec::commit_query{lowest->value}));
-            peer.asked = *lowest;
+        if (lowest != awaited_.end() && peer.retry <= now && (!peer.asked || *lowest < *peer.asked)) {
+            ask(link, *lowest);
+        }
+        if (peer.retry > now) {
+            retry_due_ = std::min(retry_due_, peer.retry);
         }
     }
 }
@@ -146,8 +153,8 @@ void commit_exchange::tick(net::monotonic_time /*now*/, protocol_output& out) {
 net::monotonic_time commit_exchange::next_tick() const noexcept {
     // The group applies entries in its service's tick, which may follow this protocol's tick in the same turn. The node
     // calls next_tick() after both, so there is no need to poll.
-    const bool is_watching = !awaited_.empty() || owes_answers_;
-    return is_watching && applied_here() != applied_at_tick_ ? loop_.now() : net::no_deadline;
+    const bool is_watching = !awaited_.empty() || !owed_.empty();
+    return is_watching && applied_here() != applied_at_tick_ ? loop_.now() : retry_due_;
 }
 
 } // namespace phoenix::replication::agents

@@ -21,9 +21,11 @@
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/transport/rpc_protocol.hpp>
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <span>
@@ -45,29 +47,32 @@ public:
 
 private:
     struct peer_progress {
-        crdt::replica_id replica;
         /// The peer's last answer.
         raft::log_index applied = {};
         bool is_durable = false;
         /// The index in this node's unanswered question. It is above `applied`.
         std::optional<raft::log_index> asked = {};
-        /// The index in the peer's unanswered question.
-        std::optional<raft::log_index> owed = {};
+        call_id call = {};
+        /// After a failed call, the peer is not asked again before this time.
+        net::monotonic_time retry = {};
     };
 
     [[nodiscard]] std::string_view name() const noexcept override { return "commits"; }
 
-    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
+
     void attach(const crdt::replica_id& self, const membership& others) override;
+    void attach_rpc(rpc& calls) override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
-    void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
+
+    void receive(net::monotonic_time, link_id, const codec::received_frame&) override {}
+
     void tick(net::monotonic_time now, protocol_output& out) override;
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
 
     [[nodiscard]] raft::log_index applied_here() const noexcept;
-    /// Returns the link to the node's latest incarnation; null if the node is not linked.
-    [[nodiscard]] const peer_progress* find_latest(node_id node) const noexcept;
+    void ask(link_id link, raft::log_index index);
     [[nodiscard]] acknowledgements count(raft::log_index index, consistency_level wanted) const;
     /// Waits for the next wake_writers(), but not beyond the deadline.
     [[nodiscard]] net::task<> until_changed(net::monotonic_time deadline);
@@ -81,8 +86,11 @@ private:
     std::multiset<raft::log_index> awaited_;
     /// The value of applied_here() in the last tick.
     raft::log_index applied_at_tick_;
-    /// True if a peer may have an unanswered question.
-    bool owes_answers_ = false;
+    /// The unanswered questions of peers.
+    std::multimap<raft::log_index, call_id> owed_;
+    std::shared_ptr<rpc_protocol> calls_;
+    subscription serving_;
+    net::monotonic_time retry_due_ = net::no_deadline;
     net::event changed_;
 };
 

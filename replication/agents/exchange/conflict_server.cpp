@@ -1,13 +1,9 @@
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>
 
 #include <phoenix/net/deadline.hpp>
-#include <phoenix/net/error.hpp>
-#include <phoenix/replication/cluster/member_list.hpp>
-#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/transport/rpc_service.hpp>
 
-#include <array>
-#include <exception>
-#include <system_error>
+#include <algorithm>
 #include <utility>
 
 namespace phoenix::replication::agents {
@@ -56,104 +52,31 @@ namespace {
     return reply;
 }
 
-[[nodiscard]] codec::conflict_reply reply_with_result(const update_result& result) {
-    const auto reply = [&](codec::conflict_outcome outcome) {
-        return codec::conflict_reply{outcome, shortened_text(result.reason)};
-    };
-    switch (result.outcome) {
-    case update_outcome::done:
-        return reply(codec::conflict_outcome::done);
-    case update_outcome::unconfirmed:
-        return reply(codec::conflict_outcome::unconfirmed);
-    case update_outcome::rejected:
-        return reply(codec::conflict_outcome::rejected);
-    case update_outcome::unknown:
-        break;
-    }
-    return reply(codec::conflict_outcome::unknown);
-}
-
 } // namespace
 
-net::task<> conflict_server::run() {
-    for (;;) {
-        while (queue_.empty()) {
-            has_requests_.reset();
-            co_await has_requests_.wait();
-        }
-        const link_id link = queue_.front();
-        queue_.pop_front();
-        const visit asking = visits_.at(link);
-        const codec::conflict_reply reply = co_await answer(asking.request.value(), asking.bytes_max);
-        if (visits_.contains(link)) {
-            replies_.push_back({link, codec::encode(reply)});
-            request_tick();
-        }
-    }
+void conflict_server::serve(rpc& calls) {
+    calls_ = calls.service().get();
+    const auto accept = [this](const rpc_call& call, codec::conflict_request request) {
+        const std::size_t bytes_max =
+            std::min(list_bytes_max, calls_->limits_for(call.id.link).frame_bytes_max);
+        calls_->spawn(call,
+                      answer(call.id, std::move(request), bytes_max - codec::rpc_reply::overhead_bytes));
+    };
+    serving_ = calls_->serve<codec::conflict_request>({.name = method, .calls_max = 1, .is_for_admin = true},
+                                                      accept);
 }
 
-net::task<codec::conflict_reply> conflict_server::answer(codec::conflict_request request,
-                                                         std::uint32_t bytes_max) {
-    const bool only_reads = request.action == codec::conflict_action::list;
-    std::string failure;
-    try {
-        if (only_reads) {
-            const std::vector<field_conflict> all =
-                co_await net::with_deadline(source_.conflicts(), request_timeout);
-            co_return reply_with_list(all, bytes_max);
-        }
-        const update_result result = co_await net::with_deadline(
+net::task<> conflict_server::answer(call_id call, codec::conflict_request request, std::size_t bytes_max) {
+    const auto turn = co_await turn_.acquire();
+    if (request.action == codec::conflict_action::list) {
+        const std::vector<field_conflict> all =
+            co_await net::with_deadline(source_.conflicts(), request_timeout);
+        calls_->reply(call, reply_with_list(all, bytes_max));
+    } else {
+        const update_result decided = co_await net::with_deadline(
             source_.resolve(request.field, request.agent, request.ticket, request.write), request_timeout);
-        co_return reply_with_result(result);
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
-        failure = e.what();
-    } catch (const std::exception& e) {
-        failure = e.what();
-    }
-    co_return reply_with_result(only_reads ? update_result::rejected(failure)
-                                           : update_result::unknown(failure));
-}
-
-std::span<const codec::frame_kind> conflict_server::kinds() const noexcept {
-    static constexpr std::array all{codec::frame_kind::conflict_request};
-    return all;
-}
-
-void conflict_server::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
-    if (peer.is_admin_client()) {
-        const codec::limits own{.frame_bytes_max = list_bytes_max};
-        visits_.emplace(link, visit{lowered(own, peer.capabilities).frame_bytes_max});
-    }
-}
-
-void conflict_server::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
-    visits_.erase(link);
-    std::erase(queue_, link);
-    std::erase_if(replies_, [link](const protocol_output::outgoing& each) { return each.link == link; });
-}
-
-void conflict_server::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
-    const auto found = visits_.find(link);
-    if (found == visits_.end()) {
-        throw_error(errc::protocol_violation,
-                    "expected a conflict_request only from a visitor, found a node");
-    }
-    if (found->second.request) {
-        throw_error(errc::protocol_violation,
-                    "expected a visitor to wait for a reply before its next request");
-    }
-    found->second.request = codec::decode<codec::conflict_request>(frame, {});
-    queue_.push_back(link);
-    has_requests_.set();
-}
-
-void conflict_server::tick(net::monotonic_time /*now*/, protocol_output& out) {
-    for (protocol_output::outgoing& each : std::exchange(replies_, {})) {
-        visits_.at(each.link).request.reset();
-        out.send(each.link, std::move(each.frame));
+        calls_->reply(call, codec::conflict_reply{},
+                      {static_cast<outcome>(decided.outcome), {}, shortened_text(decided.reason)});
     }
 }
 

@@ -32,7 +32,7 @@ void update_channel(net::monotonic_time now, space_state& space, group_domain& d
         }
     }
     try {
-        domain.link_up(now, link, space.shared.links.at(link).process, peer.theirs.incarnation);
+        domain.link_up(now, link, space.shared.links.at(link), peer.theirs.incarnation);
         peer.channel = address;
     } catch (const std::exception& e) {
         // The peer regards the channel as open, so the link must be closed.
@@ -49,8 +49,7 @@ void send_in_envelopes(const service_state& shared, const group_peers& peers, co
         if (!peer.channel) {
             continue;
         }
-        const codec::limits bounds =
-            lowered(shared.node.delta.frames, shared.links.at(link).process.capabilities);
+        const codec::limits bounds = lowered(shared.node.delta.frames, shared.links.at(link).capabilities);
         const std::size_t filled = shared.node.delta.filled(bounds).frame_bytes_max;
         std::size_t bytes = codec::placement_envelope::table_bytes;
         const auto flush = [&, &to = link, &address = *peer.channel] {

@@ -1,11 +1,8 @@
 #include <phoenix/replication/keyspace/detail/request_server.hpp>
 
-#include <phoenix/replication/cluster/member_list.hpp>
-
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <chrono>
 #include <exception>
 #include <limits>
 #include <string>
@@ -16,23 +13,11 @@ namespace phoenix::replication::placement::detail {
 using codec::placement_action;
 using codec::reply_status;
 
-void request_server::accept(net::monotonic_time now, link_id from, codec::placement_request request) {
-    // The sender obeys its own limit, which may be higher than this node's.
-    if (from != local_link && ++shared_.links.at(from).serving > shared_.options.requests_max) {
-        return send(from, request.id, {.status = reply_status::elsewhere, .error = "too many requests"});
-    }
-    const net::monotonic_time deadline = net::later(now, std::chrono::microseconds(request.wait_us));
-    requests_.push_back({from, std::move(request), deadline});
-}
-
-void request_server::link_down(link_id link) noexcept {
-    std::erase_if(requests_, [link](const open_request& each) { return each.from == link; });
-}
-
-bool request_server::cancel(std::uint64_t id) noexcept {
-    return std::erase_if(requests_, [id](const open_request& each) {
-               return each.from == local_link && each.request.id == id;
-           }) > 0;
+void request_server::accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request) {
+    // The rest of the caller's time is for the round trip.
+    const net::monotonic_time deadline = net::later(now, call.timeout - call.timeout / 8);
+    const auto added = requests_.insert(requests_.end(), {call.id, std::move(request), deadline});
+    shared_.calls->on_cancel(call.id, [this, added] { requests_.erase(added); });
 }
 
 net::monotonic_time request_server::serve(net::monotonic_time now) {
@@ -40,7 +25,7 @@ net::monotonic_time request_server::serve(net::monotonic_time now) {
     requests_.remove_if([this](open_request& each) {
         auto failure = std::exchange(each.has_begun, true) ? std::nullopt : begin(each);
         if (failure) {
-            send(each.from, each.request.id, *std::move(failure));
+            send(each.call, *std::move(failure));
             return true;
         }
         return false;
@@ -60,7 +45,7 @@ net::monotonic_time request_server::serve(net::monotonic_time now) {
                 reply = {.status = reply_status::refused, .error = e.what()};
             }
         }
-        send(each.from, each.request.id, std::move(reply));
+        send(each.call, std::move(reply));
         return true;
     });
     return due;
@@ -161,29 +146,11 @@ std::vector<std::byte> request_server::read(const codec::placement_request& requ
     return {state.bytes().begin(), state.bytes().end()};
 }
 
-void request_server::send(link_id to, std::uint64_t id, codec::placement_reply reply) {
-    reply.id = id;
-    if (to == local_link) {
-        shared_.local_replies.push_back(std::move(reply));
-        return;
-    }
-    service_link& link = shared_.links.at(to);
-    --link.serving;
-    const codec::limits bounds = lowered(shared_.node.delta.frames, link.process.capabilities);
+void request_server::send(call_id call, codec::placement_reply reply) {
     constexpr std::size_t error_bytes_max = 256;
-    // An upper bound for the fields of fixed size.
-    constexpr std::size_t fields_bytes = 128;
-    const std::size_t bytes = reply.state.size() + fields_bytes +
-                              sizeof(std::uint64_t) * (reply.nodes.size() + reply.missing.size());
-    if (bytes > bounds.frame_bytes_max) {
-        reply = {.id = id,
-                 .status = reply_status::refused,
-                 .error = fmt::format("forwarding an object: expected a reply of at most {} bytes "
-                                      "(frames.frame_bytes_max), found {}",
-                                      bounds.frame_bytes_max, bytes)};
-    }
-    reply.error.resize(std::min({reply.error.size(), error_bytes_max, std::size_t{bounds.text_bytes_max}}));
-    shared_.out.send(to, codec::encode(reply, bounds));
+    reply.error.resize(std::min(
+        {reply.error.size(), error_bytes_max, std::size_t{shared_.node.delta.frames.text_bytes_max}}));
+    shared_.calls->reply(call, reply);
 }
 
 } // namespace phoenix::replication::placement::detail

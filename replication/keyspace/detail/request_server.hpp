@@ -16,13 +16,8 @@ class request_server {
 public:
     request_server(service_state& shared, shard_replica& group) noexcept : shared_(shared), group_(group) {}
 
-    /// Queues a request for the next serve(). `from` may be `local_link`.
-    void accept(net::monotonic_time now, link_id from, codec::placement_request request);
-
-    void link_down(link_id link) noexcept;
-
-    /// Drops a request of this node without a reply. Returns false if the request has been answered already.
-    [[nodiscard]] bool cancel(std::uint64_t id) noexcept;
+    /// Queues a request for the next serve(). It is dropped if its call is cancelled.
+    void accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request);
 
     /// Returns the latest time for the next call. The group needs a tick afterwards.
     [[nodiscard]] net::monotonic_time serve(net::monotonic_time now);
@@ -31,7 +26,7 @@ public:
 
 private:
     struct open_request {
-        link_id from;
+        call_id call;
         codec::placement_request request;
         net::monotonic_time deadline;
         bool has_begun = false;
@@ -51,7 +46,7 @@ private:
     /// Returns the holders that have acknowledged the request so far.
     [[nodiscard]] codec::placement_reply count(net::monotonic_time now, open_request& open);
     [[nodiscard]] std::vector<std::byte> read(const codec::placement_request& request) const;
-    void send(link_id to, std::uint64_t id, codec::placement_reply reply);
+    void send(call_id call, codec::placement_reply reply);
 
     service_state& shared_;
     shard_replica& group_;

@@ -8,28 +8,17 @@
 #include <phoenix/replication/keyspace/placement_options.hpp>
 #include <phoenix/replication/keyspace/placement_service.hpp>
 #include <phoenix/replication/keyspace/placement_status.hpp>
+#include <phoenix/replication/transport/rpc_service.hpp>
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
 namespace phoenix::replication::placement::detail {
-
-/// Stands for this node wherever a request or a reply needs a link.
-inline constexpr link_id local_link{~std::uint64_t{0}};
-
-struct service_link {
-    link_peer process;
-    /// The number of the peer's requests that this node has not answered yet.
-    std::size_t serving = 0;
-    /// The number of this node's requests that the peer has not answered yet, and how many of these were given up.
-    std::size_t asked = 0;
-    std::size_t overdue = 0;
-};
 
 struct service_state {
     /// Returns a member that does not know this version of a type; 0 if there is none.
@@ -43,11 +32,14 @@ struct service_state {
         return type.previous_id() != 0 && find_without(type.id()) != 0 ? type.previous_id() : type.id();
     }
 
+    [[nodiscard]] wire_method method() const noexcept { return {"phoenix.keyspace", options.requests_max}; }
+
     placement_options options;
     domain_settings node;
     std::map<std::uint64_t, operation_body> operations;
-    std::function<void()> request_tick;
-    std::map<link_id, service_link> links;
+    /// Null until the service is added to a node.
+    std::shared_ptr<rpc_service> calls;
+    std::map<link_id, link_peer> links;
     /// Belongs to the node. The node exists as long as `links` is not empty.
     const failure_detector* detector = nullptr;
 
@@ -71,7 +63,6 @@ struct service_state {
     // --- Output, which the next tick passes on.
 
     protocol_output out;
-    std::vector<codec::placement_reply> local_replies;
     std::uint64_t last_offer = 0;
 };
 

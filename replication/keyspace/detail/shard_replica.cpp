@@ -47,7 +47,7 @@ void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
 }
 
 void shard_replica::link_up(link_id link) {
-    peers_[link] = {.node = space_.shared.links.at(link).process.replica.node, .told = {.group = number_}};
+    peers_[link] = {.node = space_.shared.links.at(link).replica.node, .told = {.group = number_}};
 }
 
 void shard_replica::link_down(net::monotonic_time now, link_id link) noexcept {

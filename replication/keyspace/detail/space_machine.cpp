@@ -49,7 +49,7 @@ std::vector<node_id> space_machine::find_candidates() const {
         is_leaving[node] = true;
     }
     for (const auto& [link, peer] : links_) {
-        is_leaving[shared().links.at(link).process.replica.node] = peer.is_leaving;
+        is_leaving[shared().links.at(link).replica.node] = peer.is_leaving;
     }
     is_leaving[shared().self.node] = shared().is_leaving;
     std::vector<node_id> found = shared().members;
@@ -64,7 +64,7 @@ std::vector<node_id> space_machine::find_candidates() const {
 void space_machine::link_up(link_id link) {
     is_census_due_ = true;
     links_[link] = {};
-    departed_.erase(shared().links.at(link).process.replica.node);
+    departed_.erase(shared().links.at(link).replica.node);
     for (slot& each : slots_) {
         each.group.link_up(link);
     }
@@ -77,14 +77,12 @@ void space_machine::link_down(net::monotonic_time now, link_id link) noexcept {
     };
     if (const auto closed = links_.find(link);
         closed != links_.end() && closed->second.is_leaving && std::ranges::all_of(slots_, has_freed_copy)) {
-        departed_[shared().links.at(link).process.replica.node] =
-            net::later(now, shared().options.load_timeout);
+        departed_[shared().links.at(link).replica.node] = net::later(now, shared().options.load_timeout);
     }
     links_.erase(link);
     delta_.erase(link);
     for (slot& each : slots_) {
         each.group.link_down(now, link);
-        each.requests.link_down(link);
     }
 }
 
@@ -92,7 +90,7 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
     space_link& from = links_.at(link);
     if (message.groups != options().groups || message.factor != options().factor) {
         if (!std::exchange(from.is_mismatched, true)) {
-            const node_id peer = shared().links.at(link).process.replica.node;
+            const node_id peer = shared().links.at(link).replica.node;
             space_.shared.out.log(net::log_level::error, "space_mismatch",
                                   fmt::format("key space '{}' is not shared with node {}: expected {}, found "
                                               "{}; use the same space_options on all members",
@@ -125,10 +123,10 @@ void space_machine::receive(net::monotonic_time now, link_id link,
     slots_[group].group.receive(now, link, envelope);
 }
 
-void space_machine::accept(net::monotonic_time now, link_id from, codec::placement_request request) {
+void space_machine::accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request) {
     const std::uint32_t group = group_of(request.key, options().groups);
     schedule(group, at_once);
-    slots_[group].requests.accept(now, from, std::move(request));
+    slots_[group].requests.accept(now, call, std::move(request));
 }
 
 // --- Ticks.
@@ -151,7 +149,7 @@ void space_machine::take_census() {
     for (const auto& [link, peer] : links_) {
         // An overtaken process has the earlier link, so the view of its successor prevails.
         if (peer.view != 0) {
-            views[shared().links.at(link).process.replica.node] = peer.view;
+            views[shared().links.at(link).replica.node] = peer.view;
         }
     }
     for (const node_id node : shared().members) {

@@ -32,12 +32,7 @@ public:
     void link_down(net::monotonic_time now, link_id link) noexcept;
     void receive(net::monotonic_time now, link_id link, const codec::placement_copies& message);
     void receive(net::monotonic_time now, link_id link, const codec::placement_envelope& envelope);
-    void accept(net::monotonic_time now, link_id from, codec::placement_request request);
-
-    /// See request_server::cancel().
-    [[nodiscard]] bool cancel(std::uint32_t group, std::uint64_t id) noexcept {
-        return slots_[group].requests.cancel(id);
-    }
+    void accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request);
 
     /// Appends announcements to `out`. All other output goes to service_state::out.
     void tick(net::monotonic_time now, protocol_output& out);

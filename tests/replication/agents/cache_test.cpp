@@ -399,7 +399,8 @@ BOOST_AUTO_TEST_CASE(a_new_member_takes_over_a_key_only_after_its_former_owner_h
     lab.add(4, {.lease = 100ms});
     lab.world.cut(lab.machine(1), lab.machine(4));
     lab.world.run_for(1s);
-    const auto moved = std::ranges::find(keys, node_id(4), [&](const auto& key) { return lab[4].owner_of(key); });
+    const auto moved =
+        std::ranges::find(keys, node_id(4), [&](const auto& key) { return lab[4].owner_of(key); });
     BOOST_TEST_REQUIRE((moved != keys.end()));
     BOOST_TEST(lab.find(1, *moved) == "old");
     BOOST_TEST(lab.put(4, *moved, "new", 0s, 29s) == "done");
@@ -481,7 +482,7 @@ BOOST_AUTO_TEST_CASE(an_update_that_fails_says_why) {
                "rejected: the key's owner, node 3, is not linked, or has no cache");
     BOOST_TEST(lab.put(2, key, "tea") == "done");
     lab.world.cut(lab.machine(1), lab.machine(2));
-    BOOST_TEST(lab.put(2, key, "", 0s, 100ms) == "unknown: the key's owner, node 1, did not answer in time");
+    BOOST_TEST(lab.put(2, key, "", 0s, 100ms) == "unknown: node 1 did not answer in time");
     BOOST_CHECK_THROW(cache_options{.bytes_max = 4096}.validate(), std::system_error);
 }
 

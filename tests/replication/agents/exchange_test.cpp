@@ -112,12 +112,11 @@ struct agent_process {
         self.add(commits);
         self.add(service);
         self.add(schema);
-        self.add(server);
+        server.serve(self.rpc());
     }
 
     static net::task<> serve(net::scope& children, agent_process* own) {
         children.spawn(own->service.run());
-        children.spawn(own->server.run());
         children.spawn(own->self.run());
         co_await children.join();
     }
@@ -379,7 +378,7 @@ struct commit_lab : exchange_lab {
 
     double frames_sent(agent_host& host) {
         return replication::testing::scrape(host->self)
-            .value("phoenix_protocol_frames_total", {{"direction", "out"}, {"protocol", "commits"}});
+            .value("phoenix_protocol_frames_total", {{"direction", "out"}, {"protocol", "rpc"}});
     }
 
     agent_host& one = add();
@@ -501,20 +500,21 @@ struct conflict_lab : exchange_lab {
     }
 
     /// Sends two requests without waiting for a reply.
-    net::task<> ask_twice() {
+    net::task<std::string> ask_twice() {
         admin_client hasty(one.machine->here(),
                            {.cluster = options.cluster, .secret = options.secret, .deadline = 100ms});
         co_await hasty.connect(net::endpoint::loopback_v4(7000));
         const codec::frame request = codec::encode(codec::conflict_request{});
-        const std::string first = co_await failure_of(hasty.ask(request, codec::frame_kind::conflict_reply));
+        const std::string first = co_await failure_of(hasty.call(conflict_server::method, request));
         BOOST_TEST(has_text(first, "deadline"), first);
-        co_await hasty.ask(request, codec::frame_kind::conflict_reply);
+        const auto second = co_await hasty.call(conflict_server::method, request);
+        co_return second.reason;
     }
 
     template <class Result>
     static net::task<std::string> failure_of(net::task<Result> work) {
         try {
-            co_await std::move(work);
+            [[maybe_unused]] const Result ignored = co_await std::move(work);
         } catch (const std::system_error& e) {
             co_return e.what();
         }
@@ -592,9 +592,10 @@ BOOST_AUTO_TEST_CASE(the_server_outlasts_a_failing_source_and_visitors_that_leav
 
     here.one.source.delay = 1h;
     BOOST_TEST(here.await(here.one, here.resolve()).starts_with("unknown: the deadline passed"));
-    BOOST_TEST(
-        has_text(here.await(here.one, conflict_lab::failure_of(here.ask_twice())), "wait for a reply"));
-    // The server still works for the previous visitor, so this one leaves while its request is in the queue.
+    BOOST_TEST(has_text(here.await(here.one, here.ask_twice()), "wait for a reply"));
+    // The server works for one visitor, so the next one leaves while its request is in the queue.
+    here.begin(here.one, here.resolve());
+    here.all.run_for(1s);
     here.options.deadline = 1s;
     BOOST_TEST(here.await(here.one, here.resolve()).starts_with("unknown: the node did not answer"));
 

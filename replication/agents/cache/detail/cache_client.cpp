@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <functional>
 #include <system_error>
 
 namespace phoenix::replication::agents::detail {
@@ -49,13 +50,19 @@ constexpr int round_trips_per_timeout = 8;
 net::task<std::optional<cache_entry>> cache_client::fetch(std::string key, net::nanoseconds timeout) {
     const net::monotonic_time began = shared_.now();
     const net::monotonic_time deadline = net::later(began, timeout);
-    const std::uint64_t last_earlier_id = last_id_;
+    const std::uint64_t earlier_requests = requests_sent_;
     while (shared_.now() < deadline) {
-        const std::shared_ptr<exchange> open = share_get(key);
+        const std::shared_ptr<shared_get> open = share_get(key);
         if (!open) {
             break;
         }
-        co_await wait_for(open, deadline);
+        try {
+            co_await net::with_deadline(open->is_over.wait(), deadline);
+        } catch (const std::system_error& e) {
+            if (e.code() != net::errc::timed_out) {
+                throw;
+            }
+        }
         if (!open->reply || open->reply->version == 0) {
             break;
         }
@@ -65,14 +72,14 @@ net::task<std::optional<cache_entry>> cache_client::fetch(std::string key, net::
         }
         // A request from before this call may have been answered before an update that was done before this call. Only
         // a lease rules that out.
-        if (open->id > last_earlier_id || began < shared_.end_of(open->sent, reply.lease)) {
+        if (open->number > earlier_requests || began < shared_.end_of(open->sent, reply.lease)) {
             co_return cache_entry{reply.version, reply.value};
         }
     }
     co_return std::nullopt;
 }
 
-std::shared_ptr<cache_client::exchange> cache_client::share_get(const std::string& key) {
+std::shared_ptr<cache_client::shared_get> cache_client::share_get(const std::string& key) {
     const std::optional<link_id> link = link_to(shared_.owner_of(key));
     if (!link || *link == own_link || key.size() > codec::cache_key_bytes_max) {
         return nullptr;
@@ -80,11 +87,32 @@ std::shared_ptr<cache_client::exchange> cache_client::share_get(const std::strin
     if (const auto found = gets_.find({*link, key}); found != gets_.end()) {
         return found->second;
     }
-    if (!has_room(*link)) {
+    if (!shared_.calls->has_room(*link, shared_.method())) {
         return nullptr;
     }
-    codec::cache_request request{.key = key, .wait = shared_.options.lease};
-    return gets_.emplace(std::pair(*link, key), start(*link, request)).first->second;
+    const auto open = std::make_shared<shared_get>();
+    open->number = ++requests_sent_;
+    open->sent = shared_.now();
+    gets_.emplace(std::pair(*link, key), open);
+    const codec::cache_request request{.key = key, .wait = shared_.options.lease};
+    shared_.calls->start<codec::cache_reply>(*link, shared_.method(), request, net::nanoseconds::max(),
+                                             std::bind_front(&cache_client::finish_get, this, *link, key));
+    return open;
+}
+
+void cache_client::finish_get(link_id link, const std::string& key, result<codec::cache_reply> reply) {
+    const std::shared_ptr<shared_get> open = gets_.extract({link, key}).mapped();
+    open->is_over.set();
+    if (!reply) {
+        return;
+    }
+    // The copy is stored here, and not by the caller, because the next frame may already revoke it.
+    const codec::cache_reply& answer = open->reply.emplace(std::move(reply.value));
+    const net::monotonic_time end = shared_.end_of(open->sent, std::min(answer.lease, shared_.options.lease));
+    if (answer.version != 0 && shared_.now() < end &&
+        answer.value.size() <= shared_.options.value_bytes_max) {
+        shared_.store.insert(key, {{answer.version, answer.value}, end, false});
+    }
 }
 
 net::task<std::optional<update_result>> cache_client::update(codec::cache_request request,
@@ -99,27 +127,25 @@ net::task<std::optional<update_result>> cache_client::update(codec::cache_reques
         }
         const node_id node = shared_.owner_of(request.key);
         const std::optional<link_id> link = link_to(node);
-        if (link && has_room(*link)) {
+        const wire_method method = shared_.method();
+        if (link && shared_.calls->has_room(*link, method)) {
             request.wait = std::max(last_attempt - shared_.now(), net::nanoseconds(0));
-            std::shared_ptr<exchange> open;
-            try {
-                open = start(*link, request);
-            } catch (const std::system_error& e) {
-                co_return update_result::rejected(e.what());
+            requests_sent_ += *link != own_link ? 1 : 0;
+            ++open_updates_;
+            const scope_exit leave([this] { --open_updates_; });
+            const result<codec::cache_reply> reply =
+                co_await shared_.calls->call<codec::cache_reply>(*link, method, request, deadline);
+            if (reply && reply.value.outcome == codec::cache_outcome::conflict && *link != own_link) {
+                shared_.store.erase(request.key);
             }
-            if (!open->reply) {
-                co_await wait_for(open, deadline);
+            if (reply && reply.value.outcome != codec::cache_outcome::not_ready) {
+                co_return cache_result_of(reply.value.outcome, node);
             }
-            if (!open->reply && *link == own_link) {
+            if (reply.error == net::errc::timed_out && *link == own_link) {
                 co_return cache_result_of(codec::cache_outcome::unconfirmed, node);
             }
-            if (!open->reply) {
-                co_return update_result::unknown(
-                    owner_text(node) + "did not answer " +
-                    (open->is_over.is_set() ? "before its link closed" : "in time"));
-            }
-            if (open->reply->outcome != codec::cache_outcome::not_ready) {
-                co_return cache_result_of(open->reply->outcome, node);
+            if (!reply && reply.error != errc::overloaded) {
+                co_return update_result{static_cast<update_outcome>(reply.outcome), reply.reason};
             }
         }
         if (net::later(shared_.now(), pause) >= last_attempt) {
@@ -163,91 +189,8 @@ std::string cache_client::defect_of(const codec::cache_request& request) const {
 }
 
 std::optional<link_id> cache_client::link_to(node_id node) const noexcept {
-    if (node != 0 && node == shared_.self.node) {
-        return own_link;
-    }
-    std::optional<link_id> best;
-    std::uint64_t incarnation = 0;
-    for (const auto& [id, link] : shared_.links) {
-        if (link.peer.node == node && link.peer.incarnation >= incarnation) {
-            incarnation = link.peer.incarnation;
-            best = link.has_cache ? std::optional(id) : std::nullopt;
-        }
-    }
-    return best;
-}
-
-bool cache_client::has_room(link_id link) const {
-    return link == own_link || shared_.links.at(link).requests < shared_.options.requests_max;
-}
-
-std::shared_ptr<cache_client::exchange> cache_client::start(link_id link, codec::cache_request& request) {
-    const auto open = std::make_shared<exchange>();
-    open->id = request.id = ++last_id_;
-    open->key = request.key;
-    open->is_get = request.action == codec::cache_action::get;
-    open->sent = shared_.now();
-    if (link == own_link) {
-        open->reply = owner_.update(open->sent, link, request);
-    } else {
-        shared_.send(link, request);
-        ++shared_.links.at(link).requests;
-        ++requests_sent_;
-    }
-    shared_.request_tick();
-    if (!open->reply) {
-        open_.emplace(std::pair(link, open->id), open);
-    }
-    return open;
-}
-
-net::task<> cache_client::wait_for(std::shared_ptr<exchange> open, net::monotonic_time deadline) {
-    try {
-        co_await net::with_deadline(open->is_over.wait(), deadline);
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
-    }
-}
-
-void cache_client::receive(net::monotonic_time now, link_id link, codec::cache_reply reply) {
-    const auto found = open_.extract({link, reply.id});
-    if (found.empty()) {
-        throw_error(
-            errc::protocol_violation,
-            fmt::format("expected a cache_reply to an open request, found one to request {}", reply.id));
-    }
-    exchange& open = *found.mapped();
-    const codec::cache_reply& answer = open.reply.emplace(std::move(reply));
-    open.is_over.set();
-    if (link == own_link) {
-        return;
-    }
-    --shared_.links.at(link).requests;
-    if (open.is_get) {
-        gets_.erase({link, open.key});
-        // The copy is stored here, and not by the caller, because the next frame may already revoke it.
-        const net::monotonic_time end =
-            shared_.end_of(open.sent, std::min(answer.lease, shared_.options.lease));
-        if (answer.version != 0 && now < end && answer.value.size() <= shared_.options.value_bytes_max) {
-            shared_.store.insert(open.key, {{answer.version, answer.value}, end, false});
-        }
-    } else if (answer.outcome == codec::cache_outcome::conflict) {
-        shared_.store.erase(open.key);
-    }
-}
-
-void cache_client::link_down(link_id link) noexcept {
-    for (auto each = open_.lower_bound({link, 0}); each != open_.end() && each->first.first == link;) {
-        each->second->is_over.set();
-        each = open_.erase(each);
-    }
-    std::erase_if(gets_, [link](const auto& each) { return each.first.first == link; });
-}
-
-bool cache_client::has_open_updates() const noexcept {
-    return std::ranges::any_of(open_, [](const auto& each) { return !each.second->is_get; });
+    const std::optional<link_id> link = node != 0 ? shared_.calls->link_to(node) : std::nullopt;
+    return link && (*link == own_link || shared_.links.at(*link).has_cache) ? link : std::nullopt;
 }
 
 } // namespace phoenix::replication::agents::detail

@@ -6,16 +6,16 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/agents/cache/detail/cache_store.hpp>
-#include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
+#include <phoenix/replication/transport/rpc_service.hpp>
 
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -23,20 +23,10 @@
 
 namespace phoenix::replication::agents::detail {
 
-/// Stands for this node, as the sender or the receiver of a request.
-inline constexpr link_id own_link{~std::uint64_t{0}};
-
-/// The node has already checked the size of each received frame.
-inline constexpr codec::limits any_frame{.frame_bytes_max = 256 * 1024 * 1024};
-
 struct cache_link {
     crdt::replica_id peer;
-    /// The limits for frames to the peer.
-    codec::limits frames;
     /// True once the peer has sent its hello.
     bool has_cache = false;
-    /// The number of unanswered requests to the peer.
-    std::size_t requests = 0;
     /// The time of the unanswered ask for a promise.
     std::optional<net::monotonic_time> asked = {};
     net::monotonic_time next_ask = {};
@@ -65,20 +55,20 @@ struct cache_context {
         return best.second;
     }
 
-    /// Queues a message for the next tick. Does nothing if the link is down. Throws if the peer's frames are too small.
+    [[nodiscard]] wire_method method() const noexcept { return {"phoenix.cache", options.requests_max}; }
+
+    /// Sends a message in order with the replies, so that a revocation follows the reply that has granted its lease.
     template <class Message>
     void send(link_id link, const Message& message) {
-        if (const auto found = links.find(link); found != links.end()) {
-            outbox.push_back({link, codec::encode(message, found->second.frames)});
-        }
+        calls->send(link, codec::encode(message));
     }
 
     net::loop& loop;
     const cache_options options;
     cache_store store;
     std::map<link_id, cache_link> links;
-    std::vector<protocol_output::outgoing> outbox;
-    std::function<void()> request_tick;
+    /// Null until the service is added to a node.
+    std::shared_ptr<rpc_service> calls;
 
     crdt::replica_id self{};
     /// Ascending.

@@ -1,7 +1,6 @@
 #include <phoenix/replication/agents/cache/detail/cache_owner.hpp>
 
 #include <algorithm>
-#include <system_error>
 #include <utility>
 
 namespace phoenix::replication::agents::detail {
@@ -11,23 +10,18 @@ const cache_store::stored* cache_owner::find(net::monotonic_time now, std::strin
     return found != nullptr && found->is_own ? found : nullptr;
 }
 
-void cache_owner::read(net::monotonic_time now, link_id from, const codec::cache_request& request) {
-    codec::cache_reply reply{.id = request.id};
+void cache_owner::read(net::monotonic_time now, call_id call, const codec::cache_request& request) {
+    codec::cache_reply reply;
     if (const cache_store::stored* const found = find(now, request.key)) {
         reply.version = found->entry.version;
         reply.value = found->entry.value;
         reply.ttl = found->expiry != net::no_deadline ? found->expiry - now : net::nanoseconds(0);
         const net::monotonic_time end = std::min(found->expiry, authority_.back_lease(now, request.wait));
-        if (end > now && shared_.store.add_lease(request.key, from, end)) {
+        if (end > now && shared_.store.add_lease(request.key, call.link, end)) {
             reply.lease = end - now;
         }
     }
-    try {
-        shared_.send(from, reply);
-    } catch (const std::system_error&) {
-        // The value does not fit into the peer's frames.
-        shared_.send(from, codec::cache_reply{.id = request.id});
-    }
+    shared_.calls->reply(call, reply);
 }
 
 std::optional<codec::cache_outcome> cache_owner::refusal_of(net::monotonic_time now,
@@ -51,10 +45,9 @@ std::optional<codec::cache_outcome> cache_owner::refusal_of(net::monotonic_time 
     return std::nullopt;
 }
 
-std::optional<codec::cache_reply> cache_owner::update(net::monotonic_time now, link_id from,
-                                                      codec::cache_request& request) {
+void cache_owner::update(net::monotonic_time now, call_id call, codec::cache_request request) {
     if (const std::optional<codec::cache_outcome> refusal = refusal_of(now, request)) {
-        return codec::cache_reply{.id = request.id, .outcome = *refusal};
+        return shared_.calls->reply(call, codec::cache_reply{.outcome = *refusal});
     }
     if (request.action == codec::cache_action::invalidate) {
         shared_.store.erase(request.key);
@@ -67,22 +60,19 @@ std::optional<codec::cache_reply> cache_owner::update(net::monotonic_time now, l
     for (const auto& [number, holder] : shared_.store.revoke(request.key)) {
         shared_.send(holder, codec::cache_revocation{.lease = number, .key = request.key});
     }
-    waiting_update applied{request.key, shared_.store.last_lease(), from, request.id,
-                           net::later(now, request.wait)};
+    waiting_update applied{request.key, shared_.store.last_lease(), call, net::later(now, request.wait)};
     if (now >= stale_until(applied)) {
-        return codec::cache_reply{.id = request.id};
+        return shared_.calls->reply(call, codec::cache_reply{});
     }
     waiting_.push_back(std::move(applied));
-    return std::nullopt;
 }
 
 net::monotonic_time cache_owner::stale_until(const waiting_update& update) const noexcept {
     // The sender of the update need not confirm: its revocation arrives before the reply, in the same lane.
-    return shared_.store.leased_until(update.key, update.last_lease, update.from);
+    return shared_.store.leased_until(update.key, update.last_lease, update.call.link);
 }
 
-std::vector<codec::cache_reply> cache_owner::tick(net::monotonic_time now) {
-    std::vector<codec::cache_reply> own_replies;
+void cache_owner::tick(net::monotonic_time now) {
     next_tick_ = net::no_deadline;
     for (auto each = waiting_.begin(); each != waiting_.end();) {
         const net::monotonic_time until = stale_until(*each);
@@ -91,17 +81,11 @@ std::vector<codec::cache_reply> cache_owner::tick(net::monotonic_time now) {
             ++each;
             continue;
         }
-        const codec::cache_reply reply{.id = each->id,
-                                       .outcome = now >= until ? codec::cache_outcome::done
+        const codec::cache_reply reply{.outcome = now >= until ? codec::cache_outcome::done
                                                                : codec::cache_outcome::unconfirmed};
-        if (each->from == own_link) {
-            own_replies.push_back(reply);
-        } else {
-            shared_.send(each->from, reply);
-        }
+        shared_.calls->reply(each->call, reply);
         each = waiting_.erase(each);
     }
-    return own_replies;
 }
 
 } // namespace phoenix::replication::agents::detail

@@ -8,7 +8,6 @@
 #include <list>
 #include <optional>
 #include <string>
-#include <vector>
 
 namespace phoenix::replication::agents::detail {
 
@@ -17,16 +16,14 @@ public:
     cache_owner(cache_context& shared, authority& backing) noexcept
         : shared_(shared), authority_(backing), last_version_(shared.loop.random()) {}
 
-    /// Sends the reply to a peer's get.
-    void read(net::monotonic_time now, link_id from, const codec::cache_request& request);
+    /// Answers a peer's get.
+    void read(net::monotonic_time now, call_id call, const codec::cache_request& request);
 
-    /// Returns nothing if the update waits for holders; tick() then produces its reply. Moves the value out of the
-    /// request only if the update is applied.
-    [[nodiscard]] std::optional<codec::cache_reply> update(net::monotonic_time now, link_id from,
-                                                           codec::cache_request& request);
+    /// Answers an update, unless it must wait for holders.
+    void update(net::monotonic_time now, call_id call, codec::cache_request request);
 
-    /// Ends the updates that need not wait any longer. Sends the replies to peers, and returns those to this node.
-    [[nodiscard]] std::vector<codec::cache_reply> tick(net::monotonic_time now);
+    /// Answers the updates that need not wait any longer.
+    void tick(net::monotonic_time now);
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept { return next_tick_; }
 
@@ -37,8 +34,7 @@ private:
         std::string key;
         /// Leases with higher numbers were granted after the update.
         std::uint64_t last_lease;
-        link_id from;
-        std::uint64_t id;
+        call_id call;
         net::monotonic_time deadline;
     };
 

@@ -1,0 +1,98 @@
+#include <phoenix/replication/transport/rpc_service.hpp>
+
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/with_scope.hpp>
+
+#include <fmt/format.h>
+
+namespace phoenix::replication {
+
+net::task<> rpc_service::run() {
+    return net::with_scope(&host_handlers, this);
+}
+
+net::task<> rpc_service::host_handlers(net::scope& children, rpc_service* self) {
+    const scope_exit leave([self] {
+        self->handlers_ = nullptr;
+        self->has_stopped_ = true;
+        self->wake_callers();
+    });
+    self->handlers_ = &children;
+    self->wake_callers();
+    net::event cancelled;
+    co_await cancelled.wait();
+}
+
+result<> rpc_service::not_running() const {
+    return result<>::rejected(has_stopped_ ? errc::stopping : errc::unavailable,
+                              fmt::format("node {} is not running", node_at(own_link)));
+}
+
+// --- Callers.
+
+void rpc_service::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
+    rpc_protocol::link_up(now, link, peer);
+    wake_callers();
+}
+
+void rpc_service::wake_callers() noexcept {
+    changed_.set();
+    changed_.reset();
+}
+
+net::task<result<link_id>> rpc_service::until_linked(node_id node, net::monotonic_time deadline) {
+    while (!has_stopped_ && loop_.now() < deadline) {
+        if (const std::optional<link_id> link = link_to(node); link && handlers_ != nullptr) {
+            co_return result<link_id>::ok(*link);
+        }
+        try {
+            co_await net::with_deadline(changed_.wait(), deadline);
+        } catch (const std::system_error& e) {
+            if (e.code() != net::errc::timed_out) {
+                throw;
+            }
+        }
+    }
+    if (handlers_ == nullptr) {
+        co_return not_running();
+    }
+    co_return result<>::rejected(errc::unavailable, fmt::format("node {} was not linked in time", node));
+}
+
+result<> rpc_service::timeout_at(link_id link) const {
+    return result<>::unknown(net::errc::timed_out,
+                             fmt::format("node {} did not answer in time", node_at(link)));
+}
+
+// --- Handlers.
+
+void rpc_service::spawn(const rpc_call& served, net::task<> handler) {
+    if (handlers_ == nullptr) {
+        return fail(served.id, not_running());
+    }
+    handlers_->spawn(supervise(served, std::move(handler)));
+}
+
+net::task<> rpc_service::supervise(rpc_call served, net::task<> handler) {
+    net::scope own(loop_);
+    const scope_exit leave([&] { on_cancel(served.id, nullptr); });
+    if (on_cancel(served.id, [&own] { own.cancel(); })) {
+        own.spawn(report_failure(served, std::move(handler)));
+        co_await own.drain();
+    }
+}
+
+net::task<> rpc_service::report_failure(rpc_call served, net::task<> handler) {
+    try {
+        co_await net::with_deadline(std::move(handler), served.timeout);
+    } catch (const std::system_error& e) {
+        fail(served.id, result<>::unknown(has_stopped_ ? errc::stopping : e.code(), e.what()));
+    } catch (const std::exception& e) {
+        fail(served.id, result<>::unknown(errc::handler_failed, e.what()));
+    } catch (...) {
+        fail(served.id, result<>::unknown(errc::handler_failed, "an exception of an unknown type"));
+    }
+}
+
+} // namespace phoenix::replication

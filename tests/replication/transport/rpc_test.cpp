@@ -1,0 +1,254 @@
+// Tests calls between nodes on simulated machines, and the protocol alone against a faulty peer.
+#include <phoenix/codec/state_messages.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/admin/admin_client.hpp>
+#include <phoenix/replication/admin/frame_printer.hpp>
+#include <phoenix/replication/rpc.hpp>
+#include <phoenix/replication/transport/rpc_service.hpp>
+
+#include "../node/sim_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(rpc_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+using text_method = rpc_method<std::string, std::string>;
+using text_result = result<std::string>;
+
+constexpr text_method echo{"echo"};
+
+/// Two linked nodes. Node 1 calls.
+struct rpc_lab {
+    rpc_lab() { lab.all.run_for(1s); }
+
+    template <class T>
+    static net::task<> store(net::task<T> work, std::shared_ptr<std::optional<T>> into) {
+        *into = co_await std::move(work);
+    }
+
+    template <class T>
+    std::shared_ptr<std::optional<T>> begin(net::task<T> work) {
+        auto pending = std::make_shared<std::optional<T>>();
+        one.machine().here().spawn(store(std::move(work), pending));
+        return pending;
+    }
+
+    template <class T>
+    T finish(const std::shared_ptr<std::optional<T>>& pending) {
+        BOOST_TEST_REQUIRE(lab.all.run_until([&] { return pending->has_value(); }, 60s));
+        return **pending;
+    }
+
+    text_result call(node_id peer, const std::string& text = "tea", const text_method& method = echo) {
+        return finish(begin(one->rpc().call(peer, method, text, 1s)));
+    }
+
+    net::task<std::string> echo_after(net::nanoseconds delay, std::string text) {
+        ++running;
+        const scope_exit leave([this] { --running; });
+        co_await net::sleep_for(delay);
+        co_return text;
+    }
+
+    subscription serve(sim_peer& on, net::nanoseconds delay, const text_method& method = echo) {
+        return on->rpc().serve(
+            method, [this, delay](std::string text) { return echo_after(delay, std::move(text)); });
+    }
+
+    int running = 0;
+    sim_lab lab;
+    sim_peer& one = lab.add(sim_lab::options(1));
+    sim_peer& two = lab.add(sim_lab::options(2, {"10.0.0.1:7000"}));
+};
+
+boost::test_tools::assertion_result failed(const result<>& found, outcome kind, std::error_code error) {
+    boost::test_tools::assertion_result verdict(found.outcome == kind && found.error == error);
+    verdict.message() << to_string(found) << " (" << found.error.message() << ")";
+    return verdict;
+}
+
+net::task<> pause_for(net::nanoseconds time) {
+    co_await net::sleep_for(time);
+}
+
+net::task<bool> abandon(net::task<text_result> work) {
+    co_await net::when_any(std::move(work), pause_for(100ms));
+    co_return true;
+}
+
+net::task<result<codec::frame>> call_as_admin(sim_peer* peer) {
+    const admin_options options{.cluster = peer->options.cluster, .secret = peer->options.secret};
+    admin_client client(peer->machine().here(), options);
+    const codec::frame body = codec::encode(codec::rpc_value{crdt::encode(std::string("tea"))});
+    co_await client.connect(net::endpoint::loopback_v4(7000));
+    co_return co_await client.call(echo.name, body);
+}
+
+net::task<> run_late(net::loop* loop, text_result* early, text_result* late) {
+    node_options options = sim_lab::options(9);
+    options.listen.clear();
+    node alone(*loop, {}, options);
+    const subscription serving = alone.rpc().serve(echo, [](std::string text) { return text; });
+    const std::string text = "tea";
+    const auto answer = std::make_shared<std::optional<text_result>>();
+    co_await net::when_any(rpc_lab::store(alone.rpc().call(9, echo, text, 1s), answer), alone.run());
+    *early = answer->value();
+    *late = co_await alone.rpc().call(9, echo, text, 1h);
+}
+
+} // namespace
+
+BOOST_FIXTURE_TEST_CASE(functions_and_coroutines_answer_peers_and_their_own_node, rpc_lab) {
+    for (sim_peer* const peer : {&one, &two}) {
+        subscription serving = (*peer)->rpc().serve(echo, [](node_id caller, const std::string& text) {
+            return text + " for " + std::to_string(caller);
+        });
+        BOOST_TEST(call(peer->options.id).value == "tea for 1");
+        BOOST_CHECK_THROW((void)serve(*peer, 0s), std::system_error);
+        serving.end();
+        BOOST_TEST(failed(call(peer->options.id), outcome::rejected, errc::unknown_method));
+        serving = serve(*peer, 10ms);
+        BOOST_TEST(call(peer->options.id).value == "tea");
+    }
+    BOOST_CHECK_THROW((void)serve(one, 0s, {"phoenix.echo"}), std::system_error);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_call_waits_for_run_and_is_rejected_afterwards, rpc_lab) {
+    text_result early;
+    text_result late;
+    one.machine().here().spawn(run_late(&one.machine().here(), &early, &late));
+    lab.all.run_for(10s);
+    BOOST_TEST(early.value == "tea");
+    BOOST_TEST(failed(late, outcome::rejected, errc::stopping));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_call_waits_for_its_link_and_is_rejected_without_one, rpc_lab) {
+    BOOST_TEST(failed(call(3), outcome::rejected, errc::unavailable));
+    const auto pending = begin(one->rpc().call(3, echo, "tea", 10s));
+    sim_peer& three = lab.add(sim_lab::options(3, {"10.0.0.1:7000"}));
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return three.is_running(); }, 1s));
+    const subscription serving = serve(three, 0s);
+    BOOST_TEST(finish(pending).value == "tea");
+}
+
+BOOST_FIXTURE_TEST_CASE(the_result_of_a_handler_reaches_the_caller_and_an_exception_is_unknown, rpc_lab) {
+    std::optional<text_result> next;
+    const subscription serving = two->rpc().serve(echo, [&](const std::string&) { return next.value(); });
+    BOOST_TEST(failed(call(2), outcome::unknown, errc::handler_failed));
+    next = result<>::rejected(errc::invalid_request, "sold out");
+    BOOST_TEST(to_string(call(2)) == "rejected: sold out");
+    next = text_result(result<>::unconfirmed(net::errc::timed_out, "late"), "half");
+    BOOST_TEST(failed(call(2), outcome::unconfirmed, net::errc::timed_out));
+    BOOST_TEST(call(2).value == "half");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_handler_is_cancelled_when_its_caller_gives_up, rpc_lab) {
+    for (sim_peer* const peer : {&one, &two}) {
+        const subscription serving = serve(*peer, 1h);
+        BOOST_TEST(failed(call(peer->options.id), outcome::unknown, net::errc::timed_out));
+        begin(abandon(one->rpc().call(peer->options.id, echo, "tea", 1h)));
+        lab.all.run_for(50ms);
+        BOOST_TEST(running == 1);
+        lab.all.run_for(100ms);
+        BOOST_TEST(running == 0);
+    }
+}
+
+BOOST_FIXTURE_TEST_CASE(a_lost_link_ends_a_call_on_both_sides, rpc_lab) {
+    const subscription serving = serve(two, 1h);
+    const auto pending = begin(one->rpc().call(2, echo, "tea", 1h));
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return running == 1; }, 1s));
+    lab.all.isolate(two.machine());
+    BOOST_TEST(failed(finish(pending), outcome::unknown, errc::closed));
+    BOOST_TEST(lab.all.run_until([&] { return running == 0; }, 30s));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_stopping_node_cancels_its_handlers, rpc_lab) {
+    const subscription serving = serve(two, 1h);
+    const auto pending = begin(one->rpc().call(2, echo, "tea", 1h));
+    BOOST_TEST_REQUIRE(lab.all.run_until([&] { return running == 1; }, 1s));
+    lab.all.stop(two.machine());
+    BOOST_TEST((finish(pending).outcome == outcome::unknown && running == 0));
+}
+
+BOOST_FIXTURE_TEST_CASE(both_sides_limit_the_calls_of_each_method, rpc_lab) {
+    constexpr text_method single{"echo", {.calls_max = 1}};
+    const subscription serving = serve(two, 500ms, single);
+    const subscription other = serve(two, 0s, {"other", single.limits});
+    const auto first = begin(one->rpc().call(2, echo, "tea", 1s));
+    BOOST_TEST(failed(call(2), outcome::rejected, errc::overloaded));
+    BOOST_TEST(call(2, "tea", {"other", single.limits}).value == "tea");
+    BOOST_TEST(finish(first).value == "tea");
+
+    // A call that was given up counts until the peer has answered it.
+    lab.all.clog(one.machine(), two.machine());
+    BOOST_TEST(failed(call(2, "tea", single), outcome::unknown, net::errc::timed_out));
+    BOOST_TEST(failed(call(2, "tea", single), outcome::rejected, errc::overloaded));
+    lab.all.unclog(one.machine(), two.machine());
+    lab.all.run_for(1s);
+    BOOST_TEST(call(2, "tea", single).value == "tea");
+}
+
+BOOST_FIXTURE_TEST_CASE(values_of_the_wrong_size_or_type_fail_only_their_call, rpc_lab) {
+    const subscription serving = two->rpc().serve(echo, [](const std::string& text) { return text + text; });
+    constexpr text_method large{"echo", {.bytes_max = 10'000'000}};
+    BOOST_TEST(failed(call(2, std::string(40'000, 'x')), outcome::unknown, errc::limit_exceeded));
+    BOOST_TEST(failed(call(2, std::string(70'000, 'x')), outcome::rejected, errc::limit_exceeded));
+    BOOST_TEST(failed(call(2, std::string(70'000, 'x'), large), outcome::rejected, errc::limit_exceeded));
+    BOOST_TEST(failed(call(2, std::string(2'000'000, 'x'), large), outcome::rejected, errc::limit_exceeded));
+    constexpr rpc_method<std::uint64_t, std::string> other_request{"echo"};
+    constexpr rpc_method<std::string, std::uint64_t> other_reply{"echo"};
+    BOOST_TEST(failed(finish(begin(one->rpc().call(2, other_request, 7, 1s))), outcome::rejected,
+                      errc::invalid_request));
+    BOOST_TEST(failed(finish(begin(one->rpc().call(2, other_reply, "tea", 1s))), outcome::unknown,
+                      errc::protocol_violation));
+    BOOST_TEST(one.warnings + two.warnings == 0U);
+}
+
+BOOST_FIXTURE_TEST_CASE(admin_clients_and_members_cannot_call_the_methods_of_each_other, rpc_lab) {
+    const subscription for_members = serve(one, 0s);
+    BOOST_TEST(failed(finish(begin(call_as_admin(&one))), outcome::rejected, errc::refused));
+    const subscription for_admin = two->rpc().service()->serve<codec::rpc_value>(
+        {.name = "echo", .is_for_admin = true}, [](const rpc_call&, const codec::rpc_value&) {});
+    BOOST_TEST(failed(call(2), outcome::rejected, errc::refused));
+}
+
+BOOST_AUTO_TEST_CASE(a_faulty_peer_loses_its_link_and_leaves_no_caller_waiting) {
+    constexpr link_id link{1};
+    rpc_protocol calls(1, {});
+    calls.link_up({}, link, {.replica = {2, 1}});
+    const auto receive = [&](const auto& message) {
+        calls.receive({}, link, codec::encode(message));
+    };
+    const codec::frame value = codec::encode(codec::rpc_value{});
+    const subscription serving = calls.serve<codec::rpc_value>({"echo"}, [](const auto&, const auto&) {});
+    const codec::rpc_request request{1, "echo", 1s, value};
+    receive(request);
+    BOOST_CHECK_THROW(receive(request), std::system_error);
+
+    result<> found;
+    const call_id id = calls.start<codec::commit_reply>(link, {"echo"}, codec::commit_query{}, 1s,
+                                                        [&](const result<>& reply) { found = reply; });
+    BOOST_CHECK_THROW(receive(codec::rpc_reply{.id = id.number + 1, .body = value}), std::system_error);
+    BOOST_CHECK_THROW(receive(codec::rpc_reply{.id = id.number, .body = value}), std::system_error);
+    BOOST_TEST(failed(found, outcome::unknown, errc::protocol_violation));
+}
+
+BOOST_AUTO_TEST_CASE(the_frame_printer_selects_and_shows_the_body_of_a_call) {
+    print_options options;
+    options.kinds = {codec::frame_kind::commit_query};
+    const codec::frame sent =
+        codec::encode(codec::rpc_request{1, "phoenix.commits", 1s, codec::encode(codec::commit_query{4711})});
+    const std::string text = frame_printer(printable_types(), options).print(sent);
+    BOOST_TEST((text.find("phoenix.commits") != text.npos && text.find("4711") != text.npos), text);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
