@@ -56,11 +56,18 @@ public:
     /// when the link closes, or when this node stops. Throws errc::invalid_options if the name is invalid or in use.
     template <class Request, class Reply, class Handler>
     subscription serve(const rpc_method<Request, Reply>& method, Handler handler) {
-        return serve_bytes(
-            method.name, method.limits,
-            [shared = std::make_shared<Handler>(std::move(handler))](node_id caller, bytes request) {
-                return handle<Request, Reply>(shared, caller, std::move(request));
-            });
+        // The handler's type is erased, since g++ 12 warns about a coroutine in a header that holds a local lambda.
+        const std::function erased = [shared = std::make_shared<Handler>(std::move(handler))](
+                                         [[maybe_unused]] const node_id& caller, Request& request) {
+            if constexpr (std::is_invocable_v<Handler&, node_id, Request>) {
+                return (*shared)(caller, std::move(request));
+            } else {
+                return (*shared)(std::move(request));
+            }
+        };
+        return serve_bytes(method.name, method.limits, [erased](node_id caller, bytes request) {
+            return handle<Request, Reply>(erased, caller, std::move(request));
+        });
     }
 
     /// Calls a method of `peer`, which may be this node. The timeout includes the wait for node::run() and for a link.
@@ -88,28 +95,19 @@ private:
     using bytes_task = net::task<result<bytes>>;
 
     template <class Request, class Reply, class Handler>
-    static bytes_task handle(std::shared_ptr<Handler> handler, node_id caller, bytes encoded) {
+    static bytes_task handle(Handler handler, node_id caller, bytes encoded) {
         Request request{};
         try {
             request = crdt::decode<Request>(encoded);
         } catch (const crdt::decode_error& e) {
             co_return result<>::rejected(errc::invalid_request, e.what());
         }
-        auto returned = invoke(*handler, caller, request);
+        auto returned = handler(caller, request);
         if constexpr (net::detail::is_task<decltype(returned)>) {
             const auto reply = co_await std::move(returned);
             co_return encode_reply<Reply>(reply);
         } else {
             co_return encode_reply<Reply>(returned);
-        }
-    }
-
-    template <class Handler, class Request>
-    static auto invoke(Handler& handler, const node_id& caller, Request& request) {
-        if constexpr (std::is_invocable_v<Handler&, node_id, Request>) {
-            return handler(caller, std::move(request));
-        } else {
-            return handler(std::move(request));
         }
     }
 
