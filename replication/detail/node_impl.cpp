@@ -16,6 +16,7 @@
 #include <phoenix/replication/detail/node_metrics.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
 #include <phoenix/replication/transport/mac.hpp>
+#include <phoenix/replication/transport/rpc_service.hpp>
 
 #include <fmt/format.h>
 
@@ -96,6 +97,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
           options.presence, options.delta.frames,
           [this, timeout = options.presence.timeout] { mesh_.limit_recovery_time(timeout); })),
       clients_(shard_.objects(), *this, options.delta.frames, options.session.client_bytes_max),
+      rpc_(std::make_shared<rpc_service>(owner, options.id, options.delta.frames)),
       protocols_(owner, options.id), memory_(memory_shares_of(options)),
       admits_restrictive_nodes_(options.admits_restrictive_nodes) {
     collectors_.push_back(
@@ -109,6 +111,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
     }
     add(*presence_);
     add(clients_);
+    add(*rpc_.service());
     shard_.publish_capabilities();
     if (!options.recording.path.empty()) {
         mesh_.set_recorder(
@@ -137,13 +140,11 @@ void node_impl::add(protocol& added) {
     if (auto* const client = dynamic_cast<membership_client*>(&added)) {
         client->attach(self(), others());
         client->attach_detector(detector_);
+        client->attach_rpc(rpc_);
         client->attach_dialler([this] { return missing_peers(); });
     }
     if (std::ranges::count(added.kinds(), codec::frame_kind::raft_survey) > 0) {
         mesh_.announce_feature(codec::feature::raft_survey);
-    }
-    if (std::ranges::count(added.kinds(), codec::frame_kind::conflict_request) > 0) {
-        mesh_.announce_feature(codec::feature::conflicts);
     }
     if (auto* const source = dynamic_cast<member_source*>(&added)) {
         set_source(*source);
@@ -202,6 +203,7 @@ net::task<> node_impl::recover() {
 net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     children.spawn(self->synchronize());
     self->shard_.start(children);
+    children.spawn(self->rpc_.service()->run());
     children.spawn(self->mesh_.run());
     co_await self->stop_requested_.wait();
     self->shard_.begin_stop();

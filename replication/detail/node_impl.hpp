@@ -59,6 +59,8 @@ public:
 
     [[nodiscard]] client_server& clients() noexcept { return clients_; }
 
+    [[nodiscard]] rpc& calls() noexcept { return rpc_; }
+
     [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept { return presence_; }
 
     [[nodiscard]] bool is_suspected(node_id node) const noexcept {
@@ -213,6 +215,7 @@ private:
     /// Shared with the handles of presence.hpp.
     const std::shared_ptr<presence_service> presence_;
     client_server clients_;
+    rpc rpc_;
     protocol_host protocols_;
     telemetry::registry metrics_{[this](const std::string& what) {
         loop_.log(net::log_level::error, node_component, "collector_failed", what,
