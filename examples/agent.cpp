@@ -2,8 +2,9 @@
 // All three nodes run in this process, on loopback. In a real program, each process has one `server`.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
-#include <phoenix/replication/state_node.hpp>
 
 #include <cstdlib>
 #include <filesystem>
@@ -36,9 +37,10 @@ struct worker_state {
 
 struct server {
     server(net::loop& loop, const replication::node_options& options)
-        : self(loop, schema().add<worker_state>("worker"), options), worker(self.open<worker_state>("7")) {}
+        : node(loop, options, schema().add<worker_state>("worker")),
+          worker(node.open_agent<worker_state>("7")) {}
 
-    replication::state_node self;
+    replication::node node;
     agent<worker_state> worker;
 };
 
@@ -84,13 +86,13 @@ net::task<> cache_prices(agent<worker_state>* worker, std::string prices) {
 net::task<> count_everywhere(server* at) {
     // A call can ask for more than the field's policy promises.
     const pn_counter requests = co_await at->worker.request_count.read(consistency_level::all, 20s);
-    std::cout << "  node " << at->self.base().self().node << " asks all nodes: requests " << requests.value()
+    std::cout << "  node " << at->node.self().node << " asks all nodes: requests " << requests.value()
               << std::endl;
 }
 
 net::task<> show(server* at) {
     const snapshot<worker_state> seen = co_await at->worker.snapshot();
-    std::cout << "  node " << at->self.base().self().node << " holds: requests "
+    std::cout << "  node " << at->node.self().node << " holds: requests "
               << seen[&worker_state::request_count].value() << ", region "
               << seen[&worker_state::settings].region << ", audit entries "
               << seen[&worker_state::audit].size() << ", last result \"" << seen[&worker_state::last_result]
@@ -106,17 +108,17 @@ net::task<> until_all_vote(replication::raft::group group) {
 
 net::task<> partition(server* one, server* three) {
     std::cout << "Three nodes start." << std::endl;
-    co_await one->self.found(); // or set state_options::raft.bootstrap_expect
+    co_await one->node.bootstrap(); // or set node_options::bootstrap_expect
     co_await move_to(&three->worker, "north");
     co_await cache_prices(&one->worker, "tea 3");
     co_await work(&one->worker, "brew");
     co_await count_everywhere(three);
-    co_await until_all_vote(one->self.group());
+    co_await until_all_vote(one->node.agents().group());
 
     std::cout << "Node 3 is cut off. It can work, but only the majority can change the settings."
               << std::endl;
-    three->self.base().cut(1);
-    three->self.base().cut(2);
+    three->node.cut(1);
+    three->node.cut(2);
     co_await work(&three->worker, "pour");
     co_await move_to(&one->worker, "south");
     co_await move_to(&three->worker, "west");
@@ -124,8 +126,8 @@ net::task<> partition(server* one, server* three) {
     co_await show(three);
 
     std::cout << "The partition heals." << std::endl;
-    three->self.base().heal(1);
-    three->self.base().heal(2);
+    three->node.heal(1);
+    three->node.heal(2);
     co_await count_everywhere(one);
 }
 
@@ -160,7 +162,7 @@ net::task<> run_node_3_twice(server* one, replication::node_options options) {
     net::loop& loop = co_await net::this_loop();
     for (const auto chapter : {partition, restart}) {
         server three(loop, options);
-        co_await net::when_any(three.self.run(), chapter(one, &three));
+        co_await net::when_any(three.node.run(), chapter(one, &three));
     }
 }
 
@@ -171,7 +173,7 @@ void run(const port_list& ports, const std::filesystem::path& folder) {
     server one(loop, options_for(1, ports, folder));
     server two(loop, options_for(2, ports, folder));
     loop.run(
-        net::when_any(one.self.run(), two.self.run(), run_node_3_twice(&one, options_for(3, ports, folder))));
+        net::when_any(one.node.run(), two.node.run(), run_node_3_twice(&one, options_for(3, ports, folder))));
 }
 
 } // namespace example

@@ -165,20 +165,20 @@ net::task<> serve_log(net::endpoint where, std::string folder, std::vector<std::
 // --- The simulation.
 
 /// A client that records acknowledged lines, and reconnects after each failure.
-net::task<> send_lines(net::sim::node& self, std::vector<std::string>& acknowledged) {
+net::task<> send_lines(net::sim::node& machine, std::vector<std::string>& acknowledged) {
     for (;;) {
         try {
             net::stream server = co_await net::with_deadline(net::connect_to("10.0.0.1:7000"), 2s);
             net::line_reader answers(server);
             for (;;) {
-                const std::string line = "line " + std::to_string(self.here().random());
+                const std::string line = "line " + std::to_string(machine.here().random());
                 co_await server.write(line + '\n');
                 const auto answer = co_await net::with_deadline(answers.next(), 2s);
                 if (!answer) {
                     break;
                 }
                 acknowledged.push_back(line);
-                co_await net::sleep_for(net::nanoseconds(self.here().random() % 50'000'000));
+                co_await net::sleep_for(net::nanoseconds(machine.here().random() % 50'000'000));
             }
         } catch (const std::system_error& error) {
             if (net::is_canceled(error.code())) {
@@ -202,7 +202,7 @@ net::sim::outcome keep(const net::sim::run_options& options) {
     net::sim::node& server = all.add_node(
         [&found](net::sim::node&) { return serve_log(net::endpoint::any_v4(7000), "/", found); });
     for (int clients = 0; clients < 3; ++clients) {
-        all.add_node([&acknowledged](net::sim::node& self) { return send_lines(self, acknowledged); });
+        all.add_node([&acknowledged](net::sim::node& machine) { return send_lines(machine, acknowledged); });
     }
     all.run_for(10s);
     all.calm();

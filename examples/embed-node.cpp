@@ -29,8 +29,8 @@ using last_visits = crdt::lww_map<std::string, std::int64_t>;
 /// The program's own periodic work, on an Asio timer.
 class visitor {
 public:
-    visitor(asio::io_context& host, replication::node& self)
-        : self_(self), visits_(self.open<counter>("visits")), last_(self.open<last_visits>("last")),
+    visitor(asio::io_context& host, replication::node& node)
+        : node_(node), visits_(node.open<counter>("visits")), last_(node.open<last_visits>("last")),
           timer_(host) {
         visit_later();
     }
@@ -52,11 +52,11 @@ private:
         visits_.edit([](auto count) { count.increment(); });
         // The write with the latest timestamp wins. stamp() is later than all timestamps that the node has received.
         last_.change([&](auto& map, auto& me) {
-            return map.put(me, "node " + std::to_string(me.node), visits_->value(), self_.stamp());
+            return map.put(me, "node " + std::to_string(me.node), visits_->value(), node_.stamp());
         });
     }
 
-    replication::node& self_;
+    replication::node& node_;
     replication::object<counter> visits_;
     replication::object<last_visits> last_;
     asio::steady_timer timer_;
@@ -80,20 +80,20 @@ int main(int argc, char** argv) try {
 
     asio::io_context host;
     net::loop loop(net::make_asio_driver(host));
-    replication::node self(loop, std::move(types), options);
-    visitor visits(host, self);
-    const auto watching = self.on_remote_change([&](const replication::change& seen) {
+    replication::node node(loop, std::move(types), options);
+    visitor visits(host, node);
+    const auto watching = node.on_remote_change([&](const replication::change& seen) {
         if (seen.object.key() != "last") {
             return; // each visit changes both objects, so print once
         }
-        std::cout << self.open<counter>("visits")->value() << " visits; each node's latest:";
-        for (const auto& [who, count] : *self.open<last_visits>("last")) {
+        std::cout << node.open<counter>("visits")->value() << " visits; each node's latest:";
+        for (const auto& [who, count] : *node.open<last_visits>("last")) {
             std::cout << ' ' << who << ": visit " << count << ';';
         }
         std::cout << std::endl;
     });
 
-    loop.spawn(self.run());
+    loop.spawn(node.run());
     asio::signal_set signals(host, SIGINT, SIGTERM);
     const auto end = [&] {
         visits.stop();

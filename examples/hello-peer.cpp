@@ -37,9 +37,9 @@ int main(int argc, char** argv) try {
     };
 
     net::loop loop;
-    replication::node self(loop, std::move(types), options);
-    auto hits = self.open<counter>("hits");
-    auto guests = self.open<names>("guests");
+    replication::node node(loop, std::move(types), options);
+    auto hits = node.open<counter>("hits");
+    auto guests = node.open<names>("guests");
 
     const auto watching = guests.on_change([&](const names& all) {
         std::cout << hits->value() << " greetings from";
@@ -49,7 +49,7 @@ int main(int argc, char** argv) try {
         std::cout << std::endl;
     });
 
-    std::thread running([&] { loop.run(self.run()); });
+    std::thread running([&] { loop.run(node.run()); });
     for (std::string name; std::getline(std::cin, name);) {
         loop.post([&, name] {
             hits.edit([](auto count) { count.increment(); });

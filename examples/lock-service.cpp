@@ -10,7 +10,6 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/lease_table.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include <iostream>
 
@@ -65,12 +64,10 @@ int main(int count, char** arguments) {
     options.secret = "read it from a file in your own program";
     options.listen = net::endpoint::parse("127.0.0.1:790" + std::to_string(options.id));
     options.peers = {"127.0.0.1:7901", "127.0.0.1:7902", "127.0.0.1:7903"};
-    net::loop here;
-    lock_state state;
-    // With a directory, the lock would survive a restart of all nodes.
-    raft::raft_service service(here, options.id, {.bootstrap_expect = 3});
-    replication::node self(here, {}, options);
-    self.add(service);
-    net::task<> client = take_locks(service.open("locks", state), arguments[2]);
-    here.run(net::when_any(net::until_signal(), self.run(), service.run(), std::move(client)));
+    options.bootstrap_expect = 3; // with options.directory, the lock would survive a restart of all nodes
+
+    net::loop loop;
+    replication::node node(loop, {}, options);
+    const raft::group locks = node.open_group("locks", std::make_shared<lock_state>());
+    loop.run(net::when_any(net::until_signal(), node.run(), take_locks(locks, arguments[2])));
 }

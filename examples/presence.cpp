@@ -32,8 +32,8 @@ int main(int argc, char** argv) try {
     options.peers = {std::string("127.0.0.1:") + argv[3]};
 
     net::loop loop;
-    replication::node self(loop, {}, options);
-    auto lobby = self.open_presence<std::string>("lobby");
+    replication::node node(loop, {}, options);
+    auto lobby = node.open_presence<std::string>("lobby");
 
     const auto watching = lobby.on_change([&](presence_event what, const auto& user) {
         if (what != presence_event::updated) {
@@ -45,7 +45,7 @@ int main(int argc, char** argv) try {
 
     // The entry lives as long as this handle. A server would keep one in the coroutine of each connection.
     const auto me = lobby.join(argv[4]);
-    loop.run(net::when_any(net::until_signal(), self.run()));
+    loop.run(net::when_any(net::until_signal(), node.run()));
 } catch (const std::exception& error) {
 
     std::cerr << "presence: " << error.what() << '\n';

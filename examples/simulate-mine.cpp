@@ -27,20 +27,21 @@ struct bid {
 
 /// The service that a machine runs each time it starts. It places a bid, and sets `shown` to the highest bid that it
 /// has seen. Time and random numbers must come from the loop, so that two runs with the same seed are identical.
-net::task<> auction(net::sim::node& self, std::uint64_t& shown) {
+net::task<> auction(net::sim::node& machine, std::uint64_t& shown) {
     replication::type_registry types;
     types.add<bid>("bid");
     replication::node_options options;
-    options.id = self.number();
+    options.id = machine.number();
     options.cluster = "auction";
     options.secret = "known to this test alone";
     options.listen = {net::endpoint::any_v4(7000)};
-    options.peers = {"10.0.0." + std::to_string(self.number() % 3 + 1) + ":7000"}; // machine N is at 10.0.0.N
-    replication::node peer(self.here(), types, options);
-    auto lot = peer.open<bid>("lot 7");
+    options.peers = {"10.0.0." + std::to_string(machine.number() % 3 + 1) +
+                     ":7000"}; // machine N is at 10.0.0.N
+    replication::node node(machine.here(), types, options);
+    auto lot = node.open<bid>("lot 7");
     const auto watch = lot.on_change([&shown](const bid& now) { shown = now.amount; });
-    lot.change([&](auto& now, auto&) { return now.delta_and_merge({self.here().random() % 1'000'000}); });
-    co_await peer.run();
+    lot.change([&](auto& now, auto&) { return now.delta_and_merge({machine.here().random() % 1'000'000}); });
+    co_await node.run();
 }
 
 /// Runs for ten seconds with the faults that the seed selects. All machines must then show the same bid within a
@@ -49,7 +50,7 @@ net::sim::outcome sell(const net::sim::run_options& options) {
     std::vector<std::uint64_t> bids(3);
     net::sim::world all = options.make_world(10s);
     for (std::uint64_t& each : bids) {
-        all.add_node([&each](net::sim::node& self) { return auction(self, each); });
+        all.add_node([&each](net::sim::node& machine) { return auction(machine, each); });
     }
     all.run_for(10s);
     all.calm();

@@ -59,15 +59,15 @@ private:
 };
 
 /// Handles a request that has arrived with a `traceparent` header.
-net::task<> handle_request(net::loop* here, replication::node* self, net::wall_time* began) {
+net::task<> handle_request(net::loop* here, replication::node* node, net::wall_time* began) {
     co_await net::sleep_for(5s); // the links are up by then
     *began = here->wall_now();
-    const auto count = [self] {
-        self->open<crdt::pn_counter>("hits").edit([](auto counter) { counter.increment(); });
+    const auto count = [node] {
+        node->open<crdt::pn_counter>("hits").edit([](auto counter) { counter.increment(); });
     };
     const std::string_view header = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     if (const auto context = replication::trace_context::parse(header)) {
-        self->traced(*context, count);
+        node->traced(*context, count);
     } else {
         count();
     }
@@ -84,12 +84,12 @@ net::task<> serve(net::sim::node* machine, span_recorder* spans, net::wall_time*
     if (options.id > 1) {
         options.peers = {"10.0.0." + std::to_string(options.id - 1) + ":7000"}; // machine N is at 10.0.0.N
     }
-    replication::node self(machine->here(), types, options);
-    const auto tracing = self.on_trace([spans](const auto& event) { spans->add(event); });
+    replication::node node(machine->here(), types, options);
+    const auto tracing = node.on_trace([spans](const auto& event) { spans->add(event); });
     if (options.id == 1) {
-        co_await net::when_all(self.run(), handle_request(&machine->here(), &self, began));
+        co_await net::when_all(node.run(), handle_request(&machine->here(), &node, began));
     } else {
-        co_await self.run();
+        co_await node.run();
     }
 }
 

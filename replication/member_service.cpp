@@ -1,6 +1,5 @@
 #include <phoenix/replication/member_service.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/event_timer.hpp>
@@ -53,7 +52,6 @@ void member_options::validate() const {
     constexpr options_check expect("member_options");
     expect(is_member_address(address), "address",
            "empty, or HOST:PORT at which other nodes can dial this one (no wildcard, and not port 0)");
-    expect(bootstrap_delay >= net::nanoseconds(0), "bootstrap_delay", "no less than zero");
 }
 
 class member_service::parts {
@@ -61,14 +59,11 @@ public:
     /// Returns an outcome once there is one.
     using condition = std::function<std::optional<list_outcome>()>;
 
-    parts(net::loop& owner, const member_options& settings, raft::raft_service* voting)
+    parts(net::loop& owner, const member_options& settings, raft::raft_service& voting)
         : loop(owner), options(settings), groups(voting),
           exchange(settings.address, can_vote(), initial_members(), [this] { changed(); }) {
-        settings.validate();
         if (can_vote()) {
-            constexpr options_check expect("member_options");
-            expect(!settings.directory.empty(), "directory", "set on a node that can vote");
-            keeper = std::make_unique<detail::list_keeper>(owner, *voting, exchange);
+            keeper = std::make_unique<detail::list_keeper>(owner, voting, exchange);
         }
     }
 
@@ -78,21 +73,18 @@ public:
     [[nodiscard]] net::task<list_outcome> wait(condition is_done, net::nanoseconds timeout,
                                                std::function<codec::list_row()> wanted = nullptr);
 
-    /// Runs list_keeper::found() or recover(), and waits until this node has adopted the list.
+    /// Runs list_keeper::bootstrap() or recover(), and waits until this node has adopted the list.
     [[nodiscard]] net::task<list_outcome> establish(bool recovers, net::nanoseconds timeout);
 
     [[nodiscard]] bool can_vote() const noexcept {
-        return groups != nullptr && !groups->options().directory.empty();
+        return options.may_vote && !groups.options().directory.empty();
     }
 
-    [[nodiscard]] std::uint64_t initial_members() const noexcept {
-        return groups != nullptr ? groups->options().bootstrap_expect : 0;
-    }
+    [[nodiscard]] std::uint64_t initial_members() const noexcept { return groups.options().bootstrap_expect; }
 
     net::loop& loop;
     const member_options options;
-    /// May be null.
-    raft::raft_service* const groups;
+    raft::raft_service& groups;
     list_exchange exchange;
     /// Null unless this node can vote.
     std::unique_ptr<detail::list_keeper> keeper;
@@ -108,7 +100,7 @@ private:
 
     [[nodiscard]] std::string path() const { return options.directory + "/members"; }
 
-    /// The end of member_options::bootstrap_delay. Unknown until run() begins.
+    /// The end of node_options::bootstrap_delay. Unknown until run() begins.
     net::monotonic_time bootstrap_due_ = net::no_deadline;
     net::event saving_due_;
     net::event keeping_due_;
@@ -129,10 +121,10 @@ void member_service::parts::changed() {
 
 // NOLINTNEXTLINE(cppcoreguidelines-avoid-reference-coroutine-parameters): with_scope() keeps the scope alive
 net::task<> member_service::parts::serve(net::scope& children, parts* self) {
-    constexpr options_check expect("service_options");
+    constexpr options_check expect("node_options");
     expect(self->can_vote() || !self->exchange.is_initial_member(), "directory",
            "set on the nodes that found the member list");
-    self->bootstrap_due_ = net::later(self->loop.now(), self->options.bootstrap_delay);
+    self->bootstrap_due_ = net::later(self->loop.now(), self->groups.options().bootstrap_delay);
     self->progress_.notify();
     if (self->options.directory.empty()) {
         self->exchange.use(self->exchange.latest());
@@ -276,7 +268,7 @@ net::task<list_outcome> member_service::parts::establish(bool recovers, net::nan
         }
     }
     const net::monotonic_time deadline = net::later(loop.now(), timeout);
-    net::task<list_outcome> work = recovers ? keeper->recover(timeout) : keeper->found(timeout);
+    net::task<list_outcome> work = recovers ? keeper->recover(timeout) : keeper->bootstrap(timeout);
     list_outcome made;
     try {
         made = co_await std::move(work);
@@ -294,21 +286,20 @@ net::task<list_outcome> member_service::parts::establish(bool recovers, net::nan
 
 // --- The interface.
 
-member_service::member_service(net::loop& owner, const member_options& options, raft::raft_service* voting)
-    : parts_(std::make_unique<parts>(owner, options, voting)) {}
+member_service::member_service(net::loop& owner, const member_options& options, raft::raft_service& groups)
+    : parts_(std::make_unique<parts>(owner, options, groups)) {}
 
 member_service::~member_service() = default;
 
-protocol& member_service::exchange() noexcept {
-    return parts_->exchange;
+std::vector<protocol*> member_service::protocols() {
+    return {&parts_->exchange};
 }
 
 net::task<> member_service::run() {
-    PHOENIX_ASSERT(parts_->exchange.self() != 0, "the exchange of a member_service is added to a node first");
-    co_await net::with_scope(&parts::serve, parts_.get());
+    return net::with_scope(&parts::serve, parts_.get());
 }
 
-net::task<list_outcome> member_service::found(net::nanoseconds timeout) {
+net::task<list_outcome> member_service::bootstrap(net::nanoseconds timeout) {
     return parts_->initial_members() != 0 ? until_joined(timeout) : parts_->establish(false, timeout);
 }
 
@@ -344,8 +335,8 @@ net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
         if (parts_->options.before_leaving) {
             obstacle = co_await parts_->options.before_leaving(timeout);
         }
-        if (obstacle.empty() && parts_->groups != nullptr) {
-            obstacle = co_await parts_->groups->give_up_votes(deadline - parts_->loop.now());
+        if (obstacle.empty()) {
+            obstacle = co_await parts_->groups.give_up_votes(deadline - parts_->loop.now());
         }
         if (!obstacle.empty()) {
             co_return list_outcome::rejected(std::move(obstacle));

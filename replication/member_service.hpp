@@ -1,23 +1,19 @@
 // A member list on which the nodes agree. Nodes join through any member, leave, and can be removed.
 //
-//   raft::raft_service agreed(here, 1, raft_options);       // with a directory
-//   member_service members(here, {.address = "10.0.0.1:7001", .directory = "/var/lib/tea"}, &agreed);
-//   replication::node self(here, types, options);               // options.peers: the address of any member
-//   self.add(agreed);
-//   self.add(members.exchange());
-//   children.spawn(agreed.run());
-//   children.spawn(members.run());
-//   children.spawn(self.run());
-//   const list_outcome first = co_await members.found();    // not needed with raft_options.bootstrap_expect
+//   options.raft_members = {.address = "10.0.0.1:7001"};    // options.peers: the address of any member
+//   options.bootstrap_expect = 3;                           // or call node.bootstrap() on the first node
+//   replication::node node(loop, types, options);
+//   const auto left = co_await node.members()->leave();
 //
 // A running node that is not in the list joins by itself, and is loading until it has joined. MEMBERS.md describes the
-// rules. Use the service only on the loop's thread, and only while its node runs. It must outlive the node.
+// rules. Use the service only on the loop's thread, and only while its node runs.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/cluster/departure.hpp>
+#include <phoenix/replication/core/service.hpp>
 
 #include <chrono>
 #include <cstdint>
@@ -28,13 +24,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::net {
-class loop;
-}
-
 namespace phoenix::replication {
-
-class protocol;
 
 namespace raft {
 class raft_service;
@@ -43,16 +33,14 @@ class raft_service;
 struct member_options {
     /// The address at which the other members dial this node, as "HOST:PORT". Empty if they cannot dial it.
     std::string address = {};
-    /// An existing directory for the file `members`, which holds the latest list. It may be node_options::directory.
-    /// Without a directory, the node gets the list from its peers after each start.
+    /// An existing directory for the file `members`, which holds the latest list. By default, it is that of the node,
+    /// or else that of its Raft groups. Without any directory, the node gets the list from its peers after each start.
     std::string directory = {};
     /// If set, leave() first awaits this function with its timeout, so that other services can hand over their duties,
     /// such as votes in Raft groups that do not follow the members. A result that is not empty rejects the call.
     std::function<net::task<std::string>(net::nanoseconds)> before_leaving = {};
-    /// A node founds no list for this long after its start. If it is a member that has lost its disk, the other members
-    /// dial it meanwhile. The delay must exceed the time between their attempts (session_options::longest_pause plus
-    /// connect_deadline). The timeout of found() begins after this delay.
-    net::nanoseconds bootstrap_delay = std::chrono::seconds(5);
+    /// If false, this node never votes on the list. Otherwise, it can vote if it keeps its Raft groups on disk.
+    bool may_vote = true;
 
     /// Throws errc::invalid_options with the name of the invalid field.
     void validate() const;
@@ -104,32 +92,20 @@ struct members_status {
     node_id leader = 0;
 };
 
-class member_service {
+class member_service final : public service {
 public:
     static constexpr net::nanoseconds default_timeout = std::chrono::seconds(10);
 
-    /// If `voting` has a directory, this node can become a voter; `options` then needs a directory, too. The constructor opens
-    /// a Raft group in `voting`. So construct this object before raft_service::run(), and keep it until that task has
-    /// ended. The options `voters_max` and `bootstrap_expect` of `voting` apply to the list. Throws errc::invalid_options.
-    member_service(net::loop& owner, const member_options& options, raft::raft_service* voting = nullptr);
-
-    member_service(const member_service&) = delete;
-    member_service& operator=(const member_service&) = delete;
-    ~member_service();
-
-    /// The protocol to pass to node::add().
-    [[nodiscard]] protocol& exchange() noexcept;
-
-    /// Reads the list from disk. Then saves new lists and serves as a voter until the task is cancelled. The node
-    /// exchanges no data before this task runs. Throws the errors of net::file if the list cannot be read, and
-    /// errc::invalid_options if this node is a founder (`bootstrap_expect`) that cannot vote. Call once.
-    [[nodiscard]] net::task<> run();
+    /// Called only by the node: see node::members().
+    member_service(net::loop& owner, const member_options& options, raft::raft_service& groups);
+    ~member_service() override;
 
     /// Creates the first list from this node's present members. Rejected if this node cannot vote, or if there is a
     /// list already. Also rejected unless all members and dialled peers are linked to this node and have a
     /// member_service. Of the members that can vote, only the one with the lowest id may found the list. Waits until
-    /// member_options::bootstrap_delay has passed since run() began. With `bootstrap_expect`, only waits for the list.
-    [[nodiscard]] net::task<list_outcome> found(net::nanoseconds timeout = default_timeout);
+    /// node_options::bootstrap_delay has passed since node::run() began; the timeout begins then.
+    /// With `bootstrap_expect`, only waits for the list. node::bootstrap() includes this step.
+    [[nodiscard]] net::task<list_outcome> bootstrap(net::nanoseconds timeout = default_timeout);
 
     /// Waits until the list contains this node with its present address. Rejected if the node has left, or if the list
     /// is full. To wait for the data, too, use node::caught_up().
@@ -140,7 +116,7 @@ public:
     /// every linked member, and a majority of the other members. If this node keeps data on disk, the same rule applies
     /// to the disks of the other members that keep data on disk. If there is no such member, the node leaves only
     /// departure::for_now, and the outcome has a warning. First of all, the node gives up its votes in the groups that
-    /// follow the members (raft_service::give_up_votes); the call is rejected if that fails.
+    /// follow the members (raft::group::follow_members); the call is rejected if that fails.
     ///
     /// Rejected if no other member can vote, even if the last one leaves during the call; the node then accepts writes
     /// again. If the outcome is unknown, the node still refuses writes and goes on leaving; call again to wait. A
@@ -161,6 +137,12 @@ public:
 
 private:
     class parts;
+
+    [[nodiscard]] std::vector<protocol*> protocols() override;
+
+    /// Reads the list from disk. Then saves new lists and serves as a voter. Throws the errors of net::file if the list
+    /// cannot be read, and errc::invalid_options if this node is an initial member that cannot vote.
+    [[nodiscard]] net::task<> run() override;
 
     const std::unique_ptr<parts> parts_;
 };

@@ -5,6 +5,7 @@
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
+#include <phoenix/replication/detail/service_host.hpp>
 
 #include <algorithm>
 #include <utility>
@@ -59,6 +60,8 @@ void node_options::validate() const {
     constexpr std::size_t memory_min = 16UL * 1024 * 1024;
     expect(memory_max == 0 || memory_max >= memory_min, "memory_max", "0, or at least 16 MiB");
     expect(updates_kept <= 100'000, "updates_kept", "at most 100,000");
+    expect(bootstrap_expect <= raft::configuration::members_max, "bootstrap_expect", "at most 32");
+    expect(bootstrap_delay >= net::nanoseconds(0), "bootstrap_delay", "no less than zero");
     const handshake_options greeting = detail::handshake_of(*this, type_registry(), {id, 1});
     greeting.validate();
     static_cast<void>(credentials_of(greeting));
@@ -72,12 +75,19 @@ void node_options::validate() const {
     detector.validate();
     presence.validate();
     recording.validate();
+    raft.validate();
+    if (raft_members) {
+        raft_members->validate();
+    }
 }
 
 node::node(net::loop& owner, type_registry types, const node_options& options)
-    : impl_(
+    : services_(std::make_unique<detail::service_host>(owner, options)),
+      impl_(
           std::make_unique<detail::node_impl>(owner, std::move(types), detail::with_memory_shares(options))),
-      objects_(impl_->objects()), changes_(impl_->changes()) {}
+      objects_(impl_->objects()), changes_(impl_->changes()) {
+    services_->attach(*impl_);
+}
 
 node::~node() = default;
 
@@ -85,8 +95,26 @@ crdt::buffer_allocator& node::buffers() noexcept {
     return impl_->buffers();
 }
 
-void node::add(protocol& added) {
-    impl_->add(added);
+void node::add(const std::shared_ptr<service>& added) {
+    services_->keep(added);
+    services_->add(*added);
+}
+
+void node::add(service& added) {
+    services_->add(added);
+}
+
+raft::group node::open_group(const std::string& name, const std::shared_ptr<raft::state_machine>& machine) {
+    services_->keep(machine);
+    return services_->groups().open(name, *machine);
+}
+
+member_service* node::members() noexcept {
+    return services_->members();
+}
+
+const node_options& node::options() const noexcept {
+    return services_->options();
 }
 
 void node::set_client_handler(const object_type& type,
@@ -103,7 +131,15 @@ bool node::stop_dialling(std::string_view address) {
 }
 
 net::task<> node::run() {
-    return impl_->run();
+    return services_->run();
+}
+
+net::task<> node::bootstrap(net::nanoseconds timeout) {
+    return services_->bootstrap(timeout);
+}
+
+net::task<> node::until_rejoined(net::nanoseconds timeout) {
+    return services_->groups().until_rejoined(timeout);
 }
 
 bool node::is_loading() const noexcept {

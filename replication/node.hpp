@@ -9,14 +9,14 @@
 //   options.secret = read_secret();                          // the same on all nodes
 //   options.listen = net::endpoint::parse("127.0.0.1:7001");
 //   options.peers = {"127.0.0.1:7002", "127.0.0.1:7003"};    // all other nodes; a node ignores its own address
-//   replication::node self(loop, std::move(types), options);
-//   auto hits = self.open<crdt::pn_counter>("hits");
+//   replication::node node(loop, std::move(types), options);
+//   auto hits = node.open<crdt::pn_counter>("hits");
 //   hits.edit([](auto counter) { counter.increment(); });
-//   loop.run(self.run());                                // until the loop stops
+//   loop.run(node.run());                                // until the loop stops
 //
 // Objects are read and changed locally, without waiting. Changes are sent within milliseconds, and reach all other
 // nodes, directly or through peers. After a node has started, its reads may miss data of other nodes until
-// `co_await self.caught_up()` returns. When a node is stopped, it waits (at most 8 s by default) until a peer has a
+// `co_await node.caught_up()` returns. When a node is stopped, it waits (at most 8 s by default) until a peer has a
 // copy of its data. With node_options::directory, a node also keeps its data on disk. Without a directory, a crash
 // loses changes that have not reached another node. List all other nodes in `peers` on every node.
 //
@@ -34,13 +34,26 @@
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/agents/cache/cache_options.hpp>
+#include <phoenix/replication/causal/causal_service.hpp>
+#include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/change.hpp>
 #include <phoenix/replication/cluster/departure.hpp>
 #include <phoenix/replication/cluster/failure_detector_options.hpp>
+#include <phoenix/replication/cluster_lag.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/keyspace/keyspace.hpp>
+#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/peer_event.hpp>
+#include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/presence/presence_options.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/raft/group/service_options.hpp>
+#include <phoenix/replication/raft/group/state_machine.hpp>
 #include <phoenix/replication/shard/delta/delta_options.hpp>
+#include <phoenix/replication/shard/delta/full_sync.hpp>
 #include <phoenix/replication/shard/gc/gc_options.hpp>
 #include <phoenix/replication/shard/persistence/durability_options.hpp>
 #include <phoenix/replication/shard/progress/life_cycle_options.hpp>
@@ -48,9 +61,12 @@
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
 #include <phoenix/replication/telemetry/recording_options.hpp>
+#include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/telemetry/trace_event.hpp>
 #include <phoenix/replication/telemetry/trace_options.hpp>
 #include <phoenix/replication/transport/security_options.hpp>
 #include <phoenix/replication/transport/session_options.hpp>
+#include <phoenix/replication/update_log.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -77,26 +93,17 @@ class loop;
 
 namespace phoenix::replication {
 
-class causal_token;
-template <class T>
-class presence;
-class presence_registry;
-class protocol;
-class trace_context;
-class update_log;
-struct cluster_lag;
-struct full_sync_result;
-struct logged_update;
-struct node_status;
-struct trace_event;
-
-namespace telemetry {
-class registry;
-}
+namespace agents {
+template <class State>
+class agent;
+class agent_service;
+class schema;
+} // namespace agents
 
 namespace detail {
 class node_impl;
-}
+class service_host;
+} // namespace detail
 
 /// One address or several: `options.listen = net::endpoint::parse("127.0.0.1:7001")`.
 class listen_addresses : public std::vector<net::endpoint> {
@@ -145,6 +152,16 @@ struct node_options {
     /// Admits newcomers that lack a type that all members have, or that have lower limits. Such a node restricts the
     /// writes of all members until it is upgraded or forgotten (BEHAVIOUR.md, "Newcomers").
     bool admits_restrictive_nodes = false;
+    /// Set this for a member list on which the nodes agree: see node::members().
+    std::optional<member_options> raft_members = {};
+    /// If not 0, the nodes with the ids 1 to this number (at most 32) create that list and every Raft group, as soon as
+    /// they are linked to each other and have all opened the group. They never create a group again while one of them
+    /// keeps its directory. Use the same value on all nodes. With 0, call node::bootstrap().
+    std::size_t bootstrap_expect = 0;
+    /// The wait before an automatic bootstrap, and before any bootstrap of the member list. If the nodes have merely
+    /// lost their disks, the other members dial them meanwhile. So the delay must exceed the time between two such
+    /// attempts (session_options::longest_pause plus connect_deadline).
+    net::nanoseconds bootstrap_delay = std::chrono::seconds(5);
 
     session_options session = {};
     store_options store = {};
@@ -158,6 +175,11 @@ struct node_options {
     presence_options presence = {};
     security_options security = {};
     recording_options recording = {};
+    raft::service_options raft = {};
+    /// The next three are validated only by a node that uses them.
+    agents::cache_options cache = {};
+    placement::placement_options placement = {};
+    causal::causal_options causal = {};
 
     /// Throws errc::invalid_options with the name of the invalid field. Does not check addresses and types. Throws
     /// net::tls_errc::invalid_credentials if the TLS credentials are malformed, or are not those of this node.
@@ -176,15 +198,21 @@ public:
     /// (errc::invalid_options, net::errc::invalid_endpoint) or an unavailable address.
     node(net::loop& owner, type_registry types, const node_options& options);
 
+    /// Constructs a node with agents. Also throws errc::invalid_options with the field's name if a policy needs a disk
+    /// and `options` has no directory, or if it needs more nodes than `options.members` lists.
+    node(net::loop& owner, const node_options& options, const agents::schema& schema);
+
     node(const node&) = delete;
     node& operator=(const node&) = delete;
     ~node();
 
-    /// Adds a protocol of your own (core/protocol.hpp), which uses the authenticated links of this node. Nodes without
-    /// this protocol skip its frames. Call before run(). `added` must outlive the node. Throws errc::invalid_options if
-    /// one of its frame kinds is in use already, or would be refused by peers. If the protocol is also a
-    /// telemetry::metric_source, its metrics become part of metrics().
-    void add(protocol& added);
+    /// Adds a service (core/service.hpp) or a protocol (core/protocol.hpp) of your own, which uses the authenticated
+    /// links of this node. Nodes without a protocol skip its frames. Throws errc::invalid_options if run() has begun,
+    /// or if one of the frame kinds is in use already, or would be refused by peers.
+    void add(const std::shared_ptr<service>& added);
+
+    /// Like the function above, but the caller owns `added`, which must outlive the node.
+    void add(service& added);
 
     /// Lets clients (CLIENTS.md) change objects of a type; client_writes.hpp does this with the usual handler. `handler`
     /// makes the write, or rejects it by throwing std::system_error before any change. Another exception closes the
@@ -201,8 +229,16 @@ public:
     /// Listens, dials and synchronizes until loop::stop() or the enclosing scope stops it. From then on, changing an
     /// object throws errc::stopping, and run() waits at most node_options::life.handover_max for a peer to take over
     /// everything that this node has. Throws std::system_error if a listener fails, or if the data in
-    /// node_options::directory cannot be used. Call once.
+    /// node_options::directory cannot be used. Also runs all services, and throws their errors, such as
+    /// errc::not_durable if the disk of the Raft groups fails. Call once.
     [[nodiscard]] net::task<> run();
+
+    /// Creates the member list (node_options::raft_members) and the open Raft groups, as far as no node has them. The
+    /// other members then join by themselves. Any number of nodes may call this at any time, but only the lowest node
+    /// that can vote creates the list. Throws errc::unavailable with the reason if run() is not active, if the list
+    /// cannot be created, or if a peer or a member does not confirm that it lacks a group. `timeout` applies to each
+    /// group.
+    [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = raft::default_timeout);
 
     /// True until this node has caught up or is stopped. Objects can be changed during this time, too. Becomes true
     /// again if the node has missed removals that the other nodes have forgotten (BEHAVIOUR.md). In that case, writes
@@ -212,6 +248,12 @@ public:
     /// Waits until this node has everything that its peers had when they were linked. node_options::life limits the
     /// wait for an unreachable peer. Throws errc::stopping if the node stops first. run() must be active.
     [[nodiscard]] net::task<> caught_up();
+
+    /// Waits until a node with a new directory, or without one, has the state of its open Raft groups and its votes
+    /// again. Await this after caught_up(), before the program reports that it is ready. Otherwise, a rolling
+    /// replacement can take the next voter away too early. Gives up on a group if no leader adds this node within 15
+    /// election timeouts, and on all groups after `timeout`.
+    [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout = std::chrono::minutes(10));
 
     /// Returns the cluster time, in microseconds since 1970 (see BEHAVIOUR.md).
     [[nodiscard]] std::uint64_t cluster_time() const;
@@ -238,11 +280,50 @@ public:
         return object<T>(objects_, changes_, std::move(key), this);
     }
 
-    /// Opens a room of entries that disappear with the node that made them. Include presence.hpp.
+    /// Opens a room of entries that disappear with the node that made them.
     template <class T>
     [[nodiscard]] presence<T> open_presence(std::string room) {
         return presence<T>(rooms(), std::move(room));
     }
+
+    /// Opens the agent with this id, which may be any text of 1 to 256 bytes. Needs no other node. Destroy the agent
+    /// before the node. Throws errc::unknown_type if State is not in the schema, and errc::invalid_options for an
+    /// invalid id or a node without a schema.
+    template <class State>
+    [[nodiscard]] agents::agent<State> open_agent(std::string_view id) {
+        return agents::agent<State>(agents(), id);
+    }
+
+    /// Opens a Raft group, before or during run(). It stays open as long as the node exists. Open it on all members,
+    /// with machines in the same initial state. Until then, a node keeps the group's data on disk, but counts as a
+    /// member that is down. Throws errc::invalid_options if the group is open already.
+    [[nodiscard]] raft::group open_group(const std::string& name,
+                                         const std::shared_ptr<raft::state_machine>& machine);
+
+    /// Opens a key space, which lives as long as the node. Call this before run(), with equal layouts on all members.
+    /// Throws errc::invalid_options if the node runs, if an option is invalid, or if the name is in use.
+    [[nodiscard]] placement::keyspace& open_keyspace(const placement::space_options& layout);
+
+    /// Opens the causal broadcast, which lives as long as the node. Call this once, before run(), on all members.
+    /// Throws errc::invalid_options otherwise, or if node_options::causal is invalid.
+    causal::causal_service& open_causal(const std::shared_ptr<causal::handler>& handler);
+
+    /// Like the function above, for a causal::pure_store. The optional argument is a causal::pure_callbacks.
+    template <class Store, class... Callbacks>
+    [[nodiscard]] Store& open_causal(Callbacks... callbacks) {
+        const auto store = std::make_shared<Store>(options().causal, std::move(callbacks)...);
+        add(std::shared_ptr<service>(store, &store->service()));
+        return *store;
+    }
+
+    /// The member list on which the nodes agree; null unless node_options::raft_members is set.
+    [[nodiscard]] member_service* members() noexcept;
+
+    /// The conflicts, the cache and the Raft group of all agents. Throws errc::invalid_options without a schema.
+    [[nodiscard]] agents::agent_service& agents();
+
+    /// The options that the constructor was given.
+    [[nodiscard]] const node_options& options() const noexcept;
 
     /// The presence entries of all rooms, with their values as bytes.
     [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept;
@@ -255,12 +336,12 @@ public:
     [[nodiscard]] crdt::buffer_allocator& buffers() noexcept;
 
     /// Returns a timestamp later than any that this node has issued or accepted. Use it for types ordered by write
-    /// time: `prices.edit([&](auto map) { map.put("tea", 3, self.stamp()); })`. If you used a clock of your own, a
+    /// time: `prices.edit([&](auto map) { map.put("tea", 3, node.stamp()); })`. If you used a clock of your own, a
     /// write could get an earlier timestamp than the value that it replaces, and would be lost silently.
     [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
 
     /// Calls change(), which may change any number of objects. Other nodes see either all of these changes or none:
-    /// `self.batch([&] { from.change(...); to.change(...); })`. However, a partial result can be visible if
+    /// `node.batch([&] { from.change(...); to.change(...); })`. However, a partial result can be visible if
     /// the changes together exceed delta_options::group_bytes_max or a member's size limit for objects, or if they
     /// arrive in a state transfer.
     template <class Change>
@@ -276,7 +357,7 @@ public:
         std::forward<Change>(change)();
     }
 
-    /// Calls change(), and traces its changes as one write: `self.traced(context, [&] { hits.edit(...); })`. The trace
+    /// Calls change(), and traces its changes as one write: `node.traced(context, [&] { hits.edit(...); })`. The trace
     /// hooks of all nodes are told the steps of this write (telemetry/TRACING.md). Nothing is traced if the context is
     /// not sampled, or if change() changes no object. Propagates the exceptions of change().
     template <class Change>
@@ -307,7 +388,7 @@ public:
     /// withheld (BEHAVIOUR.md, "Withheld changes"), no other node and no disk ever acknowledges the mark.
     [[nodiscard]] write_mark mark();
 
-    /// Returns the members that are known to have all writes up to `mark`. Include consistency_level.hpp. Copies lost in a restart
+    /// Returns the members that are known to have all writes up to `mark`. Copies lost in a restart
     /// do not count, and durable copies count only while their node is linked to this one.
     [[nodiscard]] acknowledgements acknowledged(const write_mark& mark,
                                                 const consistency_level& wanted) const;
@@ -323,11 +404,11 @@ public:
 
     /// Waits until this node has everything that enough members had when the wait began, or until `timeout` has passed.
     /// Once consistency_level::majority is met, local reads see every write that a majority had acknowledged before the wait. Nodes
-    /// that are loading do not count. Include consistency_level.hpp. Throws errc::invalid_options for a durable level.
+    /// that are loading do not count. Throws errc::invalid_options for a durable level.
     [[nodiscard]] net::task<acknowledgements> read_barrier(const consistency_level& wanted,
                                                            net::nanoseconds timeout);
 
-    /// Returns a token for everything that was written or could be read on this node so far. Include causal_token.hpp.
+    /// Returns a token for everything that was written or could be read on this node so far.
     /// It covers only ordinary objects: no placed objects, causal operations, presence or Raft groups.
     /// Never call it within batch(). Throws errc::limit_exceeded while a change is too large to be sent,
     /// and errc::unsupported_type while one needs a version of its type that a member lacks.
@@ -359,8 +440,8 @@ public:
     bool repair_now(node_id peer);
 
     /// Fetches all ordinary objects of a linked peer and joins them, even if the nodes seem to be equal (BEHAVIOUR.md,
-    /// "Full sync"). Local changes are kept, and both nodes go on serving. Failures are results: include
-    /// shard/delta/full_sync.hpp. Cancelling the task ends only the wait, not the transfer. The node must outlive the task.
+    /// "Full sync"). Local changes are kept, and both nodes go on serving. Failures are results.
+    /// Cancelling the task ends only the wait, not the transfer. The node must outlive the task.
     [[nodiscard]] net::task<full_sync_result> request_full_sync(node_id peer);
 
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the
@@ -386,7 +467,7 @@ public:
     /// each process an id of its own.
     [[nodiscard]] bool is_fenced() const noexcept;
 
-    /// Include node_status.hpp to use the result.
+    /// Returns the state of this node, of its links and of its peers.
     [[nodiscard]] node_status status() const;
 
     /// Like status(), but stays small if the cluster has had thousands of nodes. It leaves out the version vectors and
@@ -394,22 +475,24 @@ public:
     /// those whose links ended most recently, then those that started most recently.
     [[nodiscard]] node_status brief_status() const;
 
-    /// Returns how far each member is behind this node, in changes and in seconds. Include cluster_lag.hpp. Like a
+    /// Returns how far each member is behind this node, in changes and in seconds. Like a
     /// token, this covers only ordinary objects.
     [[nodiscard]] cluster_lag lag() const;
 
-    /// Returns the last `count` writes of this node, newest first. Include update_log.hpp.
+    /// Returns the last `count` writes of this node, newest first.
     [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
 
     /// The log behind recent_updates(). Pass it to an operation_label (update_log.hpp) to name writes.
     [[nodiscard]] update_log& updates() noexcept;
 
-    /// The metrics of this node (telemetry/METRICS.md), to which you can add your own. Include telemetry/registry.hpp.
+    /// The metrics of this node (telemetry/METRICS.md), to which you can add your own.
     [[nodiscard]] telemetry::registry& metrics() noexcept;
 
 private:
     void trace(const trace_context& context, const std::function<void()>& change);
 
+    /// Declared first, because `impl_` refers to the services until it is destroyed.
+    std::unique_ptr<detail::service_host> services_;
     std::unique_ptr<detail::node_impl> impl_;
     object_store& objects_;
     change_feed& changes_;

@@ -10,7 +10,6 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/telemetry/json_log.hpp>
 
 #include <peer/commands/command.hpp>
@@ -49,53 +48,53 @@ using namespace resp;
 
 class node_cluster final : public cluster {
 public:
-    node_cluster(net::loop& here, replication::node& self, const raft_frontend& agreed)
-        : loop_(here), self_(self), agreed_(agreed), heap_(here, self.buffers()), started_(here.now()) {
-        self_.set_memory_gauge([this] { return heap_.used(); });
+    node_cluster(net::loop& here, replication::node& node, const raft_frontend& agreed)
+        : loop_(here), node_(node), agreed_(agreed), heap_(here, node.buffers()), started_(here.now()) {
+        node_.set_memory_gauge([this] { return heap_.used(); });
     }
 
     node_cluster(const node_cluster&) = delete;
     node_cluster& operator=(const node_cluster&) = delete;
 
-    ~node_cluster() override { self_.set_memory_gauge({}); }
+    ~node_cluster() override { node_.set_memory_gauge({}); }
 
-    [[nodiscard]] std::vector<node_id> absent_members() const override { return self_.absent_members(); }
+    [[nodiscard]] std::vector<node_id> absent_members() const override { return node_.absent_members(); }
 
-    [[nodiscard]] replication::node_status status() const override { return self_.status(); }
+    [[nodiscard]] replication::node_status status() const override { return node_.status(); }
 
-    [[nodiscard]] replication::node_status brief_status() const override { return self_.brief_status(); }
+    [[nodiscard]] replication::node_status brief_status() const override { return node_.brief_status(); }
 
-    [[nodiscard]] replication::cluster_lag lag() const override { return self_.lag(); }
+    [[nodiscard]] replication::cluster_lag lag() const override { return node_.lag(); }
 
     [[nodiscard]] std::vector<replication::logged_update> recent_updates(std::size_t count) const override {
-        return self_.recent_updates(count);
+        return node_.recent_updates(count);
     }
 
-    [[nodiscard]] replication::update_log& updates() noexcept override { return self_.updates(); }
+    [[nodiscard]] replication::update_log& updates() noexcept override { return node_.updates(); }
 
-    void cut(node_id node) override { self_.cut(node); }
+    void cut(node_id node) override { node_.cut(node); }
 
-    void heal(node_id node) override { self_.heal(node); }
+    void heal(node_id node) override { node_.heal(node); }
 
     bool remove_member(node_id node, replication::departure kind) override {
-        return self_.remove_member(node, kind);
+        return node_.remove_member(node, kind);
     }
 
-    void repair_now() override { self_.repair_now(); }
+    void repair_now() override { node_.repair_now(); }
 
-    bool repair_now(node_id peer) override { return self_.repair_now(peer); }
+    bool repair_now(node_id peer) override { return node_.repair_now(peer); }
 
-    bool dial(const std::string& address) override { return self_.dial(address); }
+    bool dial(const std::string& address) override { return node_.dial(address); }
 
-    bool stop_dialling(std::string_view address) override { return self_.stop_dialling(address); }
+    bool stop_dialling(std::string_view address) override { return node_.stop_dialling(address); }
 
-    [[nodiscard]] replication::write_mark mark() override { return self_.mark(); }
+    [[nodiscard]] replication::write_mark mark() override { return node_.mark(); }
 
-    [[nodiscard]] replication::causal_token token() override { return self_.token(); }
+    [[nodiscard]] replication::causal_token token() override { return node_.token(); }
 
     [[nodiscard]] net::nanoseconds uptime() const override { return loop_.now() - started_; }
 
-    [[nodiscard]] bool is_loading() const noexcept override { return !has_rejoined_ || self_.is_loading(); }
+    [[nodiscard]] bool is_loading() const noexcept override { return !has_rejoined_ || node_.is_loading(); }
 
     [[nodiscard]] std::string describe_loading() const override {
         return agreed_.is_outside_list()
@@ -107,27 +106,27 @@ public:
 
     void measure_turns(net::histogram* into) override { loop_.measure_turns(into); }
 
-    [[nodiscard]] std::shared_ptr<replication::presence_registry> rooms() override { return self_.rooms(); }
+    [[nodiscard]] std::shared_ptr<replication::presence_registry> rooms() override { return node_.rooms(); }
 
     [[nodiscard]] std::string describe_group() const override { return agreed_.describe(); }
 
     /// Keeps this peer loading until it has its votes. Operators replace the next peer once this one answers PING.
-    [[nodiscard]] net::task<> rejoin(raft::raft_service* service) {
+    [[nodiscard]] net::task<> rejoin() {
         try {
-            co_await self_.caught_up();
+            co_await node_.caught_up();
         } catch (const std::system_error& e) {
             if (e.code() != replication::errc::stopping) {
                 throw;
             }
             co_return;
         }
-        co_await service->until_rejoined();
+        co_await node_.until_rejoined();
         has_rejoined_ = true;
     }
 
 private:
     net::loop& loop_;
-    replication::node& self_;
+    replication::node& node_;
     const raft_frontend& agreed_;
     heap_gauge heap_;
     net::monotonic_time started_;
@@ -136,11 +135,11 @@ private:
 
 class node_clock final : public expiry_clock {
 public:
-    node_clock(net::loop& here, const replication::node& self) : loop_(here), self_(self) {}
+    node_clock(net::loop& here, const replication::node& node) : loop_(here), node_(node) {}
 
-    [[nodiscard]] unix_milliseconds now() const override { return self_.cluster_time() / 1000; }
+    [[nodiscard]] unix_milliseconds now() const override { return node_.cluster_time() / 1000; }
 
-    [[nodiscard]] unix_milliseconds stable_time() const override { return self_.stable_time() / 1000; }
+    [[nodiscard]] unix_milliseconds stable_time() const override { return node_.stable_time() / 1000; }
 
     [[nodiscard]] unix_milliseconds wall_time() const override {
         const auto since_1970 = loop_.wall_now().time_since_epoch();
@@ -150,7 +149,7 @@ public:
 
 private:
     net::loop& loop_;
-    const replication::node& self_;
+    const replication::node& node_;
 };
 
 /// Deletes expired keys, a few at a time, until it is stopped.
@@ -167,7 +166,7 @@ net::task<> sweep_expired(keyspace* keys) {
 }
 
 /// Serves clients until the task is stopped. Then closes the listeners, so that new clients go to another peer.
-net::task<> serve_until_stopped(client_ports* doors, executor* run, replication::node* self,
+net::task<> serve_until_stopped(client_ports* doors, executor* run, replication::node* node,
                                 raft_frontend* agreed, server_options clients) {
     struct closed_at_end {
         client_ports& doors;
@@ -177,63 +176,31 @@ net::task<> serve_until_stopped(client_ports* doors, executor* run, replication:
 
     const closed_at_end closing{*doors};
     const tls_doors secure = doors->secure();
-    co_await serve_clients(doors->plain(), *run, *self, clients, agreed, secure);
+    co_await serve_clients(doors->plain(), *run, *node, clients, agreed, secure);
 }
 
-/// Runs this peer's member of the Raft group that holds the "raft:" keys. All other keys work without this task.
-net::task<> agree(net::loop* here, raft::raft_service* service) {
-    std::string failure;
-    try {
-        co_await service->run();
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
-        failure = e.what();
-    }
-    if (!failure.empty()) {
-        here->log(net::log_level::error, "resp.server", "raft_failed",
-                  "keys that begin with raft: cannot be used at this peer until it is restarted: " + failure,
-                  {{"reason", failure}});
-    }
-}
-
-net::task<> run_all(net::scope& children, replication::node* self, client_ports* doors, executor* run,
-                    net::loop* here, raft::raft_service* service, raft_frontend* agreed,
-                    replication::member_service* members, node_cluster* around, server_options clients) {
-    children.spawn(self->run());
-    children.spawn(agree(here, service));
-    children.spawn(around->rejoin(service));
-    if (members != nullptr) {
-        children.spawn(members->run());
-    }
-    children.spawn(release_free_memory(here, &self->objects(), &self->buffers()));
+net::task<> run_all(net::scope& children, replication::node* node, client_ports* doors, executor* run,
+                    net::loop* here, raft_frontend* agreed, node_cluster* around, server_options clients) {
+    children.spawn(node->run());
+    children.spawn(around->rejoin());
+    children.spawn(release_free_memory(here, &node->objects(), &node->buffers()));
     children.spawn(sweep_expired(&run->keys()));
     children.spawn(doors->watch_certificates());
-    children.spawn(serve_until_stopped(doors, run, self, agreed, clients));
+    children.spawn(serve_until_stopped(doors, run, node, agreed, clients));
     co_await children.join();
 }
 
 /// Starts `server` if --metrics was given.
-net::task<> serve_metrics(net::loop* here, replication::node* self, const peer_options* options,
+net::task<> serve_metrics(net::loop* here, replication::node* node, const peer_options* options,
                           net::cpu_set cpus, std::optional<metrics_server>* server) {
     if (const std::optional<net::endpoint> address = options->metrics) {
         const auto open = [&] {
-            const metrics_server& started = server->emplace(*here, self->metrics(), *address, cpus);
+            const metrics_server& started = server->emplace(*here, node->metrics(), *address, cpus);
             options->announce(net::log_level::info, "metrics_started",
                               "metrics at http://" + started.local_endpoint().to_string() + "/metrics");
         };
         co_await net::until_free(open);
     }
-}
-
-/// Creates the directory `data`, and in it the directory of the Raft groups. An empty `data` means no disk.
-raft::service_options prepare_raft(raft::service_options options, const std::string& data) {
-    if (!data.empty()) {
-        options.directory = data + "/raft";
-        std::filesystem::create_directories(options.directory);
-    }
-    return options;
 }
 
 /// Lowers the limits on clients and TLS handshakes until the process has enough descriptors for both.
@@ -251,12 +218,8 @@ void fit_into_descriptors(server_options& limits, bool has_tls) {
 net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     replication::type_registry types;
     add_redis_value(types, options.durability);
-    // The node refers to its protocols, so they are made first.
-    raft_keys raft_values;
-    raft::raft_service service(here, options.id, prepare_raft(options.groups, options.data));
-    std::optional<replication::member_service> members;
-    if (options.raft_members) {
-        members.emplace(here, *options.raft_members, &service);
+    if (!options.data.empty()) {
+        std::filesystem::create_directories(options.data);
     }
     std::optional<replication::node> opened;
     client_ports doors(options.ports);
@@ -267,24 +230,24 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
         doors.open(here, client_listener_options(options.client_keepalive));
     };
     co_await net::until_free(open);
-    replication::node& self = *opened;
-    replication::member_service* const listed = members ? &*members : nullptr;
-    raft_frontend agreed(self, service.open("keys", raft_values), raft_values, options.data, listed);
-    self.add(service);
-    if (listed != nullptr) {
-        self.add(listed->exchange());
+    replication::node& node = *opened;
+    const auto raft_values = std::make_shared<raft_keys>();
+    raft::group group = node.open_group("keys", raft_values);
+    if (options.bootstrap_expect == 0) {
+        group.follow_members(0); // the operator chooses the members, with PHOENIX.RAFT
     }
-    node_cluster around(here, self, agreed);
-    const node_clock clock(here, self);
-    keyspace keys(self.objects(), clock);
+    raft_frontend agreed(node, group, *raft_values, options.data, node.members());
+    node_cluster around(here, node, agreed);
+    const node_clock clock(here, node);
+    keyspace keys(node.objects(), clock);
     executor run(keys, around, {.strict_nx = options.strict_nx, .memory_max = options.memory_max});
     run.access().configure(options.access);
-    self.set_client_handler(self.objects().types().at<redis_value>(),
+    node.set_client_handler(node.objects().types().at<redis_value>(),
                             [&run](const auto& write) { run_client_write(run, write); });
     options.announce(net::log_level::info, "started",
                      fmt::format("node {}, incarnation {}, driver {}; listens for peers: {}, for clients: {}",
-                                 options.id, self.self().incarnation, here.driver_name(),
-                                 to_string(self.status().listens), doors.describe()));
+                                 options.id, node.self().incarnation, here.driver_name(),
+                                 to_string(node.status().listens), doors.describe()));
     const std::size_t clients_wanted = options.clients.clients_max;
     fit_into_descriptors(options.clients, !options.ports.tls.empty());
     if (options.clients.clients_max < clients_wanted) {
@@ -296,11 +259,10 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
         constexpr auto margin = std::chrono::seconds(1);
         options.clients.opening_max = replication::loading_options().links_max_beside_open + margin;
     }
-    const replication::telemetry::registration own_metrics = add_program_metrics(self.metrics(), run);
+    const replication::telemetry::registration own_metrics = add_program_metrics(node.metrics(), run);
     std::optional<metrics_server> metrics;
-    co_await serve_metrics(&here, &self, &options, cpus, &metrics);
-    co_await net::with_scope(&run_all, &self, &doors, &run, &here, &service, &agreed, listed, &around,
-                             options.clients);
+    co_await serve_metrics(&here, &node, &options, cpus, &metrics);
+    co_await net::with_scope(&run_all, &node, &doors, &run, &here, &agreed, &around, options.clients);
 }
 
 /// Opens /dev/null in place of each standard stream that is closed. Otherwise, a socket could become standard error and

@@ -1,6 +1,6 @@
 // The state of one agent: a struct of fields, connected to a node.
 //
-//   agent<worker_state> state = self.open<worker_state>("worker-7");       // `self` is a state_node
+//   agent<worker_state> state = node.open_agent<worker_state>("worker-7");
 //   const update_result done = co_await state.region.set("north");
 //   const snapshot<worker_state> seen = co_await state.snapshot();
 //   std::cout << seen[&worker_state::region];
@@ -12,12 +12,14 @@
 
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/agents/agent_service.hpp>
 #include <phoenix/replication/agents/field.hpp>
 
 #include <boost/pfr/core.hpp>
 
 #include <cstddef>
 #include <memory>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -45,11 +47,11 @@ private:
 template <class State>
 class agent : public State {
 public:
-    /// Use state_node::open(). `slots` has one element for each member of the struct.
-    agent(std::shared_ptr<const State> layout, std::vector<std::shared_ptr<detail::field_slot>> slots)
-        : State(*layout), layout_(std::move(layout)) {
+    /// Use node::open_agent().
+    agent(agent_service& owner, std::string_view id)
+        : agent(std::static_pointer_cast<const State>(owner.layout_of(typeid(State)))) {
         for_each_field([&](field_base& member, std::size_t index) {
-            detail::field_access::slot(member) = std::move(slots[index]);
+            detail::field_access::slot(member) = owner.open_slot(typeid(State), index, id);
         });
     }
 
@@ -82,6 +84,8 @@ public:
     }
 
 private:
+    explicit agent(std::shared_ptr<const State> layout) : State(*layout), layout_(std::move(layout)) {}
+
     /// Calls visit(field, index) for each member. Skips members for which schema::add() has reported an error.
     template <class Visit>
     void for_each_field(Visit visit) {

@@ -33,4 +33,13 @@ struct field_conflict {
     std::vector<write> writes;
 };
 
+/// A field that another member declares differently.
+struct dispute {
+    std::string field;
+    /// The member that disagrees with this node.
+    node_id node = 0;
+    /// A text that names the field, both nodes, both declarations and the remedy.
+    std::string reason;
+};
+
 } // namespace phoenix::replication::agents

@@ -29,7 +29,7 @@ constexpr std::size_t kind_bytes_max = 64;
 
 void field_base::throw_unbound() {
     throw_error(errc::invalid_options,
-                "this field belongs to no agent: get the struct from state_node::open()");
+                "this field belongs to no agent: get the struct from node::open_agent()");
 }
 
 void schema::check_kind(const std::string& name, std::type_index type) const {

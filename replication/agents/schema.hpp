@@ -1,8 +1,14 @@
 // The kinds of agents that a node knows, each with its fields.
 //
-//   schema kinds;
-//   kinds.add<worker_state>("worker");
-//   state_node self(loop, std::move(kinds), options);
+//   struct worker_state {
+//       agents::field<agents::counter> request_count{agents::policy::request_count};
+//       agents::field<std::string> region{agents::policy::configuration};
+//   };
+//   replication::node node(loop, options, agents::schema().add<worker_state>("worker"));
+//   agents::agent<worker_state> worker = node.open_agent<worker_state>("7");
+//
+// Give all nodes of a cluster the same schema. Before fields can use the tier `consensus` or move between tiers, their
+// Raft group must exist: set node_options::bootstrap_expect, or call node::bootstrap().
 //
 // Nodes identify a field by the kind and the member's name, such as "worker.settings", and a type by its unqualified
 // name. So members can be added and reordered. A renamed member is a new, empty field. A renamed type keeps its data if
@@ -10,7 +16,9 @@
 // when the types of its members change. To extend a value in place, give it a write() and a read() that know versions.
 #pragma once
 
+#include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/agents/field.hpp>
+#include <phoenix/replication/agents/types.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
 
 #include <boost/pfr/core.hpp>

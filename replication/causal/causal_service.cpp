@@ -148,7 +148,7 @@ std::span<const codec::frame_kind> causal_service::kinds() const noexcept {
     return all;
 }
 
-void causal_service::attach(const crdt::replica_id& self, const membership& others) {
+void causal_service::observe(const crdt::replica_id& self, const membership& others) {
     PHOENIX_ASSERT(others_ == nullptr, "a causal_service is added to only one node");
     node_self_ = &self;
     others_ = &others;

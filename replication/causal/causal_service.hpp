@@ -1,9 +1,7 @@
 // Causal broadcast: every node delivers each operation once, and only after all operations that it depends on.
 //
-//   timeline posts;                                 // a causal::handler
-//   causal::causal_service ordered(posts);
-//   replication::node self(loop, types, options);
-//   self.add(ordered);                              // on every member, before run()
+//   const auto posts = std::make_shared<timeline>();                // a causal::handler
+//   causal::causal_service& ordered = node.open_causal(posts);      // on every member, before run()
 //   ordered.publish(question);
 //   const crdt::version_vector seen = ordered.delivered();
 //   elsewhere.publish(answer, seen);                // queued until that node has the question
@@ -16,7 +14,6 @@
 #include <phoenix/replication/causal/causal_options.hpp>
 #include <phoenix/replication/causal/causal_status.hpp>
 #include <phoenix/replication/causal/handler.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
@@ -36,9 +33,9 @@ enum class publish_result : std::uint8_t {
     queued,
 };
 
-class causal_service final : public protocol, public membership_client, public telemetry::metric_source {
+class causal_service final : public protocol {
 public:
-    /// `receiver` must outlive the service, and the service must outlive its node. Throws errc::invalid_options.
+    /// Programs use node::open_causal(). `receiver` must outlive the service. Throws errc::invalid_options.
     explicit causal_service(handler& receiver, const causal_options& options = {});
     ~causal_service() override;
 
@@ -65,13 +62,18 @@ public:
 
     [[nodiscard]] causal_status status() const;
 
+    /// Does the work of attach(), for tests that drive the protocol without a node.
+    void observe(const crdt::replica_id& self, const membership& others);
+
 private:
     struct parts;
 
     [[nodiscard]] std::string_view name() const noexcept override { return "causal"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
-    void attach(const crdt::replica_id& self, const membership& others) override;
+
+    void attach(const node_context& node) override { observe(node.self, node.members); }
+
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;

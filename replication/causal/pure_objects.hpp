@@ -1,9 +1,9 @@
 // The handler behind a pure_store: named objects of pure operation-based types (crdt/operation_log.hpp).
 //
-//   causal::pure_objects<crdt::pure_counter> objects;
-//   causal::causal_service ordered(objects);
-//   ordered.publish(objects.payload_of<crdt::pure_counter>("visits", crdt::counter_operations::increment{}));
-//   objects.find<crdt::pure_counter>("visits").value();
+//   const auto objects = std::make_shared<causal::pure_objects<crdt::pure_counter>>();
+//   causal::causal_service& ordered = node.open_causal(objects);
+//   ordered.publish(objects->payload_of<crdt::pure_counter>("visits", crdt::counter_operations::increment{}));
+//   objects->find<crdt::pure_counter>("visits").value();
 //
 // Most programs use pure_store.hpp. This class is for handlers that have further operations of their own.
 #pragma once

@@ -1,15 +1,14 @@
 // Pure operation-based sets, registers and counters (crdt/pure_types.hpp), replicated by causal delivery.
 //
 //   using names = crdt::pure_set<std::string>;
-//   causal::pure_store<names, crdt::pure_counter> store;      // the same types, in the same order, on all nodes
-//   replication::node self(loop, types, options);
-//   self.add(store.service());
+//   using shop = causal::pure_store<names, crdt::pure_counter>;    // the same types, in the same order, on all nodes
+//   shop& store = node.open_causal<shop>();
 //   auto shelf = store.open<names>("shelf");
 //   shelf.publish(crdt::set_operations<std::string>::add{"tea"});
 //   shelf.value().contains("tea");                            // true once the operation is delivered
 //
 // Only operations travel; causal delivery provides their timestamps. Each object is compacted as its operations become
-// stable. The store must outlive its node and its handles. Use it only on the loop's thread.
+// stable. The store lives as long as its node. Use it only on the loop's thread.
 #pragma once
 
 #include <phoenix/crdt/operation_batch.hpp>
@@ -51,11 +50,11 @@ public:
         std::string key_;
     };
 
-    /// Throws errc::invalid_options.
+    /// Programs use node::open_causal(). Throws errc::invalid_options.
     explicit pure_store(const causal_options& options = {}, pure_callbacks callbacks = {})
         : objects_(std::move(callbacks)), service_(objects_, options) {}
 
-    /// The protocol for node::add(). Publish only through the store.
+    /// The service, for its status and its vectors. Publish only through the store.
     [[nodiscard]] causal_service& service() noexcept { return service_; }
 
     /// Objects of different types may have the same key.

@@ -9,7 +9,7 @@
 //
 // The verdict is local: a suspected node may be alive and reachable through other nodes, and a node that was never
 // linked to this one is never suspected. A suspicion removes no member and ends no link. A node passes its detector to
-// each membership_client. Not thread-safe.
+// each service. Not thread-safe.
 //
 // Source: N. Hayashibara, X. Défago, R. Yared, T. Katayama, The φ Accrual Failure Detector (2004).
 #pragma once

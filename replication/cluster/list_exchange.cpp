@@ -45,13 +45,11 @@ std::span<const codec::frame_kind> list_exchange::kinds() const noexcept {
     return all;
 }
 
-void list_exchange::attach(const crdt::replica_id& self, const membership& others) {
-    self_ = self.node;
-    others_ = &others;
-}
-
-void list_exchange::set_node(member_host& node) {
-    node_ = &node;
+void list_exchange::attach(const node_context& node) {
+    self_ = node.self.node;
+    others_ = &node.members;
+    node_ = &node.host;
+    node.host.set_source(*this);
 }
 
 // --- Lists.

@@ -19,7 +19,6 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/cluster/departure.hpp>
 #include <phoenix/replication/cluster/member_source.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
@@ -36,10 +35,7 @@
 
 namespace phoenix::replication {
 
-class list_exchange final : public protocol,
-                            public member_source,
-                            public membership_client,
-                            public telemetry::metric_source {
+class list_exchange final : public protocol, public member_source {
 public:
     /// Requests, indexed by the node that they concern.
     using requests = std::map<node_id, codec::list_row>;
@@ -148,8 +144,7 @@ private:
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
     void tick(net::monotonic_time now, protocol_output& out) override;
-    void attach(const crdt::replica_id& self, const membership& others) override;
-    void set_node(member_host& node) override;
+    void attach(const node_context& node) override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
     /// Throws errc::protocol_violation if a peer names a list that cannot exist.

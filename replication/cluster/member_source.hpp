@@ -1,7 +1,7 @@
 // The interface between a node and the protocol that supplies its member list.
 //
 //   class list_exchange final : public protocol, public member_source { ... };
-//   here.add(exchange);                             // calls set_node()
+//   node.host.set_source(*this);                    // in list_exchange::attach()
 //
 // That protocol is called the source. A node with a source holds back each new link: only protocols that serve
 // outsiders (protocol::serves_non_members) get the link until the source opens it. Links to peers without
@@ -13,16 +13,25 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
 
 namespace phoenix::replication {
 
-/// The operations of a node that only the source of its member list may use.
+class member_source;
+
+/// The operations on a node's links and members. Only the source may use those that change the members or the writes.
 class member_host {
 public:
     virtual ~member_host() = default;
+
+    /// Makes `source` supply the member list. Call at most once, in service::attach().
+    virtual void set_source(member_source& source) = 0;
+
+    /// Adds a codec::feature to the node's handshakes. Call in service::attach().
+    virtual void announce_feature(std::uint64_t feature) noexcept = 0;
 
     /// Replaces the members. A list with the number 0 leaves them as they are. The node is in the phase `loading` until
     /// the first call, and whenever its list does not contain it.
@@ -66,9 +75,6 @@ public:
 class member_source {
 public:
     virtual ~member_source() = default;
-
-    /// Called once, by node::add().
-    virtual void set_node(member_host& node) = 0;
 
     /// True if this node is leaving, and enough members have its data.
     [[nodiscard]] virtual bool has_handed_over() const noexcept = 0;

@@ -7,7 +7,7 @@
 //       void receive(net::monotonic_time now, link_id from, const codec::received_frame& frame) override { ... }
 //       void tick(net::monotonic_time now, protocol_output& out) override { out.send(link, frame); }
 //   };
-//   here.add(own_pinger);                           // `here` is a node whose run() was not called yet
+//   node.add(std::make_shared<pinger>());           // before node.run()
 //
 // A protocol is a pure state machine: it has no socket, no clock and no random device, so tests can drive it with any
 // schedule. A node passes each frame to the protocol whose kinds() contains the frame's kind. A link is an
@@ -22,6 +22,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/log.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/service.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -127,12 +128,9 @@ public:
     std::vector<log_record> records;
 };
 
-class protocol {
+class protocol : public service {
 public:
-    protocol() = default;
-    protocol(const protocol&) = delete;
-    protocol& operator=(const protocol&) = delete;
-    virtual ~protocol() = default;
+    [[nodiscard]] std::vector<protocol*> protocols() final { return {this}; }
 
     /// The kinds of frames that this protocol receives: 192 to 255 for protocols of your own. The result must
     /// not change, and no other protocol of the node may have one of these kinds.

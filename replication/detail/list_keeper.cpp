@@ -46,7 +46,7 @@ codec::raft_member_list read_list(std::span<const std::byte> payload) {
 
 list_keeper::list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange)
     : loop_(owner), exchange_(exchange), options_(service.options()),
-      group_(service.open("phoenix.members", *this)) {
+      group_(service.open(group_name, *this)) {
     group_.follow_members(0); // serve() does that, in step with the changes of the list
 }
 
@@ -102,7 +102,7 @@ net::task<list_outcome> list_keeper::commit(codec::raft_member_list next, net::n
 
 // --- Founding and recovering.
 
-net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
+net::task<list_outcome> list_keeper::bootstrap(net::nanoseconds timeout) {
     if (std::exchange(is_bootstrapping_, true)) {
         co_return list_outcome::rejected("this node is founding a list already");
     }
@@ -114,7 +114,7 @@ net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
         // The group exists already if an earlier founding was interrupted.
         if (status().members.voters.empty()) {
             // All peers and members have said that they have no list. They may have the remains of a lost group.
-            co_await group_.force_found();
+            co_await group_.force_bootstrap();
         }
         co_await group_.catch_up(timeout);
         obstacle = exchange_.bootstrap_obstacle();

@@ -26,6 +26,8 @@ namespace phoenix::replication::detail {
 
 class list_keeper final : private raft::state_machine {
 public:
+    static constexpr const char* group_name = "phoenix.members";
+
     /// Opens the group. The arguments must outlive the keeper.
     list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange);
 
@@ -35,7 +37,7 @@ public:
 
     /// As in member_service, except that they do not wait until this node has adopted the list. Both throw the errors
     /// of raft::group.
-    [[nodiscard]] net::task<list_outcome> found(net::nanoseconds timeout);
+    [[nodiscard]] net::task<list_outcome> bootstrap(net::nanoseconds timeout);
     [[nodiscard]] net::task<list_outcome> recover(net::nanoseconds timeout);
 
     [[nodiscard]] raft::group_status status() const { return group_.status(); }
@@ -73,7 +75,7 @@ private:
 
     net::loop& loop_;
     list_exchange& exchange_;
-    const raft::service_options& options_;
+    const raft::service_settings& options_;
     /// The number, the field `group` and the encoding of the list in the group's state.
     std::uint64_t number_ = 0;
     std::uint64_t committed_by_ = 0;

@@ -5,7 +5,6 @@
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
@@ -149,29 +148,19 @@ node_impl::~node_impl() {
     objects_.remove_observer(*this);
 }
 
-void node_impl::add(protocol& added) {
-    PHOENIX_ASSERT(!is_running_, "protocols are added before run()");
-    share_settings(added);
-    protocols_.add(added);
-    added.set_host([this] { work_.set(); });
-    if (auto* const client = dynamic_cast<membership_client*>(&added)) {
-        client->attach(objects_.self(), others());
-        client->attach_detector(detector_);
-        client->attach_dialler([this] { return missing_peers(); });
+void node_impl::add(service& added) {
+    PHOENIX_ASSERT(!is_running_, "services are added before run()");
+    added.attach({loop_, objects_.self(), others(), detector_, domains_, *this});
+    for (protocol* const each : added.protocols()) {
+        if (each != &added) {
+            add(*each);
+        } else {
+            protocols_.add(*each);
+            each->set_host([this] { work_.set(); });
+        }
     }
-    if (std::ranges::count(added.kinds(), codec::frame_kind::raft_survey) > 0) {
-        mesh_.announce_feature(codec::feature::raft_survey);
-    }
-    if (std::ranges::count(added.kinds(), codec::frame_kind::conflict_request) > 0) {
-        mesh_.announce_feature(codec::feature::conflicts);
-    }
-    if (auto* const source = dynamic_cast<member_source*>(&added)) {
-        set_source(*source);
-    }
-    if (const auto* const source = dynamic_cast<const telemetry::metric_source*>(&added)) {
-        collectors_.push_back(
-            metrics_.add_collector([source](telemetry::metric_writer& out) { source->write_metrics(out); }));
-    }
+    collectors_.push_back(
+        metrics_.add_collector([&added](telemetry::metric_writer& out) { added.write_metrics(out); }));
 }
 
 void node_impl::publish_capabilities() {

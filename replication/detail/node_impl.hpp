@@ -70,7 +70,7 @@ public:
 
     [[nodiscard]] net::task<> run();
 
-    void add(protocol& added);
+    void add(service& added);
 
     bool remove_member(node_id node, departure kind);
 
@@ -202,8 +202,6 @@ private:
     void trace(const session& from, const codec::received_frame& frame);
     /// Returns the settings for the key groups of placement.
     [[nodiscard]] placement::domain_settings domain_settings_of(const node_options& options);
-    /// Configures a protocol if it is a placement::domain_host.
-    void share_settings(protocol& added) const;
     void publish_capabilities();
     void members_changed();
     /// Sets codec::member::is_named for the members that have answered at a dialled address.
@@ -263,7 +261,9 @@ private:
 
     [[nodiscard]] std::string missing_peers() const override { return describe_missing(mesh_.targets()); }
 
-    void set_source(member_source& source);
+    void announce_feature(std::uint64_t feature) noexcept override { mesh_.announce_feature(feature); }
+
+    void set_source(member_source& source) override;
     [[nodiscard]] bool is_held_back(node_id node) const noexcept;
     /// True if this node seems to be outside a cluster with an agreed list, and so must not finish loading alone.
     [[nodiscard]] bool needs_open_peer() const;

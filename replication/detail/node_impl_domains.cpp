@@ -23,10 +23,4 @@ placement::domain_settings node_impl::domain_settings_of(const node_options& opt
     return made;
 }
 
-void node_impl::share_settings(protocol& added) const {
-    if (auto* const host = dynamic_cast<placement::domain_host*>(&added)) {
-        host->configure(domains_);
-    }
-}
-
 } // namespace phoenix::replication::detail

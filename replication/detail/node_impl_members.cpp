@@ -49,7 +49,6 @@ void node_impl::set_source(member_source& source) {
     source_ = &source;
     is_non_member_ = true;
     mesh_.announce_feature(codec::feature::raft_member_list);
-    source.set_node(*this);
 }
 
 void node_impl::adopt(const codec::raft_member_list& list) {

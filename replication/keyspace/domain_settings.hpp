@@ -1,9 +1,4 @@
 // The settings that a node shares with a protocol that hosts further replication domains.
-//
-//   class archive final : public protocol, public domain_host {
-//       void configure(const domain_settings& node) override { ... }
-//   };
-//   here.add(own_archive);                          // calls configure()
 #pragma once
 
 #include <phoenix/replication/shard/delta/delta_options.hpp>
@@ -33,14 +28,6 @@ struct domain_settings {
     /// Both functions refer to the node. A protocol outlives its node, so use them only during calls from the node.
     std::function<std::uint64_t()> cluster_time = {};
     std::function<bool()> is_fenced = {};
-};
-
-class domain_host {
-public:
-    virtual ~domain_host() = default;
-
-    /// Called once, by node::add(). If this throws, the protocol is not added.
-    virtual void configure(const domain_settings& node) = 0;
 };
 
 } // namespace phoenix::replication::placement

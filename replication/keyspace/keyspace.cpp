@@ -1,5 +1,6 @@
 #include <phoenix/replication/keyspace/keyspace.hpp>
 
+#include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
@@ -7,7 +8,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <phoenix/replication/core/identity.hpp>
 
 namespace phoenix::replication::placement {
 
@@ -129,6 +129,14 @@ space_status keyspace::status() const {
 
 group_status keyspace::status(std::uint32_t group) const {
     return space_.group(group).status();
+}
+
+std::uint64_t keyspace::add_operation(const std::string& name, operation_body body) {
+    const std::uint64_t id = crdt::bytes_hash(name);
+    if (!operations_.try_emplace(id, std::move(body)).second) {
+        throw_error(errc::invalid_options, "defining operation '" + name + "': expected an unused name");
+    }
+    return id;
 }
 
 } // namespace phoenix::replication::placement

@@ -1,13 +1,16 @@
 // A set of objects that are spread over the nodes by their keys. Any node can read and write any key.
 //
-//   placement::keyspace& carts = placed.add_space({.name = "carts", .groups = 64, .factor = 3});
+//   using cart = crdt::or_set<std::string>;         // registered with the node, like any other type
+//   placement::keyspace& carts = node.open_keyspace({.name = "carts", .groups = 64, .factor = 3});
+//   const auto add = carts.define<cart, std::string>("add", [](auto set, const auto& item) { set.add(item); });
 //   const write_result written = co_await carts.write(add, "cart:17", "tea", consistency_level::majority, 1s);
 //   const read_result<cart> found = co_await carts.read<cart>("cart:17", consistency_level::majority, 1s);
 //   if (found) { std::cout << found.value->contains("tea"); }
 //
+// A write may be carried out by another node, so it consists of a named operation and an argument.
 // A request is carried out by this node if it holds the key's group, and otherwise by a linked holder. Levels count the
-// holders of that group: README.md. Use a key space only on the loop's thread, after node::add(), and end all of its
-// tasks before its service is destroyed.
+// holders of that group: README.md. Use a key space only on the loop's thread, and end all of its
+// tasks before its node is destroyed.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
@@ -21,6 +24,9 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <map>
+#include <span>
 #include <string>
 #include <string_view>
 #include <type_traits>
@@ -34,11 +40,14 @@ class request_client;
 class space_machine;
 } // namespace detail
 
-/// A named change of objects of type T, which every node can carry out. Made by placement_service::define().
+/// Carries out an operation, given the object's key and the encoded argument. Returns false if it may have changed
+/// nothing.
+using operation_body = std::function<bool(object_store&, std::string_view, std::span<const std::byte>)>;
+
+/// A named change of objects of type T, which every node can carry out. Made by keyspace::define().
 template <class T, class Argument>
 class operation {
     friend class keyspace;
-    friend class placement_service;
 
     explicit operation(std::uint64_t id) noexcept : id_(id) {}
 
@@ -48,11 +57,37 @@ class operation {
 class keyspace {
 public:
     /// Called only by placement_service::add_space().
-    keyspace(detail::space_machine& space, detail::request_client& client) noexcept
-        : space_(space), client_(client) {}
+    keyspace(detail::space_machine& space, detail::request_client& client,
+             std::map<std::uint64_t, operation_body>& operations) noexcept
+        : space_(space), client_(client), operations_(operations) {}
 
     keyspace(const keyspace&) = delete;
     keyspace& operator=(const keyspace&) = delete;
+
+    /// Defines an operation for all key spaces of the node: `edit(editor, argument)` changes an object of type T. For
+    /// types that order writes by time, `edit` may take a crdt::timestamp as its third parameter. Define the operation
+    /// under the same name on all members before one of them uses it. `edit` runs once for each write, on one holder.
+    /// If it throws, its changes stay, and the outcome is `unknown`. Throws errc::invalid_options if the name is in
+    /// use.
+    template <crdt::delta_crdt T, crdt::byte_value Argument, class Edit>
+    [[nodiscard]] operation<T, Argument> define(const std::string& name, Edit edit) {
+        return add_operation<T, Argument>(
+            name, [edit](object_store& objects, std::string_view key, const Argument& argument) {
+                objects.edit<T>(key, [&](auto editor) { call(edit, objects, editor, argument); });
+            });
+    }
+
+    /// Like define(), for types without an editor: `change(state, self, argument)` changes the state, and returns the
+    /// delta. It must not throw after it has changed the state.
+    template <crdt::delta_crdt T, crdt::byte_value Argument, class Change>
+    [[nodiscard]] operation<T, Argument> define_change(const std::string& name, Change change) {
+        return add_operation<T, Argument>(
+            name, [change](object_store& objects, std::string_view key, const Argument& argument) {
+                objects.change<T>(key, [&](T& state, const crdt::replica_id& self) {
+                    return call(change, objects, state, self, argument);
+                });
+            });
+    }
 
     /// Applies an operation to the object of type T with this key, on one node. Waits until the write meets a level, or
     /// until `timeout` has passed. If the task is cancelled, the outcome is unknown. The task throws
@@ -105,6 +140,37 @@ public:
     [[nodiscard]] group_status status(std::uint32_t group) const;
 
 private:
+    /// Calls `function`, with a timestamp as its last argument if it needs one.
+    template <class Function, class... Arguments>
+    static auto call(const Function& function, object_store& objects, Arguments&... arguments) {
+        if constexpr (std::is_invocable_v<const Function&, Arguments&...>) {
+            return function(arguments...);
+        } else {
+            return function(arguments..., objects.stamp());
+        }
+    }
+
+    /// True if the object has local changes that are not in a batch yet.
+    template <class T>
+    [[nodiscard]] static bool has_delta(const object_store& objects, std::string_view key) {
+        const stored_object* const found = objects.find_object(objects.types().at<T>(), key);
+        return found != nullptr && static_cast<const typed_object<T>*>(found)->has_delta();
+    }
+
+    template <class T, class Argument, class Body>
+    [[nodiscard]] operation<T, Argument> add_operation(const std::string& name, Body body) {
+        static_assert(!expirable<T>, "placed objects do not expire: use the type without crdt::expiring");
+        return operation<T, Argument>(add_operation(
+            name, [body](object_store& objects, std::string_view key, std::span<const std::byte> argument) {
+                const bool had_delta = has_delta<T>(objects, key);
+                body(objects, key, crdt::decode<Argument>(argument));
+                return !had_delta && has_delta<T>(objects, key);
+            }));
+    }
+
+    /// Returns the id of the operation.
+    [[nodiscard]] std::uint64_t add_operation(const std::string& name, operation_body body);
+
     using bytes = std::vector<std::byte>;
 
     [[nodiscard]] const type_registry& types() const;
@@ -119,6 +185,7 @@ private:
 
     detail::space_machine& space_;
     detail::request_client& client_;
+    std::map<std::uint64_t, operation_body>& operations_;
 };
 
 } // namespace phoenix::replication::placement

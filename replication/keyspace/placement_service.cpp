@@ -21,7 +21,7 @@ namespace phoenix::replication::placement {
 struct placement_service::parts {
     struct hosted_space {
         hosted_space(parts& all, const space_options& options)
-            : machine(all.shared, options), handle(machine, all.client) {}
+            : machine(all.shared, options), handle(machine, all.client, all.shared.operations) {}
 
         detail::space_machine machine;
         keyspace handle;
@@ -67,14 +67,6 @@ keyspace& placement_service::add_space(const space_options& options) {
     return added->second.handle;
 }
 
-std::uint64_t placement_service::add_operation(const std::string& name, operation_body body) {
-    const std::uint64_t id = crdt::bytes_hash(name);
-    if (!parts_->shared.operations.try_emplace(id, std::move(body)).second) {
-        throw_error(errc::invalid_options, "defining operation '" + name + "': expected an unused name");
-    }
-    return id;
-}
-
 // --- The node.
 
 std::span<const codec::frame_kind> placement_service::kinds() const noexcept {
@@ -83,22 +75,16 @@ std::span<const codec::frame_kind> placement_service::kinds() const noexcept {
     return all;
 }
 
-void placement_service::configure(const domain_settings& node) {
+void placement_service::attach(const node_context& node) {
     if (others_ != nullptr) {
         throw_error(errc::invalid_options, "adding a placement_service: expected one that no node has used");
     }
-    detail::group_domain::options_for(node.delta, parts_->shared.options).validate();
-    parts_->shared.node = node;
-}
-
-void placement_service::attach(const crdt::replica_id& self, const membership& others) {
-    node_self_ = &self;
-    others_ = &others;
-    parts_->shared.self = self;
-}
-
-void placement_service::attach_detector(const failure_detector& detector) {
-    parts_->shared.detector = &detector;
+    detail::group_domain::options_for(node.domains.delta, parts_->shared.options).validate();
+    parts_->shared.node = node.domains;
+    node_self_ = &node.self;
+    others_ = &node.members;
+    parts_->shared.self = node.self;
+    parts_->shared.detector = &node.detector;
 }
 
 void placement_service::observe_node(net::monotonic_time now) {

@@ -33,10 +33,11 @@ presence_service::presence_service(const presence_options& options, const codec:
                                    std::function<void()> on_first_use)
     : options_(options), frames_(frames), on_first_use_(std::move(on_first_use)) {}
 
-void presence_service::attach(const crdt::replica_id& self, const membership& others) {
-    node_self_ = &self;
-    others_ = &others;
-    self_ = self;
+void presence_service::attach(const node_context& node) {
+    node_self_ = &node.self;
+    others_ = &node.members;
+    detector_ = &node.detector;
+    self_ = node.self;
     owner_state& here = owners_[self_];
     here.is_alive = here.is_shown = true;
 }

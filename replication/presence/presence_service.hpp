@@ -10,7 +10,6 @@
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/presence_messages.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/presence/entry_table.hpp>
 #include <phoenix/replication/presence/presence_feed.hpp>
@@ -31,10 +30,7 @@
 
 namespace phoenix::replication {
 
-class presence_service final : public presence_registry,
-                               public protocol,
-                               public membership_client,
-                               public telemetry::metric_source {
+class presence_service final : public presence_registry, public protocol {
 public:
     /// Beyond this number of owners, a new one replaces the hidden owner that has been silent for longest.
     static constexpr std::size_t owners_max = 1024;
@@ -107,13 +103,11 @@ private:
         bool knows_of_stop = false;
     };
 
-    // --- protocol, membership_client and metric_source
+    // --- protocol
     [[nodiscard]] std::string_view name() const noexcept override { return "presence"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
-    void attach(const crdt::replica_id& self, const membership& others) override;
-
-    void attach_detector(const failure_detector& detector) override { detector_ = &detector; }
+    void attach(const node_context& node) override;
 
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;

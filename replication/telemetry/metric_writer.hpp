@@ -88,13 +88,4 @@ private:
     std::map<std::string, metric_family, std::less<>> families_;
 };
 
-/// An object with metrics. If a protocol derives from this class too, node::add() registers its metrics.
-class metric_source {
-public:
-    virtual ~metric_source() = default;
-
-    /// Called on the loop's thread for each scrape. Must not block.
-    virtual void write_metrics(metric_writer& out) const = 0;
-};
-
 } // namespace phoenix::replication::telemetry

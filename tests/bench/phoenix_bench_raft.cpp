@@ -11,7 +11,6 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/raft/group/snapshot_map.hpp>
 
 #include "crdt/measure.hpp"
@@ -247,7 +246,7 @@ net::task<> run_clients(net::scope& children, raft::group* group, const run_plan
 }
 
 net::task<> found_with_all(raft::group* group) {
-    co_await group->found();
+    co_await group->bootstrap();
     for (std::uint64_t id = 2; id <= nodes; ++id) {
         co_await group->add_member(id);
     }
@@ -278,9 +277,8 @@ net::task<> lead(raft::group* group, const run_plan* options) {
     co_await net::with_scope(&run_clients, group, options);
 }
 
-net::task<> serve(net::scope& children, replication::node* self, raft::raft_service* service,
-                  raft::group* group, std::vector<raft::group>* idle, const run_plan* options) {
-    children.spawn(service->run());
+net::task<> serve(net::scope& children, replication::node* self, raft::group* group,
+                  std::vector<raft::group>* idle, const run_plan* options) {
     children.spawn(self->run());
     if (options->id == 1 && options->idle > 0) {
         co_await lead_idle(idle, options);
@@ -304,19 +302,19 @@ void run_node(const run_plan& settings) {
         options.peers.push_back("127.0.0.1:" + std::to_string(settings.first_port + id));
     }
     options.listen = net::endpoint::parse(options.peers[settings.id - 1]);
-    key_value_map state;
-    raft::service_options groups;
-    groups.directory = settings.directory;
-    raft::raft_service service(here, settings.id, groups);
-    raft::group group = service.open("bench", state);
-    std::deque<key_value_map> idle_states(settings.idle);
-    std::vector<raft::group> idle;
-    for (key_value_map& each : idle_states) {
-        idle.push_back(service.open("idle" + std::to_string(idle.size()), each));
-    }
+    options.raft.directory = settings.directory;
     replication::node self(here, {}, options);
-    self.add(service);
-    here.run(net::with_scope(&serve, &self, &service, &group, &idle, &settings));
+    const auto open = [&](const std::string& name) {
+        raft::group opened = self.open_group(name, std::make_shared<key_value_map>());
+        opened.follow_members(0);
+        return opened;
+    };
+    raft::group group = open("bench");
+    std::vector<raft::group> idle;
+    while (idle.size() < settings.idle) {
+        idle.push_back(open("idle" + std::to_string(idle.size())));
+    }
+    here.run(net::with_scope(&serve, &self, &group, &idle, &settings));
 }
 
 void measure_idle(const options& settings) {

@@ -3,16 +3,17 @@
 //
 //   phoenix_bench_tiers [--cpu N] [--seconds S] [--only WORDS]
 //
-// A state_node and a plain node run on one loop, each as a cluster of its own. Both do the same work in alternating
-// slices, and each result is the median over these slices. The scenes with a disk write below the current directory.
+// A node with agents and a plain node run on one loop, each as a cluster of its own. Both do the same work in
+// alternating slices, and each result is the median over these slices. The scenes with a disk write below the current
+// directory.
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/agents/cache/cache_service.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
-#include <phoenix/replication/state_node.hpp>
+#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/node.hpp>
 
 #include "crdt/measure.hpp"
 #include "scratch_folder.hpp"
@@ -83,11 +84,11 @@ class text_machine final : public raft::state_machine {
 /// Both sides of the comparison.
 struct sides {
     sides(net::loop& loop, bool has_disk)
-        : folder(has_disk, 2), fields(loop, kinds(has_disk), alone(folder.of(1))),
-          memory(fields.open<in_memory>("7")), cache(loop, {}), groups(loop, 1, {}),
-          group(groups.open("bench", machine)), bare(loop, types(), alone(folder.of(2))) {
+        : folder(has_disk, 2), fields(loop, alone(folder.of(1)), kinds(has_disk)),
+          memory(fields.open_agent<in_memory>("7")), cache(loop, {}),
+          bare(loop, types(), alone(folder.of(2))),
+          group(bare.open_group("bench", std::make_shared<text_machine>())) {
         bare.add(cache);
-        bare.add(groups);
     }
 
     [[nodiscard]] static agents::schema kinds(bool has_disk) {
@@ -104,14 +105,12 @@ struct sides {
     }
 
     const bench::scratch_folder folder;
-    replication::state_node fields;
+    replication::node fields;
     agents::agent<in_memory> memory;
     boost::unordered_flat_map<std::string, std::string> map;
     agents::cache_service cache;
-    text_machine machine;
-    raft::raft_service groups;
-    raft::group group;
     replication::node bare;
+    raft::group group;
 };
 
 void expect(bool holds) {
@@ -216,7 +215,7 @@ net::task<> write_together(net::scope& children, net::task<> (*write)(Handle*), 
 
 net::task<> journal_fields(sides* all, int count) {
     return net::with_scope(&write_together<agents::agent<on_disk>>, &increment_field_durably,
-                           all->fields.open<on_disk>("7"), count);
+                           all->fields.open_agent<on_disk>("7"), count);
 }
 
 net::task<> journal_objects(sides* all, int count) {
@@ -261,9 +260,8 @@ net::task<double> time_slice(sides* all, work run, int count) {
 }
 
 net::task<> measure(sides* all, const scene* what, double seconds) {
-    co_await all->fields.found();
-    co_await all->group.allow_stale_read();
-    co_await all->group.found();
+    co_await all->fields.bootstrap();
+    co_await all->bare.bootstrap();
     co_await set_field<&in_memory::cached>(all, 1);
     co_await put_into_cache(all, 1);
     co_await all->bare.caught_up();
@@ -309,8 +307,7 @@ int main(int count, char** words) try {
         if (each.name.find(only) != std::string_view::npos) {
             net::loop loop(quiet);
             sides all(loop, each.has_disk);
-            loop.run(net::when_any(all.fields.run(), all.groups.run(), all.bare.run(),
-                                   measure(&all, &each, seconds)));
+            loop.run(net::when_any(all.fields.run(), all.bare.run(), measure(&all, &each, seconds)));
         }
     }
     return 0;

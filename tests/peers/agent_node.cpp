@@ -11,7 +11,8 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/state_node.hpp>
+#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/node.hpp>
 
 #include <chrono>
 #include <cstdint>
@@ -75,7 +76,7 @@ void change_links(replication::node& self, bool are_up) {
     }
 }
 
-net::task<> answer(std::string command, replication::state_node* self, agents::agent<books>* agent) {
+net::task<> answer(std::string command, replication::node* self, agents::agent<books>* agent) {
     if (command == "show") {
         co_await show("disk", &agent->disk);
         co_await show("replicated", &agent->replicated);
@@ -88,19 +89,19 @@ net::task<> answer(std::string command, replication::state_node* self, agents::a
         const agents::update_result result = co_await agent->owner.set(name);
         std::cout << to_string(result) << std::endl;
     } else {
-        change_links(self->base(), command == "heal");
+        change_links(*self, command == "heal");
         std::cout << "done" << std::endl;
     }
 }
 
-net::task<> obey(replication::state_node* self, agents::agent<books>* agent) {
+net::task<> obey(replication::node* self, agents::agent<books>* agent) {
     std::string command = co_await next_command();
     while (!command.empty() && !command.starts_with("write")) {
         co_await answer(command, self, agent);
         command = co_await next_command();
     }
     if (command == "write-alone") {
-        change_links(self->base(), false);
+        change_links(*self, false);
     }
     if (std::uint64_t first = 0; std::cin >> first) {
         co_await net::when_all(write("disk", &agent->disk, first),
@@ -126,7 +127,7 @@ int main(int count, char** words) {
     }
     options.listen = net::endpoint::parse(options.peers.at(options.id - 1));
     net::loop loop;
-    replication::state_node self(loop, agents::schema().add<books>("books"), options);
-    agents::agent<books> agent = self.open<books>("7");
+    replication::node self(loop, options, agents::schema().add<books>("books"));
+    agents::agent<books> agent = self.open_agent<books>("7");
     loop.run(net::when_any(self.run(), obey(&self, &agent)));
 }

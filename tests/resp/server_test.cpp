@@ -533,7 +533,6 @@ const std::string agents_secret = "the secret of the agents";
 
 net::task<> decides_a_conflict(net::scope& children, bench* here, agents_node* agents) {
     children.spawn(agents->self.run());
-    children.spawn(agents->server.run());
     net::stream peer = co_await net::connect(here->door.local_endpoint());
     std::string said =
         co_await ask(peer, "PHOENIX.CONFLICTS LIST " + agents->address() + "\r\n", "omitted\r\n:0\r\n");

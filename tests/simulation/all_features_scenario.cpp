@@ -13,7 +13,6 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/member_service.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include "cluster_run.hpp"
 #include "ledger.hpp"
@@ -156,32 +155,25 @@ private:
         options.security.credentials = seeded_tls::credentials_of(own.id);
         options.directory = "/data" + std::to_string(own.volume);
         options.memory_max = has_memory_limit_ ? 16UL << 20 : 0;
+        options.bootstrap_expect = 3;
+        if (agrees_on_members_) {
+            options.raft_members = {.address = address_of(own)};
+        }
         return options;
     }
 
     [[nodiscard]] net::task<> serve(host& own) {
         net::loop& here = own.machine->here();
         replication::node_options options = options_of(own);
-        replication::raft::service_options raft_options;
-        raft_options.directory = "/raft" + std::to_string(own.volume);
-        raft_options.bootstrap_expect = 3;
         co_await ensure_directory(options.directory);
-        co_await ensure_directory(raft_options.directory);
-        register_file registers(10, [this](replication::raft::log_index index, std::uint64_t hash) {
+        const auto registers = std::make_shared<register_file>(10, [this](replication::raft::log_index index,
+                                                                          std::uint64_t hash) {
             if (histories_.try_emplace(index.value, hash).first->second != hash) {
                 fail("two nodes have applied different commands up to index " + std::to_string(index.value));
             }
         });
-        replication::raft::raft_service raft(here, own.id, raft_options);
-        replication::raft::group group = raft.open("registers", registers);
-        std::optional<replication::member_service> members;
         replication::node peer(here, ledger::types(), options);
-        peer.add(raft);
-        if (agrees_on_members_) {
-            const replication::member_options listed{.address = address_of(own),
-                                                     .directory = options.directory};
-            peer.add(members.emplace(here, listed, &raft).exchange());
-        }
+        replication::raft::group group = peer.open_group("registers", registers);
         removal_watch watch(peer, sessions_, world_);
         peer.objects().add_observer(watch);
         own.peer = &peer;
@@ -190,18 +182,11 @@ private:
             peer.objects().remove_observer(watch);
             own.peer = nullptr;
         });
-        replication::member_service* const service = members ? &*members : nullptr;
-        co_await net::with_scope(&deployment::run_services, this, &own, &raft, service);
+        co_await net::with_scope(&deployment::run_services, this, &own);
     }
 
-    [[nodiscard]] static net::task<> run_services(net::scope& children, deployment* all, host* own,
-                                                  replication::raft::raft_service* raft,
-                                                  replication::member_service* members) {
+    [[nodiscard]] static net::task<> run_services(net::scope& children, deployment* all, host* own) {
         children.spawn(own->peer->run());
-        children.spawn(raft->run());
-        if (members != nullptr) {
-            children.spawn(members->run());
-        }
         children.spawn(all->propose(*own));
         co_await all->write(*own);
     }

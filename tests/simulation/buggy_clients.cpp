@@ -37,17 +37,13 @@ constexpr net::nanoseconds client_timeout = 1s;
 
 } // namespace
 
-buggy_process::buggy_process(net::loop& loop, const replication::node_options& options,
-                             const replication::state_options& more, buggy_ledger& ledger)
+buggy_process::buggy_process(net::loop& loop, const replication::node_options& options, buggy_ledger& ledger)
     : loop_(loop), id_(options.id), ledger_(ledger),
       own_(ledger.sound.contains(id_) ? ledger.sound.at(id_) : unchecked_),
-      space_(placement_.add_space({.name = "placed", .groups = 2})),
-      add_(placement_.define<text_set, std::string>(
-          "add", [](auto set, const std::string& element) { set.add(element); })),
-      node_(loop, buggy_schema(), options, more) {
-    node_.base().add(operations_.service());
-    node_.base().add(placement_);
-}
+      node_(loop, options, buggy_schema()), operations_(node_.open_causal<counter_store>()),
+      space_(node_.open_keyspace({.name = "placed", .groups = 2})),
+      add_(space_.define<text_set, std::string>(
+          "add", [](auto set, const std::string& element) { set.add(element); })) {}
 
 void buggy_process::start(net::scope& children) {
     const bool is_buggy = &own_ == &unchecked_;
@@ -69,7 +65,7 @@ net::task<> buggy_process::repeat(std::string name, step next, net::nanoseconds 
         const net::nanoseconds drawn = pause * static_cast<std::int64_t>(loop_.random() % 100) / 50;
         co_await net::sleep_for(drawn);
         const std::uint64_t round = ledger_.round;
-        if (node_.base().is_loading() || (!ledger_.is_busy && self.round == round)) {
+        if (node_.is_loading() || (!ledger_.is_busy && self.round == round)) {
             continue;
         }
         try {
@@ -92,10 +88,10 @@ std::string buggy_process::key_of(std::uint64_t writer, std::uint64_t number) co
 
 void buggy_process::change_object() {
     const std::string key = key_of(id_, loop_.random() % 6);
-    auto object = node_.base().open<text_set>(key);
+    auto object = node_.open<text_set>(key);
     if (loop_.random() % 4 == 0) {
         // A removal covers only the elements that this node has.
-        const text_set seen = node_.base().objects().read<text_set>(key);
+        const text_set seen = node_.objects().read<text_set>(key);
         object.remove();
         std::erase_if(own_.objects[key], [&](const std::string& each) { return seen.contains(each); });
         return;
@@ -107,7 +103,7 @@ void buggy_process::change_object() {
 }
 
 net::task<std::string> buggy_process::use_objects() {
-    replication::node& base = node_.base();
+    replication::node& base = node_;
     if (loop_.random() % 4 == 0) {
         const auto context = replication::trace_context::parse(
             "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "a=b");
@@ -131,7 +127,7 @@ net::task<std::string> buggy_process::use_objects() {
 
 net::task<std::string> buggy_process::use_consensus() {
     // The check comes first, since a write would hide the loss of the previous one.
-    auto agent = node_.open<buggy_agent>(key_of(id_));
+    auto agent = node_.open_agent<buggy_agent>(key_of(id_));
     const std::uint64_t found = co_await agent.setting.read(client_timeout);
     if (found < own_.agreed) {
         co_return "the acknowledged value " + std::to_string(own_.agreed) + " is lost";
@@ -145,7 +141,8 @@ net::task<std::string> buggy_process::use_consensus() {
 
 net::task<std::string> buggy_process::use_cache() {
     // Shared keys cause revocations.
-    auto agent = node_.open<buggy_agent>(ledger_.is_busy ? std::to_string(loop_.random() % 3) : key_of(id_));
+    auto agent =
+        node_.open_agent<buggy_agent>(ledger_.is_busy ? std::to_string(loop_.random() % 3) : key_of(id_));
     const std::uint64_t value = ++ledger_.last_value;
     const auto done = co_await agent.page.set(value, client_timeout);
     const std::uint64_t found = co_await agent.page.read(client_timeout);
@@ -177,21 +174,21 @@ net::task<std::string> buggy_process::use_causal_delivery() {
 net::task<std::string> buggy_process::use_presence() {
     const std::uint64_t value = ++ledger_.last_value;
     if (presence_entry_ == 0) {
-        presence_entry_ = node_.base().rooms()->join("room", crdt::encode(value));
+        presence_entry_ = node_.rooms()->join("room", crdt::encode(value));
     } else {
-        node_.base().rooms()->update(presence_entry_, crdt::encode(value));
+        node_.rooms()->update(presence_entry_, crdt::encode(value));
     }
     own_.presence = value;
     co_return "";
 }
 
 net::task<std::string> buggy_process::cause_repair() {
-    replication::object_store& objects = node_.base().objects();
+    replication::object_store& objects = node_.objects();
     text_set state;
     state.add(objects.self(), "unsent");
     objects.join_state(objects.types().at<text_set>().id(), key_of(id_, 10 + ++ledger_.last_value),
                        crdt::encode(state));
-    node_.base().repair_now();
+    node_.repair_now();
     co_return "";
 }
 
@@ -201,7 +198,7 @@ std::string buggy_process::find_missing(std::uint64_t writer, const buggy_ledger
             wanted, [&](const std::string& each) { return found != nullptr && found->contains(each); });
     };
     for (const auto& [key, wanted] : written.objects) {
-        const text_set& found = node_.base().objects().read<text_set>(key);
+        const text_set& found = node_.objects().read<text_set>(key);
         if (!has_all(&found, wanted) || found.size() != wanted.size()) {
             return (has_all(&found, wanted) ? "has removed elements in " : "lacks elements of ") + key;
         }
@@ -214,7 +211,7 @@ std::string buggy_process::find_missing(std::uint64_t writer, const buggy_ledger
     if (operations_.open<crdt::pure_counter>(key_of(writer)).value() != written.published) {
         return "has not delivered each operation of node " + std::to_string(writer) + " once";
     }
-    const auto entries = node_.base().open_presence<std::uint64_t>("room").entries();
+    const auto entries = node_.open_presence<std::uint64_t>("room").entries();
     const bool is_present = std::ranges::any_of(entries, [&](const auto& each) {
         return each.owner.node == writer && each.value == written.presence;
     });
@@ -222,7 +219,7 @@ std::string buggy_process::find_missing(std::uint64_t writer, const buggy_ledger
 }
 
 std::string buggy_process::find_fault() {
-    if (node_.base().is_loading()) {
+    if (node_.is_loading()) {
         return "is loading";
     }
     for (const auto& [name, each] : clients_) {
@@ -238,7 +235,7 @@ std::string buggy_process::find_fault() {
     if (operations_.service().stable() != operations_.service().delivered()) {
         return "has operations that do not become stable";
     }
-    const replication::node_status status = node_.base().brief_status();
+    const replication::node_status status = node_.brief_status();
     if (status.is_fenced || status.links.size() + 1 != ledger_.sound.size()) {
         return "is overtaken, or lacks a link";
     }
@@ -248,7 +245,7 @@ std::string buggy_process::find_fault() {
     const auto now_us = static_cast<std::uint64_t>(loop_.wall_now().time_since_epoch() / 1us);
     constexpr std::uint64_t tolerance_us = 120'000'000;
     const bool is_on_time =
-        node_.base().stamp().wall_us < now_us + tolerance_us && now_us < status.cluster_time + tolerance_us;
+        node_.stamp().wall_us < now_us + tolerance_us && now_us < status.cluster_time + tolerance_us;
     return is_on_time ? "" : "has a wrong time";
 }
 

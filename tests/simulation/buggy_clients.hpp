@@ -6,9 +6,9 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/net/scope.hpp>
+#include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/causal/pure_store.hpp>
-#include <phoenix/replication/keyspace/placement_service.hpp>
-#include <phoenix/replication/state_node.hpp>
+#include <phoenix/replication/node.hpp>
 
 #include <cstdint>
 #include <map>
@@ -41,18 +41,18 @@ struct buggy_ledger {
 class buggy_process {
 public:
     /// The node is the buggy one unless `ledger.sound` has its id.
-    buggy_process(net::loop& loop, const replication::node_options& options,
-                  const replication::state_options& more, buggy_ledger& ledger);
+    buggy_process(net::loop& loop, const replication::node_options& options, buggy_ledger& ledger);
 
     /// Starts the node and its clients.
     void start(net::scope& children);
 
-    [[nodiscard]] replication::state_node& node() noexcept { return node_; }
+    [[nodiscard]] replication::node& node() noexcept { return node_; }
 
     /// Names a service that has not succeeded in this round, or an acknowledged write that is missing; else empty.
     [[nodiscard]] std::string find_fault();
 
 private:
+    using counter_store = replication::causal::pure_store<crdt::pure_counter>;
     using text_set = crdt::or_set<std::string>;
     /// Returns the reason for a failure; an empty text after a success.
     using step = net::task<std::string> (buggy_process::*)();
@@ -81,11 +81,10 @@ private:
     buggy_ledger& ledger_;
     buggy_ledger::writes unchecked_;
     buggy_ledger::writes& own_;
-    replication::causal::pure_store<crdt::pure_counter> operations_;
-    replication::placement::placement_service placement_;
+    replication::node node_;
+    counter_store& operations_;
     replication::placement::keyspace& space_;
     replication::placement::operation<text_set, std::string> add_;
-    replication::state_node node_;
     std::uint64_t presence_entry_ = 0;
     std::map<std::string, client> clients_;
 };

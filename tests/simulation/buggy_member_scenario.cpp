@@ -104,17 +104,13 @@ private:
         options.store.key_bytes_max = options.delta.frames.key_bytes_max = 512;
         options.delta.buffer_batches_max = batches_kept_;
         options.durability.journal.segment_bytes = options.durability.snapshot_after_bytes = 64UL * 1024;
-        return options;
-    }
-
-    [[nodiscard]] replication::state_options state_options() const {
-        replication::state_options options;
         options.cache.lease = 500ms;
         options.raft.log.journal.segment_bytes = 64UL * 1024;
         options.raft.snapshot_after_entries = 10;
         options.raft.group.trailing_entries = 2;
         if (is_agreed_) {
-            options.members.emplace().bootstrap_delay = 100ms;
+            options.raft_members.emplace();
+            options.bootstrap_delay = 100ms;
         }
         return options;
     }
@@ -124,9 +120,9 @@ private:
     }
 
     net::task<> run_process(net::sim::node* on, std::uint64_t id) {
-        buggy_process process(on->here(), options_of(id), state_options(), ledger_);
+        buggy_process process(on->here(), options_of(id), ledger_);
         running_[id] = &process;
-        accept_writes(process.node().base());
+        accept_writes(process.node());
         const replication::scope_exit at_end([this, id] { running_[id] = nullptr; });
         apply_cuts();
         co_await net::with_scope(&buggy_run::serve, this, id);
@@ -162,7 +158,7 @@ private:
     // --- The operator.
 
     net::task<> operate(std::uint64_t id) {
-        replication::state_node& node = running_[id]->node();
+        replication::node& node = running_[id]->node();
         if (world_.is_calm()) {
             co_await remove_others(&node);
         } else if (ledger_.is_busy) {
@@ -171,29 +167,29 @@ private:
             } else if (id == buggy_ && random_.below(2) == 0) {
                 co_await use_client();
             }
-        } else if (!node.base().is_loading()) {
+        } else if (!node.is_loading()) {
             if (id == 1 && is_agreed_ && node.members()->status().number == 0) {
-                const auto outcome = co_await node.members()->found();
+                const auto outcome = co_await node.members()->bootstrap();
                 world_.note("cluster_id the list: " + outcome.reason);
             }
             if (id == first_leader_) {
-                co_await node.found();
+                co_await node.bootstrap();
             }
         }
     }
 
     /// Removes the buggy member, and the nodes that it has made up.
-    net::task<> remove_others(replication::state_node* node) {
-        const replication::write_mark unreachable{node->base().self(), ~std::uint64_t{0}};
+    net::task<> remove_others(replication::node* node) {
+        const replication::write_mark unreachable{node->self(), ~std::uint64_t{0}};
         const replication::acknowledgements members =
-            node->base().acknowledged(unreachable, replication::consistency_level::all);
+            node->acknowledged(unreachable, replication::consistency_level::all);
         for (const std::uint64_t id : members.missing) {
             if (!ledger_.sound.contains(id) && is_agreed_) {
                 const auto outcome =
                     co_await node->members()->remove(id, replication::departure::for_good, 1s);
                 world_.note("removing node " + std::to_string(id) + ": " + outcome.reason);
             } else if (!ledger_.sound.contains(id)) {
-                node->base().remove_member(id, replication::departure::for_good);
+                node->remove_member(id, replication::departure::for_good);
             }
         }
     }
@@ -225,7 +221,7 @@ private:
             random_.below(2) == 0 ? address_of(buggy_) : inner_address_of(buggy_ % nodes + 1).to_string();
         replication::client_options options{.cluster = "bugs", .secret = secret, .members = {address}};
         options.security.frames = replication::frame_authentication::off;
-        replication::client client(machine(buggy_).here(), running_[buggy_]->node().base().objects().types(),
+        replication::client client(machine(buggy_).here(), running_[buggy_]->node().objects().types(),
                                    options);
         client.repair_now();
         co_await net::when_any(client.run(), keep_writing(&client), net::sleep_for(200ms));
@@ -284,7 +280,7 @@ private:
                     return one == cut_off_ && one != two &&
                            (one == buggy_ ? two == one % nodes + 1 : two != buggy_);
                 };
-                replication::node& node = running_[id]->node().base();
+                replication::node& node = running_[id]->node();
                 if (separates(id, other) || separates(other, id)) {
                     node.cut(other);
                 } else {
@@ -316,8 +312,8 @@ private:
         if (running_[1] == nullptr) {
             return false;
         }
-        replication::state_node& node = running_[1]->node();
-        const replication::raft::configuration group = node.group().status().members;
+        replication::node& node = running_[1]->node();
+        const replication::raft::configuration group = node.agents().group().status().members;
         return group.voters.size() == nodes - 1 && !group.is_joint() &&
                (!is_agreed_ || node.members()->status().voters.size() == nodes - 1);
     }

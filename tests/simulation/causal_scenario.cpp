@@ -27,15 +27,13 @@ constexpr net::nanoseconds causal_faulty = 8s;
 constexpr net::nanoseconds causal_healing_max = 45s;
 
 struct causal_process {
-    causal_process(causal_history& history, net::loop& here, const replication::node_options& options,
-                   const causal::causal_options& delivery)
-        : witness(history, options.id), service(witness, delivery), peer(here, {}, options) {
-        peer.add(service);
-    }
+    causal_process(causal_history& history, net::loop& here, const replication::node_options& options)
+        : witness(std::make_shared<causal_witness>(history, options.id)), peer(here, {}, options),
+          service(peer.open_causal(witness)) {}
 
-    causal_witness witness;
-    causal::causal_service service;
+    std::shared_ptr<causal_witness> witness;
     replication::node peer;
+    causal::causal_service& service;
 };
 
 struct causal_machine {
@@ -115,7 +113,8 @@ private:
     }
 
     [[nodiscard]] net::task<> serve(net::sim::node* on, causal_machine* self) {
-        causal_process own(history_, on->here(), self->options, delivery_);
+        self->options.causal = delivery_;
+        causal_process own(history_, on->here(), self->options);
         self->running = &own;
         const replication::scope_exit guard([self] { self->running = nullptr; });
         co_await own.peer.run();
@@ -151,9 +150,9 @@ private:
                                {}};
         // A client that has just visited another node.
         if (const causal_process* const visited = any_machine().running; visited && random_.below(4) == 0) {
-            request.after = visited->witness.seen();
+            request.after = visited->witness->seen();
         }
-        causal_witness& witness = on.running->witness;
+        causal_witness& witness = *on.running->witness;
         try {
             const auto result = on.running->service.publish(witness.record(request), request.after);
             ++witness.unsettled;
@@ -185,9 +184,9 @@ private:
         }
         wrong = wrong.empty() ? converge() : wrong;
         for (const causal_machine& each : machines_) {
-            if (wrong.empty() && each.running != nullptr && !each.running->witness.judge_values().empty()) {
+            if (wrong.empty() && each.running != nullptr && !each.running->witness->judge_values().empty()) {
                 wrong =
-                    "node " + std::to_string(each.options.id) + " " + each.running->witness.judge_values();
+                    "node " + std::to_string(each.options.id) + " " + each.running->witness->judge_values();
             }
         }
         return wrong;
@@ -229,9 +228,9 @@ private:
                 each.running->peer.is_fenced()) {
                 return node + " has not opened";
             }
-            const causal_witness& witness = each.running->witness;
+            const causal_witness& witness = *each.running->witness;
             const causal::causal_status status = each.running->service.status();
-            if (witness.seen() != machines_.front().running->witness.seen()) {
+            if (witness.seen() != machines_.front().running->witness->seen()) {
                 return node + " and node 1 have delivered different operations";
             }
             if (witness.unsettled != 0 || status.queue.operations + status.pending.operations > 0) {

@@ -15,9 +15,9 @@ void members_judge::observer::stop() {
     judge_.observers_.erase(id_);
 }
 
-void members_judge::observer::attach(const crdt::replica_id& self, const replication::membership& others) {
-    id_ = self.node;
-    others_ = &others;
+void members_judge::observer::attach(const replication::node_context& node) {
+    id_ = node.self.node;
+    others_ = &node.members;
 }
 
 void members_judge::observer::link_up(net::monotonic_time /*now*/, replication::link_id link,

@@ -6,7 +6,6 @@
 #pragma once
 
 #include <phoenix/crdt/version_vector.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/node.hpp>
@@ -22,8 +21,8 @@ namespace phoenix::simulation {
 
 class members_judge {
 public:
-    /// Watches one process. Add it to the node after the member service.
-    class observer final : public replication::protocol, public replication::membership_client {
+    /// Watches one process. Add it to the node.
+    class observer final : public replication::protocol {
     public:
         observer(members_judge& judge, const replication::member_service& service) noexcept
             : judge_(judge), service_(service) {}
@@ -39,7 +38,7 @@ public:
 
         void receive(net::monotonic_time, replication::link_id, const codec::received_frame&) override {}
 
-        void attach(const crdt::replica_id& self, const replication::membership& others) override;
+        void attach(const replication::node_context& node) override;
         void link_up(net::monotonic_time now, replication::link_id link,
                      const replication::link_peer& peer) override;
         void link_down(net::monotonic_time now, replication::link_id link) noexcept override;

@@ -17,7 +17,6 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/node_status.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include "cluster_run.hpp"
 #include "ledger.hpp"
@@ -71,29 +70,10 @@ struct member_machine {
 };
 
 struct member_process {
-    member_process(net::loop& here, const member_machine& own, const replication::node_options& options,
-                   std::size_t voters_max, members_judge& judge)
-        : voting(own.can_vote ? std::make_unique<replication::raft::raft_service>(here, own.id,
-                                                                                  raft_options(voters_max))
-                              : nullptr),
-          // The founder never loses its disk, so it needs no delay.
-          members(here,
-                  {.address = own.address(), .directory = own.has_disk() ? "/" : "", .bootstrap_delay = 0s},
-                  voting.get()),
-          watch(judge, members), peer(here, ledger::types(), options) {
-        if (voting) {
-            peer.add(*voting);
-        }
-        peer.add(members.exchange());
+    member_process(net::loop& here, const replication::node_options& options, members_judge& judge)
+        : peer(here, ledger::types(), options), members(*peer.members()),
+          watch(std::make_shared<members_judge::observer>(judge, members)) {
         peer.add(watch);
-    }
-
-    [[nodiscard]] static replication::raft::service_options raft_options(std::size_t voters_max) {
-        replication::raft::service_options options{
-            .directory = "/raft", .snapshot_after_entries = 20, .voters_max = voters_max};
-        options.log.journal.segment_bytes = 16UL * 1024;
-        options.group.trailing_entries = 5;
-        return options;
     }
 
     /// True if the peers have died with the changes that this process handed over before a reload.
@@ -102,10 +82,9 @@ struct member_process {
         return disk && disk->needs_restart;
     }
 
-    const std::unique_ptr<replication::raft::raft_service> voting;
-    replication::member_service members;
-    members_judge::observer watch;
     replication::node peer;
+    replication::member_service& members;
+    std::shared_ptr<members_judge::observer> watch;
     net::event stop_wanted;
     net::event leave_wanted;
     /// The nodes that this process must remove.
@@ -239,6 +218,14 @@ private:
         options.gc = {.interval = 400ms, .search_interval = 2s};
         // Repairs would hide bugs.
         options.repair = {.interval = {}, .scrub_interval = {}};
+        options.raft_members = {
+            .address = own.address(), .directory = own.has_disk() ? "/" : "", .may_vote = own.can_vote};
+        options.bootstrap_delay = 0s; // the first node never loses its disk
+        options.raft = {.directory = own.can_vote ? "/raft" : "",
+                        .snapshot_after_entries = 20,
+                        .voters_max = voters_max_};
+        options.raft.log.journal.segment_bytes = 16UL * 1024;
+        options.raft.group.trailing_entries = 5;
         if (own.keeps_data) {
             options.directory = "/data";
             options.durability.journal.segment_bytes = 32UL * 1024;
@@ -255,8 +242,8 @@ private:
             co_await ensure_directory("/raft");
             co_await ensure_directory("/data");
         }
-        member_process process(own.runs_on->here(), own, options_of(own), voters_max_, judge_);
-        process.watch.start(process.peer);
+        member_process process(own.runs_on->here(), options_of(own), judge_);
+        process.watch->start(process.peer);
         own.running = &process;
         const replication::scope_exit at_end([this, &own] { process_ends(own); });
         co_await net::with_scope(&agreeing_cluster::serve_until_stopped, this, &own);
@@ -266,10 +253,6 @@ private:
                                                          member_machine* own) {
         member_process& process = *own->running;
         children.spawn(process.peer.run());
-        if (process.voting) {
-            children.spawn(process.voting->run());
-        }
-        children.spawn(process.members.run());
         children.spawn(all->write(*own));
         children.spawn(all->administer(*own));
         children.spawn(leave_when_told(own));
@@ -307,7 +290,7 @@ private:
         for (;;) {
             co_await net::sleep_for(200ms);
             if (own.id == 1 && process.members.status().number == 0) {
-                const list_outcome founded = co_await process.members.found();
+                const list_outcome founded = co_await process.members.bootstrap();
                 own.runs_on->note("founds the list: " + text_of(founded));
             } else if (!process.removals.empty()) {
                 const auto next = process.removals.extract(process.removals.begin());
@@ -340,7 +323,7 @@ private:
     /// Notes which writes may be lost with a process. A node that has left has no such excuse.
     void process_ends(member_machine& own) {
         member_process& process = *std::exchange(own.running, nullptr);
-        process.watch.stop();
+        process.watch->stop();
         const replication::node_status last = process.peer.status();
         stale_handovers_ += last.delta.stale_handovers;
         if (!own.is_wanted && !own.is_gone) {

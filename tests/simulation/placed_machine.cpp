@@ -13,9 +13,8 @@ namespace {
     replication::type_registry types;
     types.add<crdt::pn_counter>("counter");
     types.add<placed_text>("text");
-    self->placed.emplace(self->limits, self->layout);
     replication::node peer(on->here(), types, self->options);
-    peer.add(self->placed->service);
+    self->placed.emplace(peer, self->layout);
     self->running = &peer;
     const replication::scope_exit guard([self] {
         if (self->on_end) {
@@ -28,12 +27,11 @@ namespace {
 
 } // namespace
 
-placed_service::placed_service(const placement::placement_options& options,
-                               const placement::space_options& layout)
-    : service(options), space(service.add_space(layout)),
-      increment(service.define<crdt::pn_counter, std::int64_t>(
+placed_service::placed_service(replication::node& node, const placement::space_options& layout)
+    : space(node.open_keyspace(layout)),
+      increment(space.define<crdt::pn_counter, std::int64_t>(
           "increment", [](auto counter, std::int64_t amount) { counter.increment(amount); })),
-      set(service.define<placed_text, std::string>(
+      set(space.define<placed_text, std::string>(
           "set", [](auto text, const std::string& value, crdt::timestamp now) { text.set(value, now); })) {}
 
 placed_machine::placed_machine(std::uint64_t id, std::uint64_t initial_members) {

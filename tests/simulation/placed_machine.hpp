@@ -4,7 +4,6 @@
 #include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/sim/world.hpp>
-#include <phoenix/replication/keyspace/placement_service.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <cstdint>
@@ -19,9 +18,8 @@ namespace placement = replication::placement;
 using placed_text = crdt::lww_register<std::string>;
 
 struct placed_service {
-    placed_service(const placement::placement_options& options, const placement::space_options& layout);
+    placed_service(replication::node& node, const placement::space_options& layout);
 
-    placement::placement_service service;
     placement::keyspace& space;
     placement::operation<crdt::pn_counter, std::int64_t> increment;
     placement::operation<placed_text, std::string> set;
@@ -35,7 +33,6 @@ struct placed_machine {
     void start_in(net::sim::world& world);
 
     replication::node_options options;
-    placement::placement_options limits;
     placement::space_options layout{.name = "placed"};
     /// Called when a process ends, while its copies still exist. May be empty.
     std::function<void()> on_end;
@@ -43,7 +40,7 @@ struct placed_machine {
     net::sim::node* node = nullptr;
     /// Null while no process runs.
     replication::node* running = nullptr;
-    /// The service of the latest process. It outlives the tasks that use it.
+    /// Valid while a process runs.
     std::optional<placed_service> placed;
 };
 

@@ -100,18 +100,18 @@ private:
     void add_machine() {
         placed_machine& made = machines_.emplace_back(machines_.size() + 1, initial_members_);
         made.layout = layout_;
-        made.limits.moves_max = random_.between(1, 4);
-        made.limits.requests_max = random_.between(1, 16);
-        made.limits.load_timeout = std::chrono::milliseconds(random_.below(2'000));
+        made.options.placement.moves_max = random_.between(1, 4);
+        made.options.placement.requests_max = random_.between(1, 16);
+        made.options.placement.load_timeout = std::chrono::milliseconds(random_.below(2'000));
         made.options.life.handover_max = 100ms;
         made.options.repair.interval = 2s;
         if (has_small_frames_) {
             made.options.delta.frames.frame_bytes_max = 2048;
             made.options.store.key_bytes_max = made.options.delta.frames.key_bytes_max = 64;
-            made.limits.log_bytes_max = 0;
+            made.options.placement.log_bytes_max = 0;
         }
         if (keeps_members_) {
-            made.limits.load_timeout = 1h;
+            made.options.placement.load_timeout = 1h;
             made.options.life.loading.links_max = made.options.life.loading.links_max_beside_open = 1h;
         }
         made.on_end = [this, &made] {

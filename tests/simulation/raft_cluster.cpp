@@ -10,7 +10,6 @@
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -68,20 +67,19 @@ struct raft_cluster::machine {
 
 struct raft_cluster::process {
     process(raft_cluster& all, net::loop& here, const replication::node_options& options)
-        : id(options.id), state(all.shape_.filler_bytes,
-                                [&all, node = options.id](raft::log_index index, std::uint64_t hash) {
-                                    all.clients_.note_applied(node, index, hash);
-                                }),
-          service(here, id, all.shape_.service), group(service.open("registers", state)),
-          peer(here, {}, options) {
-        peer.add(service);
+        : id(options.id), state(std::make_shared<register_file>(
+                              all.shape_.filler_bytes,
+                              [&all, node = options.id](raft::log_index index, std::uint64_t hash) {
+                                  all.clients_.note_applied(node, index, hash);
+                              })),
+          peer(here, {}, options), group(peer.open_group("registers", state)) {
+        group.follow_members(0);
     }
 
     const std::uint64_t id;
-    register_file state;
-    raft::raft_service service;
-    raft::group group;
+    std::shared_ptr<register_file> state;
     replication::node peer;
+    raft::group group;
     /// Set to make this process request a random change of the group.
     net::event change_wanted;
 };
@@ -102,6 +100,7 @@ raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& options, ra
         made.options.security.frames = replication::frame_authentication::off;
         made.options.listen = net::endpoint::any_v4(7000);
         made.options.peers = addresses;
+        made.options.raft = shape_.service;
         made.options.life.handover_max = 100ms;
         made.node = &world_.add_node([this, &made](net::sim::node& on) { return run(&on, &made); });
     }
@@ -153,12 +152,11 @@ net::task<> raft_cluster::run(net::sim::node* on, machine* self) {
 }
 
 net::task<> raft_cluster::serve(net::scope& children, raft_cluster* all, process* own) {
-    children.spawn(own->service.run());
     children.spawn(own->peer.run());
     children.spawn(all->administer(own));
     children.spawn(all->make_change(own));
-    children.spawn(all->clients_.use(own->group, &own->state));
-    children.spawn(all->clients_.use(own->group, &own->state));
+    children.spawn(all->clients_.use(own->group, own->state.get()));
+    children.spawn(all->clients_.use(own->group, own->state.get()));
     children.spawn(all->clients_.resolve(own->group));
     children.spawn(all->clients_.watch(own->group));
     co_await children.join();
@@ -168,7 +166,7 @@ net::task<> raft_cluster::administer(process* own) {
     for (;;) {
         co_await net::sleep_for(50ms);
         if (own->id == 1 && !is_bootstrapped_) {
-            const std::error_code failure = co_await attempt(own->group.found());
+            const std::error_code failure = co_await attempt(own->group.bootstrap());
             is_bootstrapped_ = !failure || failure == replication::errc::invalid_request;
         }
         for (node_id node = 1; node <= shape_.nodes && adds_members_; ++node) {
@@ -262,7 +260,7 @@ bool raft_cluster::is_complete() const {
 raft_cluster::link_traffic raft_cluster::received_bytes() const {
     link_traffic found;
     for (const auto& each : machines_) {
-        if (each->running != nullptr && each->running->service.is_running()) {
+        if (each->running != nullptr && each->running->group.core() != nullptr) {
             const replication::node_status status = each->running->peer.status();
             for (const replication::link_status& link : status.links) {
                 found[{each->options.id, link.peer.node}] = link.received_bytes;
@@ -301,7 +299,7 @@ bool raft_cluster::is_settled() const {
                       !core.log().members().is_joint() &&
                       each->running->group.applied() == core.log().last() &&
                       core.log().last() == first.group.applied() &&
-                      each->running->state.hash == first.state.hash;
+                      each->running->state->hash == first.state->hash;
            });
 }
 
@@ -309,7 +307,7 @@ std::string raft_cluster::describe() const {
     std::string text;
     for (const auto& each : machines_) {
         text += "node " + std::to_string(each->options.id);
-        if (each->running == nullptr || !each->running->service.is_running()) {
+        if (each->running == nullptr || each->running->group.core() == nullptr) {
             text += " is down; ";
             continue;
         }

@@ -88,11 +88,11 @@ struct tiers_clients::process {
     [[nodiscard]] net::nanoseconds timeout() const { return random(6) == 0 ? 5ms : 1000ms; }
 
     [[nodiscard]] net::nanoseconds cluster_time() const {
-        return std::chrono::microseconds(self.base().objects().wall_time());
+        return std::chrono::microseconds(self.objects().wall_time());
     }
 
     net::sim::node& machine;
-    replication::state_node& self;
+    replication::node& self;
     std::size_t number;
     tiers::agent<tiers::agent_state> fields;
     std::uint64_t local_value = 0;
@@ -116,8 +116,8 @@ tiers::schema tiers_clients::schema() {
 
 // --- The clients of a process.
 
-net::task<> tiers_clients::run(net::sim::node* machine, replication::state_node* self) {
-    process own{*machine, *self, witness_.start_process(), self->open<tiers::agent_state>("1")};
+net::task<> tiers_clients::run(net::sim::node* machine, replication::node* self) {
+    process own{*machine, *self, witness_.start_process(), self->open_agent<tiers::agent_state>("1")};
     const replication::scope_exit at_end([this, number = own.number] { witness_.end_process(number); });
     co_await net::with_scope(&tiers_clients::serve, this, &own);
 }
@@ -174,7 +174,7 @@ net::task<> tiers_clients::repeat(process* own, net::nanoseconds pause, bool is_
 }
 
 field_call tiers_clients::begin_call(const process& own) const noexcept {
-    return {own.self.base().self().node, own.number, witness_.now()};
+    return {own.self.self().node, own.number, witness_.now()};
 }
 
 void tiers_clients::count(success kind) noexcept {
@@ -201,7 +201,8 @@ net::task<unit_ledger::units> tiers_clients::read_units(process* own, tiers::fie
     const auto inspect = [](const T& value) {
         return tiers::units_of(value);
     };
-    const unit_ledger::units present = co_await target->read(inspect, replication::consistency_level::local, own->timeout());
+    const unit_ledger::units present =
+        co_await target->read(inspect, replication::consistency_level::local, own->timeout());
     call.end = witness_.now();
     const tiers::field_status after = target->status();
     own->machine.note(ledger->name() + ": read " + std::to_string(present.count()) + " units in epoch " +
@@ -243,7 +244,9 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
     };
     // A majority of 3 to 5 nodes has at least two disks.
     const bool asks_for_more = own->random(8) == 0;
-    const replication::consistency_level wanted = asks_for_more ? replication::consistency_level::majority.durable() : replication::consistency_level::local;
+    const replication::consistency_level wanted = asks_for_more
+                                                      ? replication::consistency_level::majority.durable()
+                                                      : replication::consistency_level::local;
     const tiers::field_status before = target->status();
     const tiers::update_result result = co_await target->update(change, wanted, own->timeout());
     const std::size_t disks = std::max<std::size_t>(tiers::disks_of(*target, before), asks_for_more ? 2 : 0);
@@ -291,7 +294,7 @@ net::task<> tiers_clients::use_value(process* own, number_field* target, value_l
                                               : luck == 1 ? target->update(assign, own->timeout())
                                                           : target->invalidate(own->timeout());
     const tiers::update_result result = co_await std::move(writing);
-    ledger->end_write(value, result.outcome, own->cluster_time(), own->self.base().is_time_provisional());
+    ledger->end_write(value, result.outcome, own->cluster_time(), own->self.is_time_provisional());
     end_update(*own, ledger->name() + (luck == 2 ? ": invalidation " : ": write ") + std::to_string(value),
                result, kind);
 }

@@ -5,7 +5,8 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/state_node.hpp>
+#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/node.hpp>
 
 #include "../replication/raft/linearizable.hpp"
 #include "tiers_ledgers.hpp"
@@ -27,7 +28,7 @@ public:
     [[nodiscard]] static replication::agents::schema schema();
 
     /// Runs the clients of one process until it is cancelled.
-    [[nodiscard]] net::task<> run(net::sim::node* machine, replication::state_node* self);
+    [[nodiscard]] net::task<> run(net::sim::node* machine, replication::node* self);
 
     /// The ledger of the field whose updates wait for this many disks: 1 to 3.
     [[nodiscard]] const unit_ledger& on_disks(std::size_t disks) const { return on_disks_.at(disks - 1); }

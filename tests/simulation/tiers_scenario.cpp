@@ -37,7 +37,6 @@ struct tiers_shape {
     std::size_t nodes = 3;
     /// The options of all nodes, except for the id and the directory.
     replication::node_options node;
-    replication::state_options state;
     bool are_clocks_close = false;
     bool loses_one_disk = false;
     bool has_damaging_disk = false;
@@ -74,13 +73,13 @@ struct tiers_shape {
             node.delta.buffer_batches_max = random.between(4, 50);
         }
 
-        replication::raft::service_options& raft = drawn.state.raft;
+        replication::raft::service_options& raft = node.raft;
         raft.log.journal.segment_bytes = 4096 * random.between(2, 16);
         raft.log.checkpoint_after_bytes = random.between(10'000, 100'000);
         raft.snapshot_after_entries = random.between(10, 100);
         raft.group.trailing_entries = random.between(0, 20);
         raft.group.uses_leases = random.below(2) == 0;
-        drawn.state.cache.lease = std::chrono::milliseconds(random.between(300, 1'000));
+        node.cache.lease = std::chrono::milliseconds(random.between(300, 1'000));
         // The guarantees do not survive the loss of yet another disk.
         drawn.has_damaging_disk = !drawn.loses_one_disk && drawn.disks_destroyed == 0 && random.below(3) == 0;
         return drawn;
@@ -94,7 +93,7 @@ struct tiers_shape {
         plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
         if (plan.disk.capacity_bytes > 0) {
             plan.disk.capacity_bytes +=
-                4 * (node.durability.journal.segment_bytes + state.raft.log.journal.segment_bytes);
+                4 * (node.durability.journal.segment_bytes + node.raft.log.journal.segment_bytes);
         }
         if (are_clocks_close) {
             plan.faults.clock_jumps = {};
@@ -151,7 +150,7 @@ private:
     struct machine {
         net::sim::node* node = nullptr;
         /// Null unless the process runs.
-        replication::state_node* running = nullptr;
+        replication::node* running = nullptr;
         /// A node that has lost its disk continues in a new directory.
         std::size_t disks_lost = 0;
     };
@@ -166,7 +165,7 @@ private:
         options.directory = "/disk" + std::to_string(own.disks_lost);
         co_await ensure_directory(options.directory);
         try {
-            replication::state_node self(on->here(), tiers_clients::schema(), options, shape_.state);
+            replication::node self(on->here(), options, tiers_clients::schema());
             own.running = &self;
             const replication::scope_exit at_end([&own] { own.running = nullptr; });
             co_await net::with_scope(&tiers_run::serve, this, &own);
@@ -185,10 +184,10 @@ private:
         children.spawn(all->clients_.run(own->node, own->running));
         if (own == &all->machines_.front() && !all->is_bootstrapped_) {
             co_await net::yield();
-            co_await own->running->found(recovery_max);
+            co_await own->running->bootstrap(recovery_max);
             all->is_bootstrapped_ = true;
         }
-        while (!own->running->base().is_fenced()) {
+        while (!own->running->is_fenced()) {
             co_await net::sleep_for(250ms);
         }
         // A clock was set back. Restart the process, as supervisors do.
@@ -272,7 +271,7 @@ private:
             if (each.running == nullptr) {
                 return false;
             }
-            const replication::raft::configuration members = each.running->group().status().members;
+            const replication::raft::configuration members = each.running->agents().group().status().members;
             return members.voters.size() == voters && !members.is_joint();
         });
     }

@@ -45,7 +45,7 @@ void reply_members(const replication::members_status& now, const replication::gc
         return request.size() == words && equals_nocase(request[1], name);
     };
     if (is("found", 2)) {
-        return members.found();
+        return members.bootstrap();
     }
     if (is("leave", 2)) {
         return members.leave();

@@ -91,12 +91,11 @@ void validate_node_flags(const peer_options& options) {
 
 phoenix::replication::member_options complete_member_options(phoenix::replication::member_options given,
                                                              const peer_options& of) {
-    if (of.groups.is_initial_member(of.id) && of.data.empty()) {
+    if (of.id != 0 && of.id <= of.bootstrap_expect && of.data.empty()) {
         throw std::runtime_error(fmt::format("--bootstrap-expect: expected --data on the peers 1 to {}, "
                                              "which must remember that they have created the cluster",
-                                             of.groups.bootstrap_expect));
+                                             of.bootstrap_expect));
     }
-    given.directory = of.data;
     if (given.address.empty() && !of.listen.empty()) {
         given.address = of.listen.front().to_string();
     }
@@ -122,6 +121,10 @@ phoenix::replication::node_options peer_options::to_node_options() const {
         options.secret_fallbacks.assign(secrets.begin() + 1, secrets.end());
     }
     options.security = security;
+    options.raft_members = raft_members;
+    options.bootstrap_expect = bootstrap_expect;
+    options.raft = groups;
+    options.raft.failure_stops_node = false; // only the raft: keys and changes of the members need the groups
     options.listen = listen;
     options.peers = peers;
     options.members = members;
@@ -214,7 +217,7 @@ parsed_options parse_options(int argc, char** argv) {
     app.add_flag("--agreed-members", is_agreed,
                  "Take part in a member list on which the peers agree. PHOENIX.MEMBERS FOUND creates "
                  "the list; later peers need only one --peer");
-    bind_number(app, "--bootstrap-expect", made.groups.bootstrap_expect,
+    bind_number(app, "--bootstrap-expect", made.bootstrap_expect,
                 "The peers with the ids 1 to this number create the member list and the group of the raft: "
                 "keys, once, when they are all linked. They need --data. Give all peers the same value. "
                 "Implies --agreed-members",
@@ -369,7 +372,7 @@ parsed_options parse_options(int argc, char** argv) {
         for (const std::string& each : made.peers) {
             check_peer(each);
         }
-        if (is_agreed || made.groups.bootstrap_expect != 0) {
+        if (is_agreed || made.bootstrap_expect != 0) {
             made.raft_members = complete_member_options(std::move(listed), made);
         } else if (const CLI::Option* const given = voters->empty() ? advertise : voters; !given->empty()) {
             throw std::invalid_argument(given->get_name() +

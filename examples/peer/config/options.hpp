@@ -1,6 +1,7 @@
 // The options of phoenix-peer, from flags or from a TOML file whose keys are the names of the flags.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/loop_options.hpp>
 #include <phoenix/replication/member_service.hpp>
@@ -17,7 +18,6 @@
 #include <string>
 #include <string_view>
 #include <vector>
-#include <phoenix/crdt/replica.hpp>
 
 namespace resp {
 
@@ -32,7 +32,7 @@ struct peer_options {
     bool admits_restrictive_nodes = false;
     /// Set by --agreed-members and by --bootstrap-expect.
     std::optional<phoenix::replication::member_options> raft_members;
-    /// Without the directory.
+    std::size_t bootstrap_expect = 0;
     phoenix::replication::raft::service_options groups;
     phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;
     /// See net::loop_options.

@@ -203,7 +203,7 @@ net::task<> raft_frontend::administer(std::span<const std::string_view> request,
     }
     if (equals_nocase(wanted, "found") && request.size() <= 3) {
         const std::string backup = has_argument ? backup_path(request[2]) : std::string();
-        co_await group_.found(backup);
+        co_await group_.bootstrap(backup);
     } else if (equals_nocase(wanted, "backup") && has_argument) {
         co_await group_.backup(backup_path(request[2]));
     } else if (equals_nocase(wanted, "add") && request.size() >= 3) {

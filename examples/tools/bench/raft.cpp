@@ -3,7 +3,6 @@
 // Each side keeps its data in a new folder below the current directory, and deletes that folder when the test ends.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include "peer_node.hpp"
 #include "random_values.hpp"
@@ -36,33 +35,24 @@ class empty_state final : public raft::state_machine {
 class member {
 public:
     member(net::loop& here, const replication::node_options& settings)
-        : data_(here), service_(here, settings.id, options(data_)), group_(service_.open("bench", state_)),
-          self_(here, {}, settings) {
-        self_.add(service_);
+        : data_(here), node_(here, {}, with_folder(settings)),
+          group_(node_.open_group("bench", std::make_shared<empty_state>())) {
+        group_.follow_members(0);
     }
 
-    [[nodiscard]] replication::node& node() noexcept { return self_; }
+    [[nodiscard]] replication::node& node() noexcept { return node_; }
 
     [[nodiscard]] raft::group& group() noexcept { return group_; }
 
-    /// Starts the tasks of this member in `children`.
-    void run_in(net::scope& children) {
-        children.spawn(service_.run());
-        children.spawn(self_.run());
-    }
-
 private:
-    [[nodiscard]] static raft::service_options options(const data_folder& data) {
-        raft::service_options settings;
-        settings.directory = data.path();
-        return settings;
+    [[nodiscard]] replication::node_options with_folder(replication::node_options options) const {
+        options.raft.directory = data_.path();
+        return options;
     }
 
     const data_folder data_;
-    empty_state state_;
-    raft::raft_service service_;
+    replication::node node_;
     raft::group group_;
-    replication::node self_;
 };
 
 net::task<> propose_all(client_run* run, raft::group* agreed, std::uint64_t number) {
@@ -86,19 +76,14 @@ net::task<> propose_all(client_run* run, raft::group* agreed, std::uint64_t numb
 }
 
 net::task<> lead(net::scope& children, client_run* run, member* self) {
-    self->run_in(children);
+    children.spawn(self->node().run());
     co_await catch_up_with_server(&self->node());
-    co_await self->group().found();
+    co_await self->group().bootstrap();
     co_await self->group().add_member(1);
     for (std::uint64_t number = 0; number < run->wanted.parallel; ++number) {
         children.spawn(propose_all(run, &self->group(), number));
         ++run->ready;
     }
-    co_await children.join();
-}
-
-net::task<> follow(net::scope& children, member* self) {
-    self->run_in(children);
     co_await children.join();
 }
 
@@ -125,7 +110,7 @@ public:
     [[nodiscard]] net::task<> answer(server_run* run) override {
         member self(run->here, server_node(*run));
         const link_bytes counted(run->seen, self.node());
-        co_await net::with_scope(&follow, &self);
+        co_await self.node().run();
     }
 };
 

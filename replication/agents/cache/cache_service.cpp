@@ -112,13 +112,13 @@ std::span<const codec::frame_kind> cache_service::kinds() const noexcept {
     return all;
 }
 
-void cache_service::attach(const crdt::replica_id& self, const membership& others) {
+void cache_service::attach(const node_context& node) {
     if (parts_->others != nullptr) {
         throw_error(errc::invalid_options, "adding a cache_service: expected one that no node has used");
     }
-    parts_->node_self = &self;
-    parts_->others = &others;
-    parts_->listed.attach(others);
+    parts_->node_self = &node.self;
+    parts_->others = &node.members;
+    parts_->listed.attach(node.members);
 }
 
 void cache_service::parts::observe_node() {

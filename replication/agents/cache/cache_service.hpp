@@ -1,7 +1,6 @@
-// A distributed cache of byte strings, with TTLs, size limits, and invalidation under leases.
+// A distributed cache of byte strings, with TTLs, size limits, and invalidation under leases. A node with agents has
+// one.
 //
-//   cache_service cache(loop, {});
-//   self.add(cache);                                // on every member, before run()
 //   const update_result stored = co_await cache.put("price", bytes, 5min, 2s);
 //   const std::optional<cache_entry> found = co_await cache.get("price", 100ms);
 //
@@ -19,7 +18,6 @@
 #include <phoenix/replication/agents/cache/cache_options.hpp>
 #include <phoenix/replication/agents/cache/cache_status.hpp>
 #include <phoenix/replication/agents/update_result.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
@@ -38,7 +36,7 @@ class loop;
 
 namespace phoenix::replication::agents {
 
-class cache_service final : public protocol, public membership_client, public telemetry::metric_source {
+class cache_service final : public protocol {
 public:
     /// An update of a longer key is rejected.
     static constexpr std::size_t key_bytes_max = 512;
@@ -76,11 +74,11 @@ public:
 
     [[nodiscard]] cache_status status() const;
 
-    // --- protocol, membership_client and metric_source
+    // --- protocol
     [[nodiscard]] std::string_view name() const noexcept override { return "cache"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
-    void attach(const crdt::replica_id& self, const membership& others) override;
+    void attach(const node_context& node) override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;

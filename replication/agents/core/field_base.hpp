@@ -36,7 +36,7 @@ public:
     /// Moves this agent's field to a higher tier, on all nodes. Done once the group has committed the new epoch. Until
     /// the status is settled, other nodes may still update the field in its old tier; no such change is lost. Rejected
     /// until the previous move has settled, for a field in the cache or with a TTL, and for more than 256 KiB in the tier
-    /// `consensus`. Needs state_node::found().
+    /// `consensus`. Needs node::bootstrap().
     [[nodiscard]] net::task<update_result> promote(tier to, net::nanoseconds timeout = default_timeout) {
         return any_slot().move(to, move_phase::promoting, timeout);
     }

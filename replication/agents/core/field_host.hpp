@@ -1,4 +1,4 @@
-// The functions of a node that fields need. This layer is below node.hpp, so state_node implements them.
+// The functions of a node that fields need.
 #pragma once
 
 #include <phoenix/net/task.hpp>

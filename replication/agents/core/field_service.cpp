@@ -53,7 +53,7 @@ field_service::field_service(net::loop& owner, field_host& host, raft::raft_serv
       group_(agreement.open("phoenix.fields", agreed_)), cache_(owner, cache),
       announcements_(describe(schema_), true, has_disk), commits_(owner, group_), conflict_server_(*this),
       context_{owner, host, agreed_, group_, cache_, announcements_, commits_, has_disk} {
-    const std::size_t voters = group_.follows_members() ? agreement.options().voters_max : 0;
+    const std::size_t voters = agreement.options().bootstrap_expect != 0 ? agreement.options().voters_max : 0;
     group_.follow_members(std::max(voters, highest_factor(schema_)));
 }
 

@@ -1,4 +1,4 @@
-// The parts of a node that serve fields, and the background work that they need. state_node connects them to a node.
+// The parts of a node that serve fields, and the background work that they need.
 #pragma once
 
 #include <phoenix/net/event.hpp>

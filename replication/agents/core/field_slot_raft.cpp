@@ -54,15 +54,15 @@ net::task<> field_slot::until_enough_voters(net::monotonic_time deadline) {
         }
         const std::size_t voters = voters_in(context_.group);
         if (context_.group.core() == nullptr) {
-            throw refusal("this node is not running: await state_node::run() beside this task");
+            throw refusal("this node is not running: await node::run() beside this task");
         }
         if (voters == 0 && context_.schema.linked().empty() && field_.declared.factor() > 1) {
             throw refusal("this node has no link to a peer: see the warnings in its log");
         }
         if (voters == 0) {
             throw refusal(
-                "this node is not in the fields' Raft group: in a new cluster, set raft.bootstrap_expect or "
-                "call state_node::found(); or else wait until the group's leader is linked to this node");
+                "this node is not in the fields' Raft group: in a new cluster, set bootstrap_expect or "
+                "call node::bootstrap(); or else wait until the group's leader is linked to this node");
         }
         throw refusal(fmt::format("the replication factor is {}, but the number of voters is {}: start more "
                                   "nodes, or lower the factor",

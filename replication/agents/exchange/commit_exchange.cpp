@@ -86,8 +86,8 @@ std::span<const codec::frame_kind> commit_exchange::kinds() const noexcept {
     return all;
 }
 
-void commit_exchange::attach(const crdt::replica_id& /*self*/, const membership& others) {
-    members_.attach(others);
+void commit_exchange::attach(const node_context& node) {
+    members_.attach(node.members);
 }
 
 void commit_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {

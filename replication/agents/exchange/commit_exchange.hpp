@@ -16,7 +16,6 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/agents/exchange/member_view.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
@@ -31,7 +30,7 @@
 
 namespace phoenix::replication::agents {
 
-class commit_exchange final : public protocol, public membership_client {
+class commit_exchange final : public protocol {
 public:
     /// All nodes must pass the same group. A node without a group never counts. The exchange must outlive its node and
     /// its tasks, and the group's service must outlive the node and these tasks, too.
@@ -58,7 +57,7 @@ private:
     [[nodiscard]] std::string_view name() const noexcept override { return "commits"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
-    void attach(const crdt::replica_id& self, const membership& others) override;
+    void attach(const node_context& node) override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;

@@ -3,6 +3,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
+#include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <array>
@@ -120,6 +121,10 @@ net::task<codec::conflict_reply> conflict_server::answer(codec::conflict_request
 std::span<const codec::frame_kind> conflict_server::kinds() const noexcept {
     static constexpr std::array all{codec::frame_kind::conflict_request};
     return all;
+}
+
+void conflict_server::attach(const node_context& node) {
+    node.host.announce_feature(codec::feature::conflicts);
 }
 
 void conflict_server::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {

@@ -1,8 +1,7 @@
 // Lets visitors list and resolve the conflicts of a node's fields. conflict_client.hpp is the other side.
 //
 //   conflict_server server(source);                 // `source` implements conflict_source
-//   self.add(server);                               // before run()
-//   children.spawn(server.run());
+//   node.add(server);                               // before run()
 //
 // A visitor (admin_client.hpp) knows the cluster's secret, but is not a member. Each visitor has at most one request at a
 // time. A list must fit into one frame: long texts are shortened, and conflicts that do not fit are only counted. Use
@@ -56,7 +55,7 @@ public:
     explicit conflict_server(conflict_source& source) noexcept : source_(source) {}
 
     /// Serves requests one at a time, in the order of their arrival, until the task is cancelled.
-    [[nodiscard]] net::task<> run();
+    [[nodiscard]] net::task<> run() override;
 
 private:
     struct visit {
@@ -71,6 +70,7 @@ private:
     [[nodiscard]] bool serves_admin_clients() const noexcept override { return true; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
+    void attach(const node_context& node) override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;

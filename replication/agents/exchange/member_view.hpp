@@ -1,6 +1,6 @@
 // A copy of a node's member list, which a protocol may read at any time, even after the node is gone.
 //
-//   view.attach(others);                // in membership_client::attach()
+//   view.attach(others);                // in service::attach()
 //   if (view.refresh()) { ... }         // in protocol::tick()
 #pragma once
 

@@ -152,8 +152,8 @@ std::span<const codec::frame_kind> schema_exchange::kinds() const noexcept {
     return all;
 }
 
-void schema_exchange::attach(const crdt::replica_id& /*self*/, const membership& others) {
-    members_.attach(others);
+void schema_exchange::attach(const node_context& node) {
+    members_.attach(node.members);
 }
 
 void schema_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {

@@ -11,8 +11,8 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/agents/conflict.hpp>
 #include <phoenix/replication/agents/exchange/member_view.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
@@ -35,15 +35,7 @@ struct field_description {
     bool is_local = false;
 };
 
-struct dispute {
-    std::string field;
-    /// The member that disagrees with this node.
-    node_id node = 0;
-    /// A text that names the field, both nodes, both declarations and the remedy.
-    std::string reason;
-};
-
-class schema_exchange final : public protocol, public membership_client, public telemetry::metric_source {
+class schema_exchange final : public protocol {
 public:
     struct participant {
         node_id node = 0;
@@ -104,7 +96,7 @@ private:
     [[nodiscard]] std::string_view name() const noexcept override { return "schema"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
-    void attach(const crdt::replica_id& self, const membership& others) override;
+    void attach(const node_context& node) override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;

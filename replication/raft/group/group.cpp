@@ -80,20 +80,17 @@ raft::watch group::watch(log_index from) {
     return {*hosted_, std::max(from, log_index(1))};
 }
 
-net::task<> group::found(std::string backup, net::nanoseconds timeout) {
+net::task<> group::bootstrap(std::string backup, net::nanoseconds timeout) {
     return found_group(hosted_, std::move(backup), false, timeout);
 }
 
-net::task<> group::found_if_missing(net::nanoseconds timeout) {
-    return found_group(hosted_, {}, true, timeout);
-}
-
-net::task<> group::force_found(std::string backup) {
+net::task<> group::force_bootstrap(std::string backup) {
     return found_without_asking(hosted_, std::move(backup));
 }
 
 void group::follow_members(std::size_t voters_max) noexcept {
-    PHOENIX_ASSERT(!hosted_->is_running(), "follow_members() is called before run()", hosted_->name());
+    PHOENIX_ASSERT(!hosted_->is_running(), "follow_members() is called right after open_group()",
+                   hosted_->name());
     hosted_->voters_wanted = std::min(voters_max, configuration::members_max);
 }
 

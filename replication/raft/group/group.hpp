@@ -9,7 +9,7 @@
 // fails. They can be cancelled. If no majority answers, requests end within two election timeouts, with an error that
 // names the missing nodes. A node that has just started waits longer, so that it can reach the others first.
 //
-// A group is a handle that can be copied. Use it only on the loop's thread, and only while its raft_service exists.
+// A group is a handle that can be copied. Use it only on the loop's thread, and only while its node exists.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -87,21 +87,21 @@ public:
 
     /// Creates the group, with this node as its only member. First waits, for at most `timeout`, until all of the node's
     /// peers and members are linked, and have confirmed that they do not have the group. Refused if any node has it. If
-    /// several nodes call this at once, one succeeds. Not needed with service_options::bootstrap_expect.
+    /// several nodes call this at once, one succeeds. Most programs use node_options::bootstrap_expect or
+    /// node::bootstrap().
     ///
     /// If `backup` is the path of a backup, the group starts from the saved state, and continues after the backup's
-    /// last index. In that case, found() also throws errc::unreadable_data and the errors of net::file.
-    [[nodiscard]] net::task<> found(std::string backup = {}, net::nanoseconds timeout = default_timeout);
+    /// last index. In that case, bootstrap() also throws errc::unreadable_data and the errors of net::file.
+    [[nodiscard]] net::task<> bootstrap(std::string backup = {}, net::nanoseconds timeout = default_timeout);
 
-    /// Like found(), but does nothing if the group exists.
-    [[nodiscard]] net::task<> found_if_missing(net::nanoseconds timeout = default_timeout);
-
-    /// Like found(), but asks no other node. The caller must know that no other group of this name can still commit.
-    [[nodiscard]] net::task<> force_found(std::string backup = {});
+    /// Like bootstrap(), but asks no other node. The caller must know that no other group of this name can still
+    /// commit.
+    [[nodiscard]] net::task<> force_bootstrap(std::string backup = {});
 
     /// Makes the leader add all members of the cluster, let up to `voters_max` of them vote, and remove former members
-    /// (member_plan.hpp). It undoes manual changes that contradict this. 0 turns it off, which is the default without
-    /// service_options::bootstrap_expect. Call this on all nodes, before raft_service::run().
+    /// (member_plan.hpp). It undoes manual changes that contradict this. The default is service_options::voters_max;
+    /// 0 leaves the members to add_member() and remove_member(). Call this on all nodes, right after
+    /// node::open_group().
     void follow_members(std::size_t voters_max) noexcept;
 
     [[nodiscard]] bool follows_members() const noexcept;
@@ -147,7 +147,7 @@ public:
 
     [[nodiscard]] group_status status() const;
 
-    /// True if this node's raft_service has a directory. The node then applies an entry only once it is on disk.
+    /// True if this node keeps its groups on disk. The node then applies an entry only once it is on disk.
     [[nodiscard]] bool is_durable() const noexcept;
 
     /// This member's instance of the Raft algorithm, for tests and diagnostics. Null unless the service is running.

@@ -3,7 +3,9 @@
 #include <phoenix/codec/raft_messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/group/detail/group_metrics.hpp>
@@ -24,6 +26,34 @@
 namespace phoenix::replication::raft {
 
 namespace {
+
+constexpr const char* stopped_reason = "the Raft service of this node has stopped";
+
+[[nodiscard]] net::task<bool> has_any_file(std::string folder) {
+    try {
+        const std::vector<std::string> names = co_await net::list_directory(folder);
+        co_return !names.empty();
+    } catch (const std::system_error& e) {
+        if (e.code() != std::errc::no_such_file_or_directory) {
+            throw;
+        }
+    }
+    co_return false;
+}
+
+[[nodiscard]] net::task<> create_subfolder(std::string parent, std::string folder) {
+    try {
+        co_await net::create_directory(folder);
+    } catch (const std::system_error& e) {
+        if (e.code() == std::errc::no_such_file_or_directory) {
+            co_return; // lock_directory() has the better message
+        }
+        if (e.code() != std::errc::file_exists) {
+            throw;
+        }
+    }
+    co_await net::sync_directory(parent);
+}
 
 [[nodiscard]] std::uint64_t new_disk_id(net::loop& here) {
     return here.random() | 1;
@@ -71,23 +101,26 @@ namespace {
 
 } // namespace
 
-raft_service::raft_service(net::loop& owner, node_id node, const service_options& options)
-    : context_(std::make_unique<service_context>(owner, node, options, [this] { request_tick(); })) {
-    options.validate();
-}
+raft_service::raft_service(net::loop& owner, node_id node, const service_settings& options)
+    : context_(std::make_unique<service_context>(owner, node, options, [this] { request_tick(); })) {}
 
 raft_service::~raft_service() {
     PHOENIX_ASSERT(runner_ == nullptr, "a Raft service outlives its run()");
 }
 
 group raft_service::open(const std::string& name, state_machine& machine) {
-    PHOENIX_ASSERT(!has_begun_, "groups are opened before run()", name);
     auto made = std::make_unique<hosted_group>(*context_, name, machine);
-    made->voters_wanted = options().bootstrap_expect != 0 ? options().voters_max : 0;
+    made->voters_wanted = options().voters_max;
     const auto [index, is_new] = groups_.try_emplace(made->id(), std::move(made));
     if (!is_new) {
         throw_error(errc::invalid_options, "opening a Raft group: \"" + name + "\" is already open");
     }
+    if (has_stopped_) {
+        index->second->close(stopped_reason);
+    }
+    is_wanted_.set();
+    has_groups_.set();
+    request_tick();
     return group(*index->second);
 }
 
@@ -95,11 +128,14 @@ bool raft_service::is_running() const noexcept {
     return runner_ != nullptr && runner_->is_running();
 }
 
-const service_options& raft_service::options() const noexcept {
+const service_settings& raft_service::options() const noexcept {
     return context_->options;
 }
 
 void raft_service::write_metrics(telemetry::metric_writer& out) const {
+    if (groups_.empty()) {
+        return;
+    }
     group_metrics metrics(out, context_->options.metrics_groups_max);
     for (const auto& [id, each] : groups_) {
         metrics.add(*each);
@@ -110,13 +146,43 @@ void raft_service::write_metrics(telemetry::metric_writer& out) const {
 // --- Running.
 
 net::task<> raft_service::run() {
-    PHOENIX_ASSERT(!has_begun_, "a Raft service runs once");
-    has_begun_ = true;
     const scope_exit guard([this] {
+        has_stopped_ = true;
         for (const auto& [id, each] : groups_) {
-            each->close("the Raft service of this node has stopped");
+            each->close(stopped_reason);
         }
     });
+    try {
+        co_await until_needed();
+        co_await run_groups();
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code()) || options().failure_stops_node) {
+            throw;
+        }
+        context_->loop.log(
+            net::log_level::error, raft_component, "raft_failed",
+            fmt::format("Raft groups cannot be used on this node until it is restarted: {}", e.what()),
+            {{"reason", e.what()}});
+    }
+}
+
+net::task<> raft_service::until_needed() {
+    co_await is_wanted_.wait();
+    if (groups_.empty() && !options().directory.empty()) {
+        const bool has_data = co_await has_any_file(options().directory);
+        if (has_data) {
+            co_return;
+        }
+    }
+    is_blank_ = groups_.empty();
+    co_await has_groups_.wait();
+    is_blank_ = false;
+}
+
+net::task<> raft_service::run_groups() {
+    if (!options().parent.empty()) {
+        co_await create_subfolder(options().parent, options().directory);
+    }
     std::optional<net::file> lock;
     if (!context_->options.directory.empty()) {
         lock = co_await lock_directory(context_->options.directory);
@@ -166,6 +232,15 @@ net::task<std::string> raft_service::run_as_member(std::string doubt) {
 
 // --- Joining and leaving.
 
+net::task<> raft_service::bootstrap_groups(std::string_view skipped, net::nanoseconds timeout) {
+    for (const auto& each : groups_) {
+        if (hosted_group* const group = each.second.get(); group->name() != skipped) {
+            const std::string no_backup;
+            co_await found_group(group, no_backup, true, timeout);
+        }
+    }
+}
+
 net::task<> raft_service::until_rejoined(net::nanoseconds timeout) {
     const net::monotonic_time deadline = net::later(context_->loop.now(), timeout);
     for (const auto& each : groups_) {
@@ -210,12 +285,9 @@ void raft_service::announce_leaving() {
 
 // --- The protocol.
 
-void raft_service::attach(const crdt::replica_id& /*self*/, const membership& others) {
-    context_->cluster.attach(others);
-}
-
-void raft_service::attach_dialler(const std::function<std::string()>& missing_peers) {
-    context_->cluster.attach_dialler(missing_peers);
+void raft_service::attach(const node_context& node) {
+    context_->cluster.attach(node);
+    node.host.announce_feature(codec::feature::raft_survey);
 }
 
 std::span<const codec::frame_kind> raft_service::kinds() const noexcept {
@@ -232,12 +304,7 @@ void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link
     context_->cluster.link_up(link, node,
                               !has_small_frames && (peer.features & codec::feature::raft_survey) != 0);
     if (has_small_frames) {
-        context_->loop.log(
-            net::log_level::error, raft_component, "raft_frames_too_small",
-            fmt::format(
-                "node {} cannot take part in Raft groups: expected it to accept frames of {} bytes, found {}",
-                node, needed.frame_bytes_max, peer.capabilities.frame_bytes_max),
-            {{"peer", node}});
+        unfit_peers_.emplace(link, peer);
         return;
     }
     context_->links.add(link, peer);
@@ -248,6 +315,7 @@ void raft_service::link_up(net::monotonic_time /*now*/, link_id link, const link
 
 void raft_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     context_->cluster.link_down(link);
+    unfit_peers_.erase(link);
     const std::optional<node_id> node = context_->links.remove(link);
     if (node && is_running()) {
         runner_->reset_peer(*node);
@@ -267,7 +335,7 @@ void raft_service::receive(net::monotonic_time /*now*/, link_id link, const code
             runner_->receive(*node, greeting);
         }
     } else if (!is_running()) {
-        return;
+        answer_while_dormant(*node, frame);
     } else if (frame.kind() == codec::frame_kind::raft_steps) {
         runner_->receive(*node, codec::decode<codec::raft_steps>(frame, bounds));
     } else if (frame.kind() == codec::frame_kind::raft_survey) {
@@ -279,8 +347,36 @@ void raft_service::receive(net::monotonic_time /*now*/, link_id link, const code
     }
 }
 
+void raft_service::answer_while_dormant(node_id node, const codec::received_frame& frame) {
+    if (frame.kind() != codec::frame_kind::raft_survey) {
+        return;
+    }
+    is_wanted_.set();
+    // The peer repeats its question until this node has looked at its disk.
+    const auto question = codec::decode<codec::raft_survey>(frame, codec::limits());
+    if (is_blank_ && !question.is_answer && question.number != 0) {
+        context_->links.send(node,
+                             codec::encode(codec::raft_survey{.group = question.group,
+                                                              .number = question.number,
+                                                              .initial_members = options().bootstrap_expect,
+                                                              .is_answer = true}));
+    }
+}
+
 void raft_service::tick(net::monotonic_time now, protocol_output& out) {
+    if (!is_wanted_.is_set()) {
+        return;
+    }
     if (is_running()) {
+        for (; !unfit_peers_.empty(); unfit_peers_.erase(unfit_peers_.begin())) {
+            const link_peer& peer = unfit_peers_.begin()->second;
+            context_->loop.log(net::log_level::error, raft_component, "raft_frames_too_small",
+                               fmt::format("node {} cannot take part in Raft groups: expected it to accept "
+                                           "frames of {} bytes, found {}",
+                                           peer.replica.node, codec::limits().frame_bytes_max,
+                                           peer.capabilities.frame_bytes_max),
+                               {{"peer", peer.replica.node}});
+        }
         runner_->tick(now);
     }
     context_->cluster.tick();

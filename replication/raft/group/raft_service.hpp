@@ -1,71 +1,61 @@
-// The Raft groups of a node.
+// The Raft groups of a node. Every node has this service; programs use it through node::open_group().
 //
-//   raft::service_options options;
-//   options.directory = "/var/lib/tea/raft";
-//   options.bootstrap_expect = 3;                      // nodes 1 to 3 found the groups
-//   raft::raft_service agreed(here, 1, options);       // node 1
-//   raft::group stock = agreed.open("stock", machine);
-//   self.add(agreed);                              // a replication::node with the same id, before its run()
-//   children.spawn(agreed.run());
-//   children.spawn(self.run());
-//
-// Each node opens the same groups. Without `bootstrap_expect`, one node founds a group, and adds the others:
-// `co_await stock.found()`, then `co_await stock.add_member(2)`.
+// The service is dormant until a group is opened: it has no files, and sends nothing. If a peer asks whether this node
+// has some group, the service looks for data on disk. It starts if there is any, and otherwise answers that it has
+// none.
 //
 // A member of a group is a node together with its data directory. If the directory was emptied or is a copy, the node
 // automatically rejoins as a new member. A node without a directory does so at every start.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/raft/group/detail/service_settings.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
-#include <phoenix/replication/raft/group/service_options.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <memory>
 #include <span>
 #include <string>
+#include <string_view>
 
 namespace phoenix::replication::raft {
 
 class group_runner;
 class service_context;
 
-class raft_service final : public protocol, public membership_client, public telemetry::metric_source {
+class raft_service final : public protocol {
 public:
-    /// `node` is the id of the node that will carry the messages. `owner` must outlive the service. Throws
-    /// errc::invalid_options.
-    raft_service(net::loop& owner, node_id node, const service_options& options);
+    /// `owner` must outlive the service.
+    raft_service(net::loop& owner, node_id node, const service_settings& options);
     ~raft_service() override;
 
-    /// Opens a group. Call this before run(). `machine` must outlive the service, and be in the same initial state on
+    /// Opens a group, which starts in a later turn. `machine` must outlive run(), and be in the same initial state on
     /// all nodes. Throws errc::invalid_options if the group is already open.
     [[nodiscard]] group open(const std::string& name, state_machine& machine);
 
-    /// Takes part in the groups until the task is cancelled. This node then hands over the groups that it leads, so
-    /// cancel this task no later than the node's run(). Throws errc::storage_in_use, and the errors of net::file.
+    /// Takes part in the groups until the task is cancelled. This node then hands over the groups that it leads.
+    /// Throws errc::storage_in_use, and the errors of net::file.
     /// Throws errc::not_durable if the disk fails; restart the process in that case.
-    [[nodiscard]] net::task<> run();
+    [[nodiscard]] net::task<> run() override;
 
     /// True once the data on disk has been loaded.
     [[nodiscard]] bool is_running() const noexcept;
 
-    [[nodiscard]] const service_options& options() const noexcept;
+    [[nodiscard]] const service_settings& options() const noexcept;
 
-    /// Waits until a node with a new directory, or without one, has the state of its groups and its votes again. Await
-    /// this after node::caught_up(), before the program reports that it is ready. Otherwise, a rolling replacement can
-    /// take the next voter away too early. Gives up on a group if no leader adds this node within 15 election
-    /// timeouts, and on all groups after `timeout`.
-    [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout = std::chrono::minutes(10));
+    /// Creates each open group that no node has, except the one named `skipped`. Throws like group::bootstrap().
+    [[nodiscard]] net::task<> bootstrap_groups(std::string_view skipped, net::nanoseconds timeout);
+
+    /// See node::until_rejoined().
+    [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout);
 
     /// Waits until no group that follows the members needs this node's vote. Returns the reason if the time is up,
     /// otherwise an empty string. The node can become a voter again afterwards, unless it is leaving the cluster by then.
@@ -86,11 +76,15 @@ private:
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
     [[nodiscard]] bool delays_stop() const noexcept override;
     void set_leaving(leaving_step step) override;
-    void attach(const crdt::replica_id& self, const membership& others) override;
-    void attach_dialler(const std::function<std::string()>& missing_peers) override;
+    void attach(const node_context& node) override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
     void announce_leaving();
+
+    /// Waits until a group is open, or until a peer's question has made the service find data on disk.
+    [[nodiscard]] net::task<> until_needed();
+    void answer_while_dormant(node_id node, const codec::received_frame& frame);
+    [[nodiscard]] net::task<> run_groups();
 
     /// Runs the groups under one member id. If `doubt` is not empty, it says why the old data must be dropped first.
     /// Returns such a reason if the node must rejoin as a new member, otherwise an empty string.
@@ -100,7 +94,14 @@ private:
     std::map<std::uint64_t, std::unique_ptr<hosted_group>> groups_;
     /// Null unless run() has read the directory.
     group_runner* runner_ = nullptr;
-    bool has_begun_ = false;
+    /// The peers whose frames are too small for Raft, until that is logged.
+    std::map<link_id, link_peer> unfit_peers_;
+    /// Set by the first group, and by the first question of a peer.
+    net::event is_wanted_;
+    net::event has_groups_;
+    /// True while the service is dormant, and knows that it has no data.
+    bool is_blank_ = false;
+    bool has_stopped_ = false;
     bool is_leaving_ = false;
     /// The number of active calls of give_up_votes().
     std::size_t giving_up_ = 0;

@@ -2,7 +2,6 @@
 
 #include <phoenix/codec/state_compression.hpp>
 #include <phoenix/replication/core/options_check.hpp>
-#include <phoenix/replication/raft/core/configuration.hpp>
 
 namespace phoenix::replication::raft {
 
@@ -18,8 +17,6 @@ void service_options::validate() const {
     expect(codec::is_available(snapshot_compression), "snapshot_compression",
            "an algorithm that this build has, such as zlib");
     expect(snapshot_bytes_per_second > 0, "snapshot_bytes_per_second", "at least 1");
-    expect(bootstrap_expect <= configuration::members_max, "bootstrap_expect", "at most 32");
-    expect(bootstrap_delay >= net::nanoseconds(0), "bootstrap_delay", "no less than zero");
     expect(voters_max >= 3 && voters_max <= 7, "voters_max", "from 3 to 7");
 }
 

@@ -2,11 +2,9 @@
 #pragma once
 
 #include <phoenix/codec/compression.hpp>
-#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/core/raft_options.hpp>
 #include <phoenix/replication/raft/log/log_options.hpp>
 
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -14,7 +12,9 @@
 namespace phoenix::replication::raft {
 
 struct service_options {
-    /// An existing directory, used only for the data of this node's groups. Empty to keep everything in memory.
+    /// An existing directory, used only for the data of this node's groups. By default, the node creates the folder
+    /// `raft` in node_options::directory when the first group is opened. Without either directory, groups live in
+    /// memory.
     std::string directory = {};
     raft_options group = {};
     log_options log = {};
@@ -34,20 +34,13 @@ struct service_options {
     /// leaderless groups get such metrics, too. Totals always cover all groups.
     std::size_t metrics_groups_max = 16;
 
-    /// If not 0, the nodes with the ids 1 to this number (at most 32) found every group, and the list of a
-    /// member_service, as soon as they are all linked to each other. They never found a group again while one of them
-    /// keeps its directory. The groups then follow the members (group::follow_members). Use the same value on all nodes.
-    std::size_t bootstrap_expect = 0;
-    /// The founders wait this long once all are linked. If all of them have lost their disks, the other members of the group
-    /// dial them meanwhile. Must exceed the time between their attempts (session_options::longest_pause).
-    net::nanoseconds bootstrap_delay = std::chrono::seconds(5);
-    /// The number of voters, 3 to 7, for the list of a member_service, and for all groups if `bootstrap_expect` is set.
+    /// The number of voters, 3 to 7, for the member list and for the groups that follow the members.
     /// Use the same value on all nodes.
     std::size_t voters_max = 5;
 
-    [[nodiscard]] bool is_initial_member(node_id node) const noexcept {
-        return node != 0 && node <= bootstrap_expect;
-    }
+    /// If false, the node survives a failure of the groups' disk: it logs `raft_failed`, and its groups refuse all
+    /// requests until it is restarted.
+    bool failure_stops_node = true;
 
     /// Throws errc::invalid_options with the name of an invalid field.
     void validate() const;

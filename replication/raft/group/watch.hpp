@@ -26,7 +26,7 @@ struct change {
     std::vector<std::byte> data;
 };
 
-/// Must not outlive its raft_service.
+/// Must not outlive its node.
 class watch {
 public:
     watch(hosted_group& of, log_index from) noexcept : group_(&of), next_(from) {}

@@ -76,6 +76,16 @@ bool shared_log::has_entries(std::uint64_t group) const noexcept {
     return found != groups_.end() && found->second.log().last() != log_index();
 }
 
+std::vector<configuration> shared_log::untracked_configurations() const {
+    std::vector<configuration> all;
+    for (const auto& [group, each] : groups_) {
+        if (each.recovered) {
+            all.push_back(each.recovered->members());
+        }
+    }
+    return all;
+}
+
 void shared_log::track(std::uint64_t group, const consensus& member) {
     groups_[group].member = &member;
     groups_[group].recovered.reset();

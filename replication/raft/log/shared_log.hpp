@@ -52,6 +52,9 @@ public:
     /// True if the log has entries of a group, even of one that was never taken.
     [[nodiscard]] bool has_entries(std::uint64_t group) const noexcept;
 
+    /// Returns the members of each group that has data, but was not passed to track().
+    [[nodiscard]] std::vector<configuration> untracked_configurations() const;
+
     /// Makes checkpoints include this member's vote and log. The member must live until run() has ended.
     void track(std::uint64_t group, const consensus& member);
 

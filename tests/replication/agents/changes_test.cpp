@@ -52,7 +52,7 @@ BOOST_AUTO_TEST_SUITE(state_changes_test)
 
 BOOST_AUTO_TEST_CASE(a_consensus_field_keeps_its_value_if_a_release_declares_another_tier) {
     state_lab<second_release> lab;
-    lab.found();
+    lab.bootstrap();
     lab.apply(1, lab[1].limit.set(41));
     lab.settle();
     replace_release<first_release>(lab);
@@ -71,7 +71,7 @@ struct shared_lease {
 
 BOOST_AUTO_TEST_CASE(all_nodes_use_the_same_tier_after_a_release_has_moved_a_field_with_a_ttl) {
     state_lab<raft_lease> lab;
-    lab.found();
+    lab.bootstrap();
     lab.apply(1, lab[1].holder.set("ann"));
     replace_release<shared_lease>(lab);
     lab.settle();
@@ -94,7 +94,7 @@ BOOST_AUTO_TEST_CASE(a_loading_node_waits_for_the_value_that_a_consensus_field_h
         lab.at(id).options.delta.buffer_batches_max = 2;
         lab.at(id).options.delta.transfer_window_bytes = 1;
     }
-    lab.found();
+    lab.bootstrap();
     lab.world.kill(lab.machine(3));
     for (int id = 0; id < 50; ++id) {
         auto& other = lab.open<first_release>(1, std::to_string(id));
@@ -194,7 +194,7 @@ BOOST_AUTO_TEST_CASE(a_conflict_can_be_listed_and_resolved_even_if_its_values_ar
     lab.world.rejoin(lab.machine(1));
     lab.world.run_for(10s);
     replace_release<deployment<2>>(lab);
-    const std::vector<field_conflict> listed = lab.finish(3, lab.node(3).conflicts());
+    const std::vector<field_conflict> listed = lab.finish(3, lab.node(3).agents().conflicts());
     BOOST_TEST_REQUIRE(listed.size() == 1U);
     BOOST_TEST(says(listed[0].writes.at(0).value, {"unreadable"}));
     lab.apply(3, lab.open<deployment<2>>(3).version.resolve(listed[0], {{2, 1}}));
@@ -205,7 +205,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_group_of_its_own_does_not_keep_others_from_jo
     lab.world.isolate(lab.machine(2));
     for (const std::uint64_t id : {1, 2}) {
         lab.world.isolate(lab.machine(id + 2));
-        lab.machine(id).here().spawn(lab.node(id).group().force_found());
+        lab.machine(id).here().spawn(lab.node(id).agents().group().force_bootstrap());
     }
     lab.world.run_for(1s);
     lab.world.rejoin(lab.machine(2));
@@ -221,7 +221,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_group_of_its_own_does_not_keep_others_from_jo
 BOOST_AUTO_TEST_CASE(a_group_that_was_founded_twice_does_not_flood_the_log) {
     state_lab<second_release> lab;
     for (const std::uint64_t id : {1, 2, 3}) {
-        lab.machine(id).here().spawn(lab.node(id).group().force_found());
+        lab.machine(id).here().spawn(lab.node(id).agents().group().force_bootstrap());
     }
     lab.world.run_for(10s);
     BOOST_TEST(lab.at(1).has_said("founded twice"));
@@ -235,11 +235,11 @@ struct listed_lab : state_lab<second_release> {
     explicit listed_lab(std::uint64_t nodes) : state_lab(nodes) {
         for (std::uint64_t id = 1; id <= nodes; ++id) {
             at(id).options.members = {};
-            at(id).more.members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
+            at(id).options.raft_members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
         }
         settle();
-        BOOST_TEST_REQUIRE(finish(1, node(1).members()->found()).is_committed());
-        found();
+        BOOST_TEST_REQUIRE(finish(1, node(1).members()->bootstrap()).is_committed());
+        bootstrap();
         settle();
         apply(1, (*this)[1].limit.set(9));
     }
@@ -268,7 +268,7 @@ BOOST_AUTO_TEST_CASE(a_node_stays_while_the_fields_need_its_vote) {
     lab.apply(2, lab[2].name.set("ann"));
     lab.world.start(lab.machine(3));
     lab.world.run_for(10s);
-    BOOST_TEST(lab.node(1).group().status().members.voters.size() == 3U);
+    BOOST_TEST(lab.node(1).agents().group().status().members.voters.size() == 3U);
 }
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) {
@@ -276,11 +276,11 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) 
     for (std::uint64_t id = 1; id <= 6; ++id) {
         lab.at(id).options.members = {};
         lab.at(id).options.directory = id == 1 || id == 4 || id == 5 ? "" : "/";
-        lab.at(id).more.members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
+        lab.at(id).options.raft_members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
     }
     lab.settle();
-    BOOST_TEST_REQUIRE(lab.finish(2, lab.node(2).members()->found()).is_committed());
-    lab.found(); // on node 1, which has no disk
+    BOOST_TEST_REQUIRE(lab.finish(2, lab.node(2).members()->bootstrap()).is_committed());
+    lab.bootstrap(); // on node 1, which has no disk
     lab.settle();
     lab.apply(1, lab[1].limit.set(9));
     for (const std::uint64_t id : {2, 3}) {
@@ -288,7 +288,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) 
         lab.world.kill(lab.machine(id));
     }
     lab.settle();
-    const std::vector<raft::member> voters = lab.node(6).group().status().members.voters;
+    const std::vector<raft::member> voters = lab.node(6).agents().group().status().members.voters;
     BOOST_TEST((voters.size() == 1 && voters.front().id.node == 6));
 }
 
@@ -296,19 +296,19 @@ BOOST_AUTO_TEST_CASE(founders_that_start_one_after_the_other_create_the_list_and
     state_lab<second_release> lab(4);
     for (std::uint64_t id = 1; id <= 4; ++id) {
         lab.at(id).options.members = {};
-        lab.at(id).more.members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
-        lab.at(id).more.raft.bootstrap_expect = 3;
+        lab.at(id).options.raft_members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
+        lab.at(id).options.bootstrap_expect = 3;
         lab.world.kill(lab.machine(id));
     }
     for (std::uint64_t id = 1; id <= 4; ++id) {
         lab.world.start(lab.machine(id));
-        const node& started = lab.node(id).base();
+        const node& started = lab.node(id);
         lab.run_until([&] { return !started.is_loading(); });
     }
     lab.settle();
     lab.apply(4, lab[4].limit.set(9));
     BOOST_TEST(lab.node(4).members()->status().voters.size() == 4U);
-    BOOST_TEST(lab.node(4).group().status().members.voters.size() == 4U);
+    BOOST_TEST(lab.node(4).agents().group().status().members.voters.size() == 4U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

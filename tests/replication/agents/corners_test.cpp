@@ -41,19 +41,19 @@ constexpr auto append_entry = [](auto all) {
     all.append("entry");
 };
 
-[[nodiscard]] std::string metrics_of(state_node& self) {
-    auto all = self.base().metrics().collect();
+[[nodiscard]] std::string metrics_of(replication::node& self) {
+    auto all = self.metrics().collect();
     std::erase_if(all, [](const auto& each) { return !each.name.starts_with("phoenix_field"); });
     return telemetry::to_string(all);
 }
 
-net::task<bool> found_again(state_node* self) {
-    co_await self->found();
+net::task<bool> found_again(replication::node* self) {
+    co_await self->bootstrap();
     co_return true;
 }
 
 struct worker_lab : state_lab<worker> {
-    worker_lab() { found(); }
+    worker_lab() { bootstrap(); }
 
     [[nodiscard]] agent<worker>& on(std::uint64_t id) { return (*this)[id]; }
 };
@@ -64,7 +64,7 @@ BOOST_FIXTURE_TEST_SUITE(founded, worker_lab)
 
 BOOST_AUTO_TEST_CASE(a_full_disk_rejects_only_the_updates_that_need_it) {
     world.change_disk(machine(1), {.capacity_bytes = 1});
-    for (int round = 0; round < 20 && !node(1).base().objects().is_disk_full(); ++round) {
+    for (int round = 0; round < 20 && !node(1).objects().is_disk_full(); ++round) {
         (void)finish(1, on(1).on_disk.set(std::string(50'000, 'x'), 100ms));
     }
     BOOST_TEST(says(outcome(1, on(1).audit.update(append_entry)), {"rejected", "is full"}));
@@ -171,13 +171,13 @@ BOOST_AUTO_TEST_SUITE_END()
 BOOST_AUTO_TEST_CASE(a_snapshot_of_the_group_keeps_deadlines_and_unconfirmed_moves) {
     state_lab<worker> lab;
     for (const std::uint64_t id : {1, 2, 3}) {
-        lab.at(id).more.raft.snapshot_after_entries = 10;
+        lab.at(id).options.raft.snapshot_after_entries = 10;
     }
-    lab.found();
+    lab.bootstrap();
     lab.world.isolate(lab.machine(3));
     lab.apply(1, lab[1].lease.set("ann"));
     lab.apply(1, lab[1].name.promote(tier::consensus));
-    const raft::group group = lab.node(1).group();
+    const raft::group group = lab.node(1).agents().group();
     for (const std::uint64_t before = group.status().applied.value; group.status().snapshot.value < before;) {
         lab.apply(1, lab[1].sequence.update(add_one));
     }
@@ -194,21 +194,21 @@ BOOST_AUTO_TEST_CASE(a_former_member_leaves_the_group_and_holds_up_no_move) {
     for (const std::uint64_t id : {1, 2, 3}) {
         lab.at(id).options.members = {};
     }
-    lab.found();
+    lab.bootstrap();
     lab.world.kill(lab.machine(3));
     lab.apply(1, lab[1].name.promote(tier::consensus));
     lab.settle();
     BOOST_TEST(says(metrics_of(lab.node(1)), {"phoenix_fields_moving 1"}));
-    BOOST_TEST_REQUIRE(lab.node(1).base().remove_member(3));
+    BOOST_TEST_REQUIRE(lab.node(1).remove_member(3));
     lab.settle();
     BOOST_TEST(says(metrics_of(lab.node(1)), {"phoenix_fields_moving 0"}));
-    BOOST_TEST(lab.node(1).group().status().members.all().size() == 2U);
+    BOOST_TEST(lab.node(1).agents().group().status().members.all().size() == 2U);
 }
 
 BOOST_AUTO_TEST_CASE(a_field_cannot_become_persistent_while_a_member_has_no_disk) {
     state_lab<in_memory> lab;
     lab.at(3).options.directory = {};
-    lab.found();
+    lab.bootstrap();
     BOOST_TEST(
         says(lab.outcome(1, lab[1].name.promote(tier::persistent)), {"rejected", "directory on node 3"}));
 }
@@ -218,8 +218,8 @@ BOOST_AUTO_TEST_CASE(a_node_that_is_not_running_or_lacks_its_directory_says_so) 
     node_options options = testing::sim_lab::options(1, {"127.0.0.1:1"});
     options.listen = {};
     options.directory = "/no/such/directory";
-    state_node self(here, schema().add<worker>("worker"), options);
-    agent<worker> state = self.open<worker>("7");
+    replication::node self(here, options, schema().add<worker>("worker"));
+    agent<worker> state = self.open_agent<worker>("7");
     for (const auto member : {&worker::name, &worker::on_disk, &worker::lease, &worker::page}) {
         BOOST_TEST(says(to_string(here.run((state.*member).set("ann", 1ms))), {"rejected", "run()"}));
     }

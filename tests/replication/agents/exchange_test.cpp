@@ -7,7 +7,6 @@
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>
 #include <phoenix/replication/agents/exchange/schema_exchange.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include "../node/sim_lab.hpp"
 #include "../telemetry/scrape.hpp"
@@ -95,47 +94,38 @@ struct agent_host {
     agent_process* operator->() const noexcept { return running; }
 };
 
-raft::service_options raft_options_of(const agent_host& host) {
-    raft::service_options options;
-    options.directory = host.has_disk ? "/" : "";
-    options.log.journal.segment_bytes = 65'536;
+node_options with_raft_options(const agent_host& host) {
+    node_options options = host.options;
+    options.raft.directory = host.has_disk ? "/" : "";
+    options.raft.log.journal.segment_bytes = 65'536;
     return options;
 }
 
 struct agent_process {
     agent_process(net::loop& here, agent_host& host)
-        : service(here, host.options.id, raft_options_of(host)), group(service.open("state", machine)),
-          schema(host.fields, host.has_group, host.has_disk),
-          commits(here, host.has_group ? std::optional(group) : std::nullopt), server(host.source),
-          self(here, type_registry(), host.options) {
-        // In this order, the group applies an entry only after the exchange's tick.
+        : schema(host.fields, host.has_group, host.has_disk), server(host.source),
+          self(here, type_registry(), with_raft_options(host)),
+          group(self.open_group("state", std::make_shared<empty_machine>())),
+          commits(
+              std::make_shared<commit_exchange>(here, host.has_group ? std::optional(group) : std::nullopt)) {
+        group.follow_members(0);
         self.add(commits);
-        self.add(service);
         self.add(schema);
         self.add(server);
-    }
-
-    static net::task<> serve(net::scope& children, agent_process* own) {
-        children.spawn(own->service.run());
-        children.spawn(own->server.run());
-        children.spawn(own->self.run());
-        co_await children.join();
     }
 
     static net::task<> run(net::sim::node* on, agent_host* host) {
         agent_process own(on->here(), *host);
         host->running = &own;
         const scope_exit leave([host] { host->running = nullptr; });
-        co_await net::with_scope(&serve, &own);
+        co_await own.self.run();
     }
 
-    empty_machine machine;
-    raft::raft_service service;
-    raft::group group;
     schema_exchange schema;
-    commit_exchange commits;
     conflict_server server;
     node self;
+    raft::group group;
+    std::shared_ptr<commit_exchange> commits;
 };
 
 template <class Result>
@@ -360,7 +350,7 @@ namespace {
 /// Three voters. Node 1 leads.
 struct commit_lab : exchange_lab {
     static net::task<bool> found(raft::group group) {
-        co_await group.found();
+        co_await group.bootstrap();
         co_await group.add_member(2);
         co_await group.add_member(3);
         co_return true;
@@ -394,9 +384,9 @@ BOOST_AUTO_TEST_CASE(a_writer_is_woken_as_soon_as_the_members_have_applied_its_e
     here.start();
     const raft::log_index next = here.write().next();
     const auto everywhere =
-        here.begin(here.two, here.two->commits.until_applied(next, consistency_level::all, 10s));
+        here.begin(here.two, here.two->commits->until_applied(next, consistency_level::all, 10s));
     const auto locally =
-        here.begin(here.three, here.three->commits.until_applied(next, consistency_level::local, 10s));
+        here.begin(here.three, here.three->commits->until_applied(next, consistency_level::local, 10s));
     here.all.run_for(1500ms);
     BOOST_TEST((!everywhere->has_value() && !locally->has_value()));
 
@@ -413,13 +403,13 @@ BOOST_AUTO_TEST_CASE(an_unreachable_member_is_missing_and_is_asked_again_when_it
     here.all.isolate(*here.three.machine);
     const raft::log_index index = here.write();
     const auto patient =
-        here.begin(here.one, here.one->commits.until_applied(index, consistency_level::all, 50s));
-    BOOST_TEST(
-        here.await(here.one, here.one->commits.until_applied(index, consistency_level::majority, 1s)).is_met);
+        here.begin(here.one, here.one->commits->until_applied(index, consistency_level::all, 50s));
+    BOOST_TEST(here.await(here.one, here.one->commits->until_applied(index, consistency_level::majority, 1s))
+                   .is_met);
 
     const net::nanoseconds began = here.all.elapsed();
     const acknowledgements late =
-        here.await(here.one, here.one->commits.until_applied(index, consistency_level::all, 10s));
+        here.await(here.one, here.one->commits->until_applied(index, consistency_level::all, 10s));
     BOOST_TEST(to_string(late) == "level not met: acknowledged by 1, 2; missing 3");
     BOOST_TEST((here.all.elapsed() - began >= 10s && here.all.elapsed() - began < 10100ms));
 
@@ -433,7 +423,7 @@ BOOST_AUTO_TEST_CASE(a_durable_level_counts_only_nodes_with_a_directory) {
     here.start();
     const raft::log_index index = here.write();
     for (agent_host* const host : {&here.one, &here.three}) {
-        commit_exchange& commits = (*host)->commits;
+        commit_exchange& commits = *(*host)->commits;
         BOOST_TEST(here.await(*host, commits.until_applied(index, consistency_level::all, 1s)).is_met);
         BOOST_TEST(to_string(here.await(
                        *host, commits.until_applied(index, consistency_level::all.durable(), 1s))) ==
@@ -447,9 +437,9 @@ BOOST_AUTO_TEST_CASE(a_node_without_the_group_never_counts) {
     here.start();
     const raft::log_index index = here.write();
     for (agent_host* const host : {&here.one, &here.three}) {
-        BOOST_TEST(
-            to_string(here.await(*host, (*host)->commits.until_applied(index, consistency_level::all, 1s))) ==
-            "level not met: acknowledged by 1, 2; missing 3");
+        BOOST_TEST(to_string(here.await(
+                       *host, (*host)->commits->until_applied(index, consistency_level::all, 1s))) ==
+                   "level not met: acknowledged by 1, 2; missing 3");
     }
 }
 
@@ -462,12 +452,12 @@ BOOST_AUTO_TEST_CASE(writers_share_their_questions_and_none_waits_for_a_later_en
 
     const raft::log_index distant(index.value + 1000);
     for (int writer = 0; writer < 100; ++writer) {
-        here.begin(here.one, here.one->commits.until_applied(distant, consistency_level::all, 5s));
+        here.begin(here.one, here.one->commits->until_applied(distant, consistency_level::all, 5s));
     }
     here.all.run_for(1s);
     BOOST_TEST(here.frames_sent(here.one) == 2);
     BOOST_TEST(
-        here.await(here.one, here.one->commits.until_applied(index, consistency_level::all, 20ms)).is_met);
+        here.await(here.one, here.one->commits->until_applied(index, consistency_level::all, 20ms)).is_met);
 
     here.all.run_for(10s);
     const double sent = here.frames_sent(here.one) + here.frames_sent(here.two);

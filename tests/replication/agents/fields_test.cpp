@@ -123,7 +123,7 @@ constexpr auto entries = [](const log<std::string>& all) {
 }
 
 struct worker_lab : state_lab<worker> {
-    worker_lab() { found(); }
+    worker_lab() { bootstrap(); }
 
     [[nodiscard]] agent<worker>& on(std::uint64_t id) { return (*this)[id]; }
 
@@ -261,7 +261,7 @@ BOOST_AUTO_TEST_CASE(ttl) {
         BOOST_TEST(finish(1, (on(1).*member).read(consistency_level::all)) == "carol");
     }
     world.run_for(60s);
-    BOOST_TEST(node(1).base().objects().size() == 0U);
+    BOOST_TEST(node(1).objects().size() == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_field_that_a_provisional_time_hides_is_not_started_anew) {
@@ -269,7 +269,7 @@ BOOST_AUTO_TEST_CASE(a_field_that_a_provisional_time_hides_is_not_started_anew) 
     // The absence of a member keeps the expired field in the store.
     world.isolate(machine(3));
     world.run_for(11s);
-    node(1).base().objects().deadlines().set_trust(time_trust::provisional);
+    node(1).objects().deadlines().set_trust(time_trust::provisional);
     BOOST_TEST((finish(1, on(1).session.set("bob")).outcome == update_outcome::rejected));
     // The node confirms its time again within a second.
     world.run_for(2s);
@@ -309,7 +309,7 @@ BOOST_AUTO_TEST_CASE(local_state) {
     BOOST_TEST(finish(1, on(1).local_count.read(total)) == 1);
     BOOST_TEST(finish(1, open<worker>(1, "8").scratch.read()) == 0);
     BOOST_TEST(finish(2, on(2).scratch.read()) == 0);
-    BOOST_TEST(node(1).base().objects().size() == 0U);
+    BOOST_TEST(node(1).objects().size() == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(crdt_state) {
@@ -411,19 +411,19 @@ BOOST_AUTO_TEST_CASE(semantic_finds_the_ancestor_after_many_writes_on_both_sides
 BOOST_AUTO_TEST_CASE(manual) {
     BOOST_TEST(race(&contested::owner, "ann", "bob") == "bob");
     BOOST_TEST(says(outcome(3, on(3).owner.set("carol")), {"rejected", "resolve()"}));
-    const std::vector<field_conflict> listed = finish(3, node(3).conflicts());
+    const std::vector<field_conflict> listed = finish(3, node(3).agents().conflicts());
     BOOST_TEST_REQUIRE(listed.size() == 1U);
     BOOST_TEST(listed[0].field + " " + listed[0].agent == "worker.owner 7");
     BOOST_TEST(says(listed[0].writes.at(0).value, {"ann"}));
-    BOOST_TEST(says(outcome(2, node(2).resolve(listed[0], 2)), {"rejected", "2 writes"}));
-    apply(2, node(2).resolve(listed[0], 0));
+    BOOST_TEST(says(outcome(2, node(2).agents().resolve(listed[0], 2)), {"rejected", "2 writes"}));
+    apply(2, node(2).agents().resolve(listed[0], 0));
     settle();
     BOOST_TEST(finish(1, on(1).owner.read()) == "ann");
-    BOOST_TEST(finish(1, node(1).conflicts()).empty());
-    BOOST_TEST(says(outcome(1, node(1).resolve(listed[0], 1)), {"rejected", "no conflict"}));
+    BOOST_TEST(finish(1, node(1).agents().conflicts()).empty());
+    BOOST_TEST(says(outcome(1, node(1).agents().resolve(listed[0], 1)), {"rejected", "no conflict"}));
 
     race(&contested::owner, "bea", "cem");
-    apply(3, node(3).resolve(finish(3, node(3).conflicts()).at(0), 1));
+    apply(3, node(3).agents().resolve(finish(3, node(3).agents().conflicts()).at(0), 1));
     BOOST_TEST(finish(3, on(3).owner.read()) == "cem");
 
     race(&contested::owner, "dan", "eve");
@@ -732,9 +732,9 @@ BOOST_AUTO_TEST_CASE(a_local_write_before_a_node_learns_of_a_promotion_is_handed
 }
 
 /// The node is still confirming one move when the next one is committed.
-net::task<> promote_and_close(state_node* self, int agents) {
+net::task<> promote_and_close(replication::node* self, int agents) {
     for (int id = 0; id < agents; ++id) {
-        agent<worker> state = self->open<worker>(std::to_string(id));
+        agent<worker> state = self->open_agent<worker>(std::to_string(id));
         const update_result written = co_await state.scratch.set(5);
         const update_result moved = co_await state.scratch.promote(tier::persistent);
         BOOST_TEST((written && moved));
@@ -847,7 +847,7 @@ void upgrade(testing::any_state_lab& lab, std::uint64_t id) {
 
 BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no_other_field) {
     state_lab<first_release> lab;
-    lab.found();
+    lab.bootstrap();
     lab.apply(1, lab[1].limit.set(5, consistency_level::all));
     lab.apply(1, lab[1].size.set(6, consistency_level::all));
     lab.apply(1, lab[1].errors.update(increment));
@@ -864,7 +864,7 @@ BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no
         says(lab.outcome(3, newer.is_new.update([](auto on) { on.enable(); })), {"rejected", "node 1"}));
     for (const std::uint64_t id : {1, 3}) {
         BOOST_TEST(lab.at(id).has_said("worker.is_new"));
-        BOOST_TEST(lab.node(id).disputes().size() == (id == 3 ? 10U : 5U));
+        BOOST_TEST(lab.node(id).agents().disputes().size() == (id == 3 ? 10U : 5U));
     }
     lab.apply(3, newer.private_note.set(1));
     BOOST_TEST(
@@ -889,27 +889,27 @@ BOOST_AUTO_TEST_CASE(errors_at_the_start_name_the_field) {
     node_options options = testing::sim_lab::options(1);
     options.listen = {};
     const auto start = [&] {
-        const state_node self(here, schema().add<worker>("worker"), options);
+        const replication::node self(here, options, schema().add<worker>("worker"));
     };
     BOOST_TEST(says(error_of(start), {"worker.settings", "node_options::directory"}));
     options.directory = "unused";
     options.members = {1, 2};
     BOOST_TEST(says(error_of(start), {"worker.settings", "with_factor()"}));
 
-    state_node self(here, schema().add<first_release>("worker"), options);
-    BOOST_TEST(says(error_of([&] { (void)self.open<worker>("7"); }), {"schema::add"}));
-    BOOST_TEST(says(error_of([&] { (void)self.open<first_release>(""); }), {"1 to 256 bytes"}));
-    BOOST_TEST(says(error_of([] { (void)first_release().limit.read(); }), {"state_node::open()"}));
+    replication::node self(here, options, schema().add<first_release>("worker"));
+    BOOST_TEST(says(error_of([&] { (void)self.open_agent<worker>("7"); }), {"schema::add"}));
+    BOOST_TEST(says(error_of([&] { (void)self.open_agent<first_release>(""); }), {"1 to 256 bytes"}));
+    BOOST_TEST(says(error_of([] { (void)first_release().limit.read(); }), {"node::open_agent()"}));
     BOOST_TEST(says(error_of([] { schema().add<first_release>("a.b"); }), {"letters"}));
     BOOST_TEST(says(error_of([] { schema().add<first_release>("a").add<first_release>("b"); }), {"once"}));
 }
 
 BOOST_AUTO_TEST_CASE(a_missing_group_answers_nothing_and_all_nodes_may_found_it_at_once) {
     state_lab<worker> lab;
-    BOOST_TEST(says(lab.outcome(1, lab[1].sequence.set(1)), {"rejected", "found()"}));
+    BOOST_TEST(says(lab.outcome(1, lab[1].sequence.set(1)), {"rejected", "bootstrap()"}));
     BOOST_TEST(lab.finish(1, lab[1].snapshot())[&worker::sequence] == 0);
     for (const std::uint64_t id : {1, 2, 3}) {
-        lab.machine(id).here().spawn(lab.node(id).found());
+        lab.machine(id).here().spawn(lab.node(id).bootstrap());
     }
     lab.settle();
     lab.apply(2, lab[2].sequence.set(1));
@@ -924,8 +924,8 @@ BOOST_AUTO_TEST_CASE(a_node_without_links_is_not_advised_to_found_a_second_group
 
 BOOST_AUTO_TEST_CASE(nodes_beyond_the_replication_factor_use_the_group_without_voting) {
     state_lab<worker> lab(5);
-    lab.found();
-    BOOST_TEST(lab.node(5).group().status().members.voters.size() == 3U);
+    lab.bootstrap();
+    BOOST_TEST(lab.node(5).agents().group().status().members.voters.size() == 3U);
     lab.apply(5, lab[5].sequence.set(1));
     BOOST_TEST(lab.finish(4, lab[4].sequence.read()) == 1);
 }

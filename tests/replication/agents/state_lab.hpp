@@ -1,14 +1,15 @@
 // Nodes with agents on simulated machines.
 //
 //   state_lab<worker_state> lab(3);
-//   lab.found();
+//   lab.bootstrap();
 //   BOOST_TEST(lab.outcome(1, lab[1].region.set("north")) == "done");
 //   BOOST_TEST(lab.finish(2, lab[2].region.read()) == "north");
 #pragma once
 
 #include <phoenix/net/sim/world.hpp>
+#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
-#include <phoenix/replication/state_node.hpp>
 
 #include "../node/sim_lab.hpp"
 
@@ -47,12 +48,11 @@ class agent_machine {
 public:
     /// The settings for the next start.
     node_options options;
-    state_options more;
     std::function<void(agents::schema&)> declare;
     std::vector<std::string> said;
     net::sim::node* machine = nullptr;
     /// Null unless the process runs.
-    state_node* running = nullptr;
+    replication::node* running = nullptr;
     /// The agents that the process has opened.
     std::vector<std::shared_ptr<void>> agents;
 
@@ -73,7 +73,7 @@ public:
 
         agents::schema kinds;
         of.declare(kinds);
-        state_node self(on.here(), std::move(kinds), of.options, of.more);
+        replication::node self(on.here(), of.options, kinds);
         const presence until_the_end{of};
         of.running = &self;
         co_await self.run();
@@ -97,7 +97,7 @@ public:
             added.options.directory = "/";
             // Filling a simulated segment of the default size takes longer than most tests.
             added.options.durability.journal.segment_bytes = 64UL * 1024;
-            added.more.raft.log.journal.segment_bytes = 64UL * 1024;
+            added.options.raft.log.journal.segment_bytes = 64UL * 1024;
             added.declare = declare;
             net::loop_options logged;
             logged.log.sink = [&added](const net::log_record& each) {
@@ -112,7 +112,7 @@ public:
 
     [[nodiscard]] net::sim::node& machine(std::uint64_t id) { return *at(id).machine; }
 
-    [[nodiscard]] state_node& node(std::uint64_t id) {
+    [[nodiscard]] replication::node& node(std::uint64_t id) {
         run_until([&] { return at(id).running != nullptr; });
         return *at(id).running;
     }
@@ -120,7 +120,7 @@ public:
     /// The agent lasts until the process ends.
     template <class State>
     [[nodiscard]] agents::agent<State>& open(std::uint64_t id, const std::string& name = "7") {
-        const auto made = std::make_shared<agents::agent<State>>(node(id).open<State>(name));
+        const auto made = std::make_shared<agents::agent<State>>(node(id).open_agent<State>(name));
         at(id).agents.push_back(made);
         return *made;
     }
@@ -133,10 +133,10 @@ public:
     void settle() { world.run_for(std::chrono::seconds(3)); }
 
     /// Founds the group, and waits until all nodes are in it.
-    void found() {
-        machine(1).here().spawn(node(1).found());
+    void bootstrap() {
+        machine(1).here().spawn(node(1).bootstrap());
         for (std::uint64_t id = 1; id <= machines_.size(); ++id) {
-            raft::group group = node(id).group();
+            raft::group group = node(id).agents().group();
             run_until([&] { return group.status().members.all().size() == machines_.size(); });
         }
         world.run_for(std::chrono::milliseconds(500));

@@ -24,7 +24,7 @@ lab_process::lab_process(const crdt::replica_id& self, const std::vector<node_id
     : self(self), listed(self.node, configured), no_peers_(self.node), own_service_(*this, options),
       service(other_service != nullptr ? *other_service : own_service_) {
     service.set_host([this] { wants_tick_ = true; });
-    static_cast<membership_client&>(service).attach(this->self, *this);
+    service.observe(this->self, *this);
 }
 
 causal::publish_result lab_process::say(std::string_view word, const crdt::version_vector& after) {

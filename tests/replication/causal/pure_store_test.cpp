@@ -147,7 +147,7 @@ BOOST_FIXTURE_TEST_CASE(the_metrics_show_the_counters_and_the_buffers, two_shops
     anns.open<names>("shelf").publish(stock::add{"tea"});
     here.run_for(1s);
     telemetry::metric_writer out;
-    static_cast<const telemetry::metric_source&>(anns.service()).write_metrics(out);
+    static_cast<const service&>(anns.service()).write_metrics(out);
     const std::string text = telemetry::to_string(out.finish());
     for (const char* const line : {"phoenix_causal_operations_total{event=\"published\"} 1\n",
                                    "phoenix_causal_buffered_operations{buffer=\"log\"} 1\n",

@@ -48,9 +48,9 @@ struct placed_program {
 
     placement_service service;
     keyspace& space;
-    operation<hit_counter, std::uint32_t> increment = service.define<hit_counter, std::uint32_t>(
+    operation<hit_counter, std::uint32_t> increment = space.define<hit_counter, std::uint32_t>(
         "increment", [](auto counter, std::uint32_t amount) { counter.increment(amount); });
-    operation<word_set, std::string> add = service.define_change<word_set, std::string>(
+    operation<word_set, std::string> add = space.define_change<word_set, std::string>(
         "add", [](word_set& set, const crdt::replica_id& self, const std::string& word) {
             return set.add(self, word);
         });
@@ -306,7 +306,7 @@ BOOST_AUTO_TEST_CASE(a_write_stays_if_its_level_is_not_met_and_the_result_names_
 
 BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_repeats) {
     placement_lab here(3, 3);
-    const auto erase = here[2].service.define<word_set, std::string>(
+    const auto erase = here[2].space.define<word_set, std::string>(
         "erase", [](auto set, const std::string& word) { set.remove(word); });
     here.settle();
     BOOST_TEST(static_cast<bool>(
@@ -328,7 +328,7 @@ BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_re
 BOOST_AUTO_TEST_CASE(a_write_with_a_partial_effect_waits_for_the_write_that_did_the_rest) {
     placement_lab here(3, 3);
     const auto replace =
-        here[2].service.define<word_set, std::string>("replace", [](auto set, const std::string& word) {
+        here[2].space.define<word_set, std::string>("replace", [](auto set, const std::string& word) {
             set.remove("tea");
             set.add(word);
         });
@@ -360,7 +360,7 @@ BOOST_AUTO_TEST_CASE(a_read_that_throws_fails_without_stopping_its_group) {
     here.peer(1).add_types = [](type_registry& types) {
         types.add<brittle_flag>("flag");
     };
-    const auto set = here[1].service.define_change<brittle_flag, bool>(
+    const auto set = here[1].space.define_change<brittle_flag, bool>(
         "set", [](brittle_flag& flag, const crdt::replica_id&, bool is_set) {
             flag.is_set = is_set;
             return brittle_flag();
@@ -525,7 +525,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_group_over) {
     here.peer(1).add_types = [](type_registry& types) {
         types.add<crdt::or_set<std::int64_t>>("numbers");
     };
-    const auto add = here[1].service.define<crdt::or_set<std::int64_t>, std::int64_t>(
+    const auto add = here[1].space.define<crdt::or_set<std::int64_t>, std::int64_t>(
         "add number", [](auto set, std::int64_t number) { set.add(number); });
     here.settle();
     const std::string key = here.key_held_by({2}, {1, 2});
@@ -660,7 +660,7 @@ BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
     placement_lab here(2, 1);
     BOOST_CHECK_EXCEPTION(here[1].service.add_space({"lab"}), std::system_error, is_invalid("unused name"));
     BOOST_CHECK_EXCEPTION(here[1].service.add_space({"x", 0}), std::system_error, is_invalid("groups"));
-    const auto fail = here[1].service.define<hit_counter, bool>("fail", [](auto counter, bool) {
+    const auto fail = here[1].space.define<hit_counter, bool>("fail", [](auto counter, bool) {
         counter.increment();
         throw std::runtime_error("no more tea");
     });

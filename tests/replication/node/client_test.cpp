@@ -491,7 +491,7 @@ BOOST_AUTO_TEST_CASE(a_member_bounds_its_clients_and_lets_no_visitor_write) {
 
 BOOST_AUTO_TEST_CASE(a_client_stays_outside_an_agreed_list_and_leaves_a_former_member) {
     listed::lab lab;
-    lab.found({listed::equipment::disk, listed::equipment::memory});
+    lab.bootstrap({listed::equipment::disk, listed::equipment::memory});
     accept_client_writes<words>(*lab[3].self);
     type_registry types;
     types.add<words>("names");

@@ -97,7 +97,7 @@ BOOST_AUTO_TEST_SUITE(leaving_test)
 
 BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
     lab here;
-    here.found({disk, memory});
+    here.bootstrap({disk, memory});
     const host& first = here[1];
     here.all.cut(*first.machine, *here[3].machine);
     first.write("last");
@@ -120,7 +120,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
 BOOST_AUTO_TEST_CASE(a_second_request_to_leave_does_not_set_back_the_first) {
     step_recorder recorder;
     lab here;
-    here.found({disk, memory});
+    here.bootstrap({disk, memory});
     host& leaving = here[3];
     leaving.own_protocol = &recorder;
     leaving.before_leaving = &take_a_tenth_of;
@@ -135,7 +135,7 @@ BOOST_AUTO_TEST_CASE(a_second_request_to_leave_does_not_set_back_the_first) {
 
 BOOST_AUTO_TEST_CASE(if_the_last_two_voters_leave_at_once_one_stays_and_writes_again) {
     lab here;
-    here.found({disk, memory});
+    here.bootstrap({disk, memory});
     std::optional<list_outcome> first;
     here[1].machine->here().spawn(store_outcome(here[1].members->leave(), &first));
     const list_outcome second = here.finish(here[2], here[2].members->leave());
@@ -155,7 +155,7 @@ BOOST_AUTO_TEST_CASE(if_the_last_two_voters_leave_at_once_one_stays_and_writes_a
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_waits_for_every_linked_member_since_a_majority_may_be_leaving_too) {
     lab here;
-    here.found({memory, memory, memory});
+    here.bootstrap({memory, memory, memory});
     for (const std::size_t id : {2, 3, 4}) {
         here.all.clog(*here[id].machine, *here[1].machine);
     }
@@ -170,7 +170,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_waits_for_every_linked_member_since_a_majori
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_also_hands_over_the_writes_that_it_has_acknowledged_while_waiting) {
     lab here;
-    here.found({memory, memory, memory, memory});
+    here.bootstrap({memory, memory, memory, memory});
     const host& leaving = here[5];
     here.all.kill(*here[3].machine);
     here.all.kill(*here[4].machine);
@@ -190,7 +190,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_also_hands_over_the_writes_that_it_has_ackno
 
 BOOST_AUTO_TEST_CASE(a_durable_write_survives_a_power_failure_right_after_its_node_has_left) {
     lab here;
-    here.found({disk_with_data, disk_with_data});
+    here.bootstrap({disk_with_data, disk_with_data});
     const host& staying = here[2];
     const host& leaving = here[3];
     here.all.stall_disk(*staying.machine, 4s);
@@ -211,7 +211,7 @@ BOOST_AUTO_TEST_CASE(a_durable_write_survives_a_power_failure_right_after_its_no
 
 BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_can_return_with_the_only_copy_of_a_reset) {
     lab here;
-    here.found({disk_with_data, memory});
+    here.bootstrap({disk_with_data, memory});
     const host& leaving = here[2];
     const host& counting = here[3];
     for (int run = 0; run < 2; ++run) {
@@ -246,7 +246,7 @@ BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_can_return_with_the_only_co
 
 BOOST_AUTO_TEST_CASE(if_the_last_two_nodes_with_data_on_disk_leave_at_once_one_is_expected_back) {
     lab here;
-    here.found({disk_with_data, disk_with_data});
+    here.bootstrap({disk_with_data, disk_with_data});
     std::optional<list_outcome> other;
     here[2].machine->here().spawn(store_outcome(here[2].members->leave(), &other));
     BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
@@ -257,7 +257,7 @@ BOOST_AUTO_TEST_CASE(if_the_last_two_nodes_with_data_on_disk_leave_at_once_one_i
 
 BOOST_AUTO_TEST_CASE(the_last_two_nodes_with_data_on_disk_do_not_rely_on_a_newcomer_that_has_saved_nothing) {
     lab here;
-    here.found({disk, disk, disk_with_data, disk_with_data, disk_with_data});
+    here.bootstrap({disk, disk, disk_with_data, disk_with_data, disk_with_data});
     const host& newcomer = here[4];
     BOOST_TEST(here.finish(newcomer, newcomer.members->leave()).is_committed());
     here.all.kill(*newcomer.machine);
@@ -289,7 +289,7 @@ BOOST_AUTO_TEST_CASE(the_last_two_nodes_with_data_on_disk_do_not_rely_on_a_newco
 
 BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_now_leaves_for_good) {
     lab here;
-    here.found({memory, memory});
+    here.bootstrap({memory, memory});
     here.all.isolate(*here[3].machine);
     for (int run = 0; run < 2; ++run) {
         here[2].hits().edit([](auto hits) { hits.increment(); });
@@ -310,7 +310,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_now_leaves_for_good) {
 
 BOOST_AUTO_TEST_CASE(nodes_that_leave_at_once_wait_for_the_disk_of_the_one_that_stays) {
     lab here;
-    here.found({disk_with_data, disk_with_data, disk_with_data, disk_with_data});
+    here.bootstrap({disk_with_data, disk_with_data, disk_with_data, disk_with_data});
     here.all.stall_disk(*here[5].machine, 5s);
     here[2].write("last");
     std::array<std::optional<list_outcome>, 3> left;
@@ -328,7 +328,7 @@ BOOST_AUTO_TEST_CASE(nodes_that_leave_at_once_wait_for_the_disk_of_the_one_that_
 BOOST_AUTO_TEST_CASE(a_member_that_lacks_a_type_cannot_take_over_the_objects_of_a_leaving_node) {
     lab here;
     here.admits_restrictive_nodes = true;
-    here.found({});
+    here.bootstrap({});
     const host& leaving = here[1];
     leaving.hits().edit([](auto hits) { hits.increment(); });
     here.can_count = false;
@@ -347,7 +347,7 @@ BOOST_AUTO_TEST_CASE(nodes_that_leave_under_load_hand_over_their_key_groups) {
         BOOST_TEST_INFO_SCOPE("factor " << factor);
         lab here;
         here.factor = factor;
-        here.found({memory, memory, memory, memory, memory});
+        here.bootstrap({memory, memory, memory, memory, memory});
         placed_load load;
         here[1].machine->here().spawn(load.run(here[1].placed));
         here.all.run_for(200ms);
@@ -387,7 +387,7 @@ BOOST_AUTO_TEST_CASE(no_placed_write_is_lost_while_nodes_leave_and_return_and_co
         std::map<std::uint64_t, std::optional<list_outcome>> leaving;
         lab here(seed);
         here.factor = static_cast<std::uint32_t>(1 + seed % 3);
-        here.found({memory, memory, memory, memory, memory});
+        here.bootstrap({memory, memory, memory, memory, memory});
         here[1].machine->here().spawn(load.run(here[1].placed));
         const auto switch_off_former_members = [&] {
             return std::erase_if(leaving, [&](const auto& each) {
@@ -427,7 +427,7 @@ BOOST_AUTO_TEST_CASE(no_placed_write_is_lost_while_nodes_leave_and_return_and_co
 BOOST_AUTO_TEST_CASE(key_groups_do_not_move_back_while_a_member_saves_the_list_without_their_former_holder) {
     lab here;
     here.factor = 1;
-    here.found({disk, disk, disk});
+    here.bootstrap({disk, disk, disk});
     const host& slow = here[3];
     here.all.stall_disk(*slow.machine, 2s);
     BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_committed());
@@ -446,7 +446,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_stops_publishing_and_hands_over_its_causal_o
     causal::causal_service at_staying(staying);
     causal::causal_service at_leaving(leaving, {.window_bytes = 4096});
     lab here;
-    here.found({memory});
+    here.bootstrap({memory});
     here[1].own_protocol = &at_staying;
     here[2].own_protocol = &at_leaving;
     here.restart(here[1]);
@@ -465,7 +465,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_stops_publishing_and_hands_over_its_causal_o
 BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_down) {
     lab here;
     here.factor = 1;
-    here.found({memory, memory, memory});
+    here.bootstrap({memory, memory, memory});
     placed_load load;
     here[1].machine->here().spawn(load.run(here[1].placed));
     here.all.run_for(200ms);
@@ -486,7 +486,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_d
 BOOST_AUTO_TEST_CASE(if_all_nodes_leave_at_once_the_one_that_must_stay_gets_all_key_groups) {
     lab here;
     here.factor = 1;
-    here.found({disk});
+    here.bootstrap({disk});
     placed_load load;
     here[1].machine->here().spawn(load.run(here[1].placed));
     here.all.run_for(200ms);
@@ -504,7 +504,7 @@ BOOST_AUTO_TEST_CASE(if_all_nodes_leave_at_once_the_one_that_must_stay_gets_all_
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_later_data_too) {
     lab here;
-    here.found({disk, memory, memory});
+    here.bootstrap({disk, memory, memory});
     const host& leaving = here[3];
     here.all.kill(*here[2].machine);
     BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(1s)), unknown, "the voters"));
@@ -522,7 +522,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_lat
 
 BOOST_AUTO_TEST_CASE(of_two_voters_that_leave_at_the_same_moment_one_succeeds) {
     lab here;
-    here.found({disk});
+    here.bootstrap({disk});
     std::optional<list_outcome> first;
     std::optional<list_outcome> second;
     here[1].machine->here().spawn(store_outcome(here[1].members->leave(5s), &first));
@@ -536,7 +536,7 @@ BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_
     lab here;
     here.delta.buffer_batches_max = 2;
     here.delta.transfer_window_bytes = 1;
-    here.found({memory});
+    here.bootstrap({memory});
     const host& absent = here[2];
     const auto key = [](int i) {
         return std::string(30'000, 'x') + std::to_string(i);
@@ -565,7 +565,7 @@ BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_
 
 BOOST_AUTO_TEST_CASE(a_node_can_leave_although_the_changes_that_it_handed_over_before_a_reload_are_lost) {
     lab here;
-    here.found({memory, memory});
+    here.bootstrap({memory, memory});
     const host& absent = here[3];
     here[1].write("deleted");
     here.all.run_for(1s);
@@ -586,7 +586,7 @@ BOOST_AUTO_TEST_CASE(a_node_can_leave_although_the_changes_that_it_handed_over_b
 
 BOOST_AUTO_TEST_CASE(a_voter_that_has_left_joins_again_with_its_old_directory) {
     lab here;
-    here.found({disk, disk});
+    here.bootstrap({disk, disk});
     for (int round = 0; round < 2; ++round) {
         BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
         here.all.run_for(5s);

@@ -3,29 +3,12 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
 
 #include <utility>
 
 namespace phoenix::replication::listed {
-
-namespace {
-
-net::task<> run_parts(net::scope& children, host* own, raft::raft_service* voting) {
-    children.spawn(own->self->run());
-    if (own->has_disk()) {
-        children.spawn(voting->run());
-    }
-    if (own->has != equipment::no_service) {
-        children.spawn(own->members->run());
-    }
-    co_await children.join();
-}
-
-} // namespace
 
 net::task<> run_host(net::loop& here, host* own) {
     const bool has_disk = own->has_disk();
@@ -38,13 +21,6 @@ net::task<> run_host(net::loop& here, host* own) {
     if (has_directory && own->forgets_list) {
         co_await net::remove_file(own->directory + "/members");
     }
-    raft::service_options raft_settings{.directory = own->directory, .voters_max = 3};
-    raft_settings.log.journal.segment_bytes = 16UL * 1024;
-    raft::raft_service voting(here, own->id, raft_settings);
-    const member_options settings{.address = own->address(),
-                                  .directory = has_disk ? own->directory : "",
-                                  .before_leaving = own->before_leaving};
-    member_service members(here, settings, has_disk ? &voting : nullptr);
     type_registry types;
     types.add<names>("names");
     if (own->can_count) {
@@ -61,24 +37,25 @@ net::task<> run_host(net::loop& here, host* own) {
     options.directory =
         own->has == equipment::disk_with_data ? own->directory + "-data" : own->data_directory;
     options.durability.journal.segment_bytes = 32UL * 1024;
-    node self(here, std::move(types), options);
-    if (has_disk) {
-        self.add(voting);
-    }
+    options.raft = {.directory = has_disk ? own->directory : "", .voters_max = 3};
+    options.raft.log.journal.segment_bytes = 16UL * 1024;
     if (own->has != equipment::no_service) {
-        self.add(members.exchange());
+        options.raft_members = {.address = own->address(),
+                                .directory = options.raft.directory,
+                                .before_leaving = own->before_leaving,
+                                .may_vote = has_disk};
     }
+    node self(here, std::move(types), options);
     if (own->factor > 0) {
-        own->placed = &placed.emplace(own->factor);
-        self.add(placed->service);
+        own->placed = &placed.emplace(self, own->factor);
     }
     if (own->own_protocol != nullptr) {
         self.add(*std::exchange(own->own_protocol, nullptr));
     }
     own->self = &self;
-    own->members = &members;
+    own->members = self.members();
     const scope_exit at_end([own] { own->self = nullptr; });
-    co_await net::when_any(net::until_signal(), net::with_scope(&run_parts, own, &voting));
+    co_await net::when_any(net::until_signal(), self.run());
 }
 
 } // namespace phoenix::replication::listed

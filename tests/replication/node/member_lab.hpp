@@ -4,7 +4,6 @@
 #include <phoenix/crdt/folding_counter.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/net/sim/world.hpp>
-#include <phoenix/replication/keyspace/placement_service.hpp>
 #include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
@@ -28,12 +27,11 @@ using ids = std::vector<node_id>;
 enum class equipment : std::uint8_t { disk, disk_with_data, memory, no_service };
 
 struct placed_counters {
-    explicit placed_counters(std::uint32_t factor) : space(service.add_space({"placed", 16, factor})) {}
+    placed_counters(node& host, std::uint32_t factor) : space(host.open_keyspace({"placed", 16, factor})) {}
 
-    placement::placement_service service;
     placement::keyspace& space;
     placement::operation<crdt::folding_counter, std::uint32_t> increment =
-        service.define<crdt::folding_counter, std::uint32_t>(
+        space.define<crdt::folding_counter, std::uint32_t>(
             "increment", [](auto counter, std::uint32_t amount) { counter.increment(amount); });
 };
 
@@ -125,9 +123,9 @@ struct lab {
     }
 
     /// Founds a list on node 1, and lets further nodes join through it.
-    void found(std::initializer_list<equipment> others) {
+    void bootstrap(std::initializer_list<equipment> others) {
         const host& first = add(equipment::disk);
-        BOOST_REQUIRE(finish(first, first.members->found()).is_committed());
+        BOOST_REQUIRE(finish(first, first.members->bootstrap()).is_committed());
         for (const equipment has : others) {
             add(has, &first);
         }

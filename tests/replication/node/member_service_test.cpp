@@ -3,7 +3,6 @@
 #include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include "../raft/frame_forger.hpp"
 #include "member_lab.hpp"
@@ -27,7 +26,7 @@ net::task<> until_voter(const member_service* members) {
 }
 
 net::task<> found_until_group_exists(member_service* members, std::optional<list_outcome>* into) {
-    co_await net::when_any(store_outcome(members->found(), into), until_voter(members));
+    co_await net::when_any(store_outcome(members->bootstrap(), into), until_voter(members));
 }
 
 } // namespace
@@ -36,7 +35,7 @@ BOOST_AUTO_TEST_SUITE(member_service_test)
 
 BOOST_AUTO_TEST_CASE(a_newcomer_needs_only_the_address_of_any_member) {
     lab here;
-    here.found({disk, memory});
+    here.bootstrap({disk, memory});
     here[1].write("old");
 
     const host& fourth = here.add(disk, &here[3]);
@@ -54,7 +53,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_needs_only_the_address_of_any_member) {
 
 BOOST_AUTO_TEST_CASE(without_a_quorum_members_replicate_but_a_newcomer_gets_nothing) {
     lab here;
-    here.found({disk, disk, memory});
+    here.bootstrap({disk, disk, memory});
     here.all.kill(*here[2].machine);
     here.all.kill(*here[3].machine);
     here.restart(here[1]);
@@ -81,13 +80,13 @@ BOOST_AUTO_TEST_CASE(a_running_cluster_changes_to_an_agreed_list_one_node_at_a_t
     second.write("old");
     here.all.run_for(4s);
     BOOST_TEST(first.holds("old"));
-    BOOST_TEST(is_outcome(here.finish(first, first.members->found()), rejected, "node 2 is not linked"));
+    BOOST_TEST(is_outcome(here.finish(first, first.members->bootstrap()), rejected, "node 2 is not linked"));
 
     second.has = memory;
     here.restart(second);
     here.all.run_for(1s);
-    BOOST_TEST(is_outcome(here.finish(second, second.members->found()), rejected, "without a disk"));
-    BOOST_TEST(here.finish(first, first.members->found()).number == 1U);
+    BOOST_TEST(is_outcome(here.finish(second, second.members->bootstrap()), rejected, "without a disk"));
+    BOOST_TEST(here.finish(first, first.members->bootstrap()).number == 1U);
     BOOST_TEST(first.listed() == (ids{1, 2}));
 
     const host& stranger = here.add(no_service, &first);
@@ -97,7 +96,7 @@ BOOST_AUTO_TEST_CASE(a_running_cluster_changes_to_an_agreed_list_one_node_at_a_t
 
 BOOST_AUTO_TEST_CASE(a_newcomer_keeps_loading_while_its_only_peer_is_down) {
     lab here;
-    here.found({disk, disk});
+    here.bootstrap({disk, disk});
     here[1].write("old");
     here.all.run_for(1s);
     here.all.kill(*here[1].machine);
@@ -112,7 +111,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_keeps_loading_while_its_only_peer_is_down) {
 
 BOOST_AUTO_TEST_CASE(newcomers_that_reach_only_each_other_keep_loading) {
     lab here;
-    here.found({memory});
+    here.bootstrap({memory});
     here[1].write("old");
     here.all.kill(*here[2].machine);
     const host& third = here.add(disk, &here[2]);
@@ -163,7 +162,7 @@ BOOST_AUTO_TEST_CASE(without_a_list_nodes_that_have_earlier_data_open_although_a
 BOOST_AUTO_TEST_CASE(one_refusal_does_not_keep_a_restarted_majority_loading) {
     lab here;
     const host& stranger = here.add(disk);
-    BOOST_REQUIRE(here.finish(stranger, stranger.members->found()).is_committed());
+    BOOST_REQUIRE(here.finish(stranger, stranger.members->bootstrap()).is_committed());
     host& first = here.add(no_service);
     host& second = here.add(no_service, &first);
     for (host* const each : {&first, &second}) {
@@ -189,7 +188,7 @@ BOOST_AUTO_TEST_CASE(one_refusal_does_not_keep_a_restarted_majority_loading) {
 
 BOOST_AUTO_TEST_CASE(a_node_without_the_service_keeps_loading_while_it_is_refused) {
     lab here;
-    here.found({memory});
+    here.bootstrap({memory});
     const host& stranger = here.add(no_service, &here[1]);
     here.all.run_for(15s);
     BOOST_TEST(stranger.self->is_loading());
@@ -218,7 +217,7 @@ BOOST_AUTO_TEST_CASE(only_one_list_is_founded_if_all_nodes_try_at_once) {
     BOOST_TEST(is_outcome(here.finish(here[2], here[2].members->remove(9)), rejected, "no member list"));
     std::array<std::optional<list_outcome>, 3> found;
     for (std::size_t id = 2; id <= 4; ++id) {
-        here[id].machine->here().spawn(store_outcome(here[id].members->found(), &found.at(id - 2)));
+        here[id].machine->here().spawn(store_outcome(here[id].members->bootstrap(), &found.at(id - 2)));
     }
     here.all.run_for(3s);
     BOOST_TEST(is_outcome(found[0].value_or(list_outcome()), committed, ""));
@@ -231,7 +230,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_founding_was_overtaken_becomes_a_voter) {
     lab here;
     const host& first = here.add(disk);
     const host& second = here.add(disk);
-    BOOST_TEST(here.finish(first, first.members->found()).is_committed());
+    BOOST_TEST(here.finish(first, first.members->bootstrap()).is_committed());
     // A founding creates the Raft group first, and then commits the list.
     std::optional<list_outcome> fenced;
     second.machine->here().spawn(found_until_group_exists(second.members, &fenced));
@@ -246,7 +245,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_founding_was_overtaken_becomes_a_voter) {
 
 BOOST_AUTO_TEST_CASE(a_new_list_can_be_founded_beside_the_remains_of_a_lost_group) {
     lab here;
-    here.found({disk, disk});
+    here.bootstrap({disk, disk});
     for (host& each : here.hosts) {
         each.peers = {here[1].address(), here[2].address(), here[3].address()};
         each.forgets_list = true;
@@ -258,14 +257,14 @@ BOOST_AUTO_TEST_CASE(a_new_list_can_be_founded_beside_the_remains_of_a_lost_grou
     }
     here.all.run_for(2s);
 
-    BOOST_TEST(is_outcome(here.finish(here[1], here[1].members->found()), committed, ""));
+    BOOST_TEST(is_outcome(here.finish(here[1], here[1].members->bootstrap()), committed, ""));
     here.all.run_for(3s);
     BOOST_TEST(here[3].members->status().voters == (ids{1, 2, 3}));
 }
 
 BOOST_AUTO_TEST_CASE(former_voters_vote_again_after_a_recovery) {
     lab here;
-    here.found({disk, disk});
+    here.bootstrap({disk, disk});
     here.all.run_for(2s);
     here.all.kill(*here[1].machine);
     here.all.kill(*here[2].machine);
@@ -282,7 +281,7 @@ BOOST_AUTO_TEST_CASE(former_voters_vote_again_after_a_recovery) {
 
 BOOST_AUTO_TEST_CASE(nodes_that_stop_together_do_not_wait_for_a_former_member) {
     lab here;
-    here.found({disk, disk});
+    here.bootstrap({disk, disk});
     here[1].write("tea");
     BOOST_TEST(here.finish(here[1], here[1].members->leave()).is_committed());
     here.all.kill(*here[1].machine);
@@ -300,24 +299,26 @@ BOOST_AUTO_TEST_CASE(nodes_that_stop_together_do_not_wait_for_a_former_member) {
 
 BOOST_AUTO_TEST_CASE(a_founder_with_an_emptied_disk_founds_no_second_list) {
     lab here;
-    here.found({disk, disk});
+    here.bootstrap({disk, disk});
     host& first = here[1];
     first.directory = "/second";
     first.peers = {here[2].address()};
     here.all.isolate(*first.machine);
     here.restart(first);
     here.all.run_for(11s);
-    BOOST_TEST(is_outcome(here.finish(first, first.members->found()), rejected, "found none to 10.0.0.2"));
+    BOOST_TEST(
+        is_outcome(here.finish(first, first.members->bootstrap()), rejected, "found none to 10.0.0.2"));
 
     here.all.rejoin(*first.machine);
     here.all.run_for(10s);
-    BOOST_TEST(is_outcome(here.finish(first, first.members->found()), rejected, "already has member list"));
+    BOOST_TEST(
+        is_outcome(here.finish(first, first.members->bootstrap()), rejected, "already has member list"));
     BOOST_TEST(first.members->status().voters == (ids{1, 2, 3}));
 }
 
 BOOST_AUTO_TEST_CASE(a_founder_with_an_emptied_disk_and_no_peers_waits_until_the_members_have_dialled_it) {
     lab here;
-    here.found({disk, disk});
+    here.bootstrap({disk, disk});
     host& first = here[1];
     first.write("old");
     here.all.run_for(1s);
@@ -328,16 +329,17 @@ BOOST_AUTO_TEST_CASE(a_founder_with_an_emptied_disk_and_no_peers_waits_until_the
     here.all.run_for(10ms);
     BOOST_TEST_REQUIRE(first.links() == 0U);
 
-    BOOST_TEST(is_outcome(here.finish(first, first.members->found()), rejected, "already has member list"));
+    BOOST_TEST(
+        is_outcome(here.finish(first, first.members->bootstrap()), rejected, "already has member list"));
     here.all.run_for(5s);
     BOOST_TEST(first.holds("old"));
 }
 
 BOOST_AUTO_TEST_CASE(nodes_of_separately_founded_lists_exchange_nothing) {
     lab here;
-    here.found({memory});
+    here.bootstrap({memory});
     const host& other = here.add(disk);
-    BOOST_TEST(here.finish(other, other.members->found()).is_committed());
+    BOOST_TEST(here.finish(other, other.members->bootstrap()).is_committed());
 
     other.write("theirs");
     here[1].write("ours");
@@ -353,7 +355,7 @@ BOOST_AUTO_TEST_CASE(nodes_of_separately_founded_lists_exchange_nothing) {
 
 BOOST_AUTO_TEST_CASE(voters_find_each_other_after_all_of_them_have_moved) {
     lab here;
-    here.found({disk, disk, memory});
+    here.bootstrap({disk, disk, memory});
     for (const std::size_t id : {1, 2, 3}) {
         here.all.kill(*here[id].machine);
     }
@@ -373,7 +375,7 @@ BOOST_AUTO_TEST_CASE(voters_find_each_other_after_all_of_them_have_moved) {
 
 BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_for_the_disk) {
     lab here;
-    here.found({memory, memory});
+    here.bootstrap({memory, memory});
     host& leaving = here[3];
     here.all.cut(*here[1].machine, *leaving.machine);
     leaving.has = disk;
@@ -394,7 +396,7 @@ BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_fo
 
 BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_loses_nothing) {
     lab here;
-    here.found({disk, disk, memory});
+    here.bootstrap({disk, disk, memory});
     const host& absent = here[3];
     const host& asked = here[4];
     asked.write("deleted");
@@ -427,7 +429,7 @@ BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_
 
 BOOST_AUTO_TEST_CASE(a_member_with_an_old_list_settles_no_time_at_which_a_newcomer_has_written) {
     lab here;
-    here.found({disk, disk});
+    here.bootstrap({disk, disk});
     const host& late = here[3];
     here.all.stall_disk(*late.machine, 1min);
     const host& newcomer = here.add(memory, &here[1]);
@@ -447,7 +449,7 @@ BOOST_AUTO_TEST_CASE(a_member_with_an_old_list_settles_no_time_at_which_a_newcom
 
 BOOST_AUTO_TEST_CASE(a_surviving_voter_recovers_the_list) {
     lab here;
-    here.found({disk, disk, memory});
+    here.bootstrap({disk, disk, memory});
     const host& survivor = here[3];
     here.all.run_for(2s);
     BOOST_TEST(is_outcome(here.finish(survivor, survivor.members->recover()), rejected, "majority"));
@@ -466,7 +468,7 @@ BOOST_AUTO_TEST_CASE(a_surviving_voter_recovers_the_list) {
 
 BOOST_AUTO_TEST_CASE(two_survivors_that_both_recover_choose_different_numbers) {
     lab here;
-    here.found({disk, disk});
+    here.bootstrap({disk, disk});
     here.all.isolate(*here[2].machine);
     here.all.isolate(*here[3].machine);
     here.all.run_for(6s);
@@ -478,7 +480,7 @@ BOOST_AUTO_TEST_CASE(two_survivors_that_both_recover_choose_different_numbers) {
 
 BOOST_AUTO_TEST_CASE(a_removal_succeeds_if_a_recovered_list_has_never_had_the_node) {
     lab here;
-    here.found({disk, disk, memory});
+    here.bootstrap({disk, disk, memory});
     const host& survivor = here[3];
     here.all.kill(*survivor.machine);
     here.add(memory, &here[1]);
@@ -498,7 +500,7 @@ BOOST_AUTO_TEST_CASE(a_removal_succeeds_if_a_recovered_list_has_never_had_the_no
 
 BOOST_AUTO_TEST_CASE(the_failure_detector_watches_the_members_of_an_agreed_list) {
     lab here;
-    here.found({memory});
+    here.bootstrap({memory});
     BOOST_TEST(!here[1].self->is_suspected(2));
     here.all.isolate(*here[2].machine);
     here.all.run_for(2s);
@@ -527,7 +529,7 @@ BOOST_AUTO_TEST_CASE(impossible_lists_and_requests_end_the_link_and_are_not_adop
         here.all.run_for(15s);
         BOOST_TEST(forger.links_lost > before);
     }
-    BOOST_TEST(here.finish(here[1], here[1].members->found()).is_committed());
+    BOOST_TEST(here.finish(here[1], here[1].members->bootstrap()).is_committed());
     BOOST_TEST(here[1].listed() == (ids{1, 2}));
 }
 

@@ -352,7 +352,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     here.await(follower, here.group(follower).backup("/saved"));
     service_lab restored({.nodes = 1, .is_bootstrapped = false});
     restored.restart(1, disk_image{{"saved", here.copy_disk(follower).at("saved")}});
-    restored.await(1, restored.group(1).found("/saved"));
+    restored.await(1, restored.group(1).bootstrap("/saved"));
     BOOST_TEST(restored.state(1).all() == texts{"tea"});
 
     BOOST_CHECK_THROW(here.group(follower).recover(), std::system_error);

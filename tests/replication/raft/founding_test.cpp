@@ -23,9 +23,8 @@ using node_ids = std::vector<std::uint64_t>;
 /// The founders begin one second after the lab is constructed.
 [[nodiscard]] lab_options expecting(std::size_t initial_members, lab_options options = {}) {
     options.is_bootstrapped = false;
-    options.adjust = [initial_members](service_options& service) {
-        service.bootstrap_expect = initial_members;
-        service.bootstrap_delay = 2s;
+    options.bootstrap_expect = initial_members;
+    options.adjust = [](service_options& service) {
         service.voters_max = 3;
     };
     return options;
@@ -54,7 +53,7 @@ void empty_disks(service_lab& here, const node_ids& nodes) {
 
 [[nodiscard]] net::task<std::string> try_to_found(raft::group group) {
     try {
-        co_await group.found();
+        co_await group.bootstrap();
     } catch (const std::system_error& e) {
         co_return std::string(e.what());
     }
@@ -111,7 +110,7 @@ BOOST_AUTO_TEST_CASE(if_all_nodes_found_a_group_at_once_one_succeeds) {
 
 BOOST_AUTO_TEST_CASE(founding_needs_the_word_of_a_member_that_is_no_peer_or_has_not_opened_the_group) {
     service_lab here({.is_bootstrapped = false});
-    here.await(3, here.group(3).found());
+    here.await(3, here.group(3).bootstrap());
     here.kill(3);
     here.at(1).node_settings.peers = {"10.0.0.2:7000"};
     here.restart(1);
@@ -147,11 +146,11 @@ BOOST_AUTO_TEST_CASE(the_founders_wait_for_each_other_and_for_equal_options_but_
     here.kill(4);
     here.all.run_for(5s);
     BOOST_TEST(here.at(1).has_said("found none to node 3"));
-    here.at(3).options.bootstrap_expect = 2;
+    here.at(3).node_settings.bootstrap_expect = 2;
     here.restart(3);
     here.all.run_for(3s);
     BOOST_TEST(mentions(here.propose(1, "tea").reason, "found 2 on node 3"));
-    here.at(3).options.bootstrap_expect = 3;
+    here.at(3).node_settings.bootstrap_expect = 3;
     here.restart(3);
     here.all.run_for(2s);
     here.write(1, "tea");
@@ -267,7 +266,7 @@ BOOST_AUTO_TEST_CASE(a_group_survives_if_each_node_is_emptied_as_soon_as_the_pre
         for (const std::uint64_t id : {1, 2, 3, 2, 1}) {
             empty_disks(here, {id});
             here.await(id, here.at(id).running->self.caught_up());
-            here.await(id, here.at(id).running->service.until_rejoined());
+            here.await(id, here.at(id).running->self.until_rejoined());
         }
         BOOST_TEST(here.has_converged());
     }
@@ -278,8 +277,7 @@ BOOST_AUTO_TEST_CASE(a_node_does_not_wait_long_for_a_group_that_cannot_add_it) {
         service_lab here({.is_bootstrapped = is_bootstrapped});
         empty_disks(here, {1, 2});
         here.await(1, here.at(1).running->self.caught_up());
-        const auto waited =
-            here.time_of([&] { here.await(1, here.at(1).running->service.until_rejoined()); });
+        const auto waited = here.time_of([&] { here.await(1, here.at(1).running->self.until_rejoined()); });
         BOOST_TEST((waited < (is_bootstrapped ? 5s : 1s)));
         BOOST_TEST(here.at(1).has_said("no leader has made this node a member") == is_bootstrapped);
     }

@@ -41,17 +41,17 @@ BOOST_AUTO_TEST_CASE(a_group_can_be_founded_while_the_service_starts_but_only_on
     here.all.start(here.machine(1));
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return here.at(1).running != nullptr; }, 1s));
     BOOST_TEST(!here.at(1).is_running());
-    here.found();
+    here.bootstrap();
     here.write(1, "tea");
     for (const std::uint64_t id : {1, 2}) {
-        BOOST_TEST((here.failure_of(id, here.group(id).found()).code() == errc::invalid_request));
+        BOOST_TEST((here.failure_of(id, here.group(id).bootstrap()).code() == errc::invalid_request));
     }
 }
 
 BOOST_AUTO_TEST_CASE(groups_that_were_founded_twice_never_mix) {
     service_lab here({.nodes = 2, .is_bootstrapped = false});
     for (const std::uint64_t id : {1, 2}) {
-        here.await(id, here.group(id).force_found());
+        here.await(id, here.group(id).force_bootstrap());
         BOOST_TEST(here.propose(id, std::to_string(id)).is_committed());
     }
     BOOST_TEST((here.failure_of(1, here.group(1).add_member(2)).code() == errc::unavailable));
@@ -62,10 +62,10 @@ BOOST_AUTO_TEST_CASE(groups_that_were_founded_twice_never_mix) {
 
 BOOST_AUTO_TEST_CASE(a_node_gives_up_its_group_for_the_preferred_one_and_keeps_its_other_groups) {
     service_lab here({.nodes = 2, .is_bootstrapped = false, .groups = 2, .snapshot_after = 10});
-    here.found(1);
+    here.bootstrap(1);
     BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("kept"))).is_committed());
     for (const std::uint64_t id : {1, 2}) {
-        here.await(id, here.group(id).force_found());
+        here.await(id, here.group(id).force_bootstrap());
     }
     here.write(2, "milk", 30);
     here.written.clear();
@@ -89,7 +89,7 @@ BOOST_AUTO_TEST_CASE(a_crash_during_a_discard_leaves_all_of_the_group_or_nothing
     bool has_finished = false;
     for (net::nanoseconds delay = 0ms; !has_finished; delay += 500us) {
         service_lab here({.nodes = 1, .groups = 2, .snapshot_after = 10});
-        here.found(1);
+        here.bootstrap(1);
         BOOST_TEST(here.await(1, here.group(1, 1).propose(bytes_of("kept"))).is_committed());
         here.write(1, "tea", 15);
         here.machine(1).here().spawn(here.group(1).discard());

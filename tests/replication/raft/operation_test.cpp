@@ -87,7 +87,7 @@ BOOST_AUTO_TEST_CASE(many_groups_all_have_leaders_after_their_nodes_were_killed_
     for (const bool has_disks : {true, false}) {
         service_lab here({.has_disks = has_disks, .groups = groups});
         for (std::size_t which = 1; which < groups; ++which) {
-            here.found(which);
+            here.bootstrap(which);
         }
         for (const std::uint64_t id : {1, 2, 3}) {
             here.all.run_for(3s);
@@ -218,7 +218,7 @@ BOOST_AUTO_TEST_CASE(a_restored_group_is_not_overwritten_by_a_snapshot_of_the_ol
     each_link(&net::sim::world::cut);
     here.restart(1, saved);
     here.restart(2, disk_image());
-    here.await(1, here.group(1).force_found("/monday"));
+    here.await(1, here.group(1).force_bootstrap("/monday"));
     here.await(1, here.group(1).add_member(2));
     here.write(1, "new");
     each_link(&net::sim::world::heal);
@@ -254,7 +254,7 @@ BOOST_AUTO_TEST_CASE(commands_that_wait_for_a_busy_link_are_not_sent_again) {
 BOOST_AUTO_TEST_CASE(a_group_with_distant_members_elects_a_leader) {
     service_lab here({.is_bootstrapped = false, .latency = 75ms});
     here.all.run_for(3s);
-    here.found();
+    here.bootstrap();
     here.write(2, "tea", 5);
     here.kill(1);
     BOOST_TEST((here.time_of([&] { here.write(2, "milk"); }) < 2s));

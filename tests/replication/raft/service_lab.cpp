@@ -3,7 +3,6 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
-#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/telemetry/json_log.hpp>
 
@@ -48,12 +47,6 @@ namespace {
     co_await net::sync_directory("/");
 }
 
-[[nodiscard]] net::task<> serve_groups(net::scope& children, lab_node::process* own) {
-    children.spawn(own->service.run());
-    children.spawn(own->self.run());
-    co_await children.join();
-}
-
 [[nodiscard]] net::task<> run_process(net::sim::node* machine, lab_node* of) {
     if (of->next_disk) {
         co_await replace_disk(*of->next_disk);
@@ -62,7 +55,7 @@ namespace {
     lab_node::process own(machine->here(), *of);
     of->running = &own;
     const scope_exit guard([of] { of->running = nullptr; });
-    co_await net::with_scope(&serve_groups, &own);
+    co_await own.self.run();
 }
 
 [[nodiscard]] net::sim::plan plan_of(const lab_options& options) {
@@ -144,13 +137,19 @@ texts text_list::all() const {
 
 // --- Nodes.
 
-lab_node::process::process(net::loop& here, const lab_node& of)
-    : states(of.groups), service(here, of.node_settings.id, of.options), self(here, {}, of.node_settings) {
-    for (text_list& each : states) {
-        groups.push_back(service.open("texts" + std::to_string(groups.size()), each));
+lab_node::process::process(net::loop& here, const lab_node& of) : self(here, {}, of.node_settings) {
+    while (groups.size() < of.groups) {
+        open_group();
     }
-    self.add(service);
     self.add(forger);
+}
+
+void lab_node::process::open_group() {
+    states.push_back(std::make_shared<text_list>());
+    groups.push_back(self.open_group("texts" + std::to_string(groups.size()), states.back()));
+    if (self.options().bootstrap_expect == 0) {
+        groups.back().follow_members(0);
+    }
 }
 
 bool lab_node::has_said(std::string_view text) const {
@@ -166,15 +165,17 @@ service_lab::service_lab(const lab_options& options) : all(options.seed, plan_of
         lab_node& added = nodes_.emplace_back();
         added.node_settings = replication::testing::sim_lab::options(id, addresses);
         added.node_settings.session.silence_max = 20s;
+        added.node_settings.bootstrap_expect = options.bootstrap_expect;
+        added.node_settings.bootstrap_delay = 2s;
         added.groups = options.groups;
-        added.options.directory = options.has_disks ? "/" : "";
-        added.options.log.journal.segment_bytes = 65'536;
+        added.node_settings.raft.directory = options.has_disks ? "/" : "";
+        added.node_settings.raft.log.journal.segment_bytes = 65'536;
         if (options.snapshot_after != 0) {
-            added.options.snapshot_after_entries = options.snapshot_after;
-            added.options.group.trailing_entries = 5;
+            added.node_settings.raft.snapshot_after_entries = options.snapshot_after;
+            added.node_settings.raft.group.trailing_entries = 5;
         }
         if (options.adjust) {
-            options.adjust(added.options);
+            options.adjust(added.node_settings.raft);
         }
         net::loop_options logged;
         logged.log.sink = [&added](const net::log_record& each) {
@@ -185,12 +186,12 @@ service_lab::service_lab(const lab_options& options) : all(options.seed, plan_of
     }
     all.run_for(1s);
     if (options.is_bootstrapped) {
-        found();
+        bootstrap();
     }
 }
 
-void service_lab::found(std::size_t which) {
-    await(1, group(1, which).found());
+void service_lab::bootstrap(std::size_t which) {
+    await(1, group(1, which).bootstrap());
     for (std::uint64_t id = 2; id <= nodes_.size(); ++id) {
         await(1, group(1, which).add_member(id));
     }
@@ -257,7 +258,8 @@ const texts& service_lab::watch(std::uint64_t on, log_index from) {
 node_id service_lab::leader() {
     const auto find = [this]() -> std::uint64_t {
         const auto found = std::ranges::find_if(nodes_, [](const lab_node& each) {
-            return each.is_running() && each.running->groups.front().core()->leading() != nullptr;
+            return each.is_running() && !each.running->groups.empty() &&
+                   each.running->groups.front().core()->leading() != nullptr;
         });
         return found != nodes_.end() ? found->node_settings.id : node_id();
     };
@@ -272,7 +274,7 @@ bool service_lab::has_converged() {
         }
         const group_status now = each.running->groups.front().status();
         return now.applied == now.last && now.members.is_voter(now.self) && !now.members.is_joint() &&
-               each.running->states.front().all() == written;
+               each.running->states.front()->all() == written;
     };
     for (int round = 0; round < 2000 && !std::ranges::all_of(nodes_, is_equal); ++round) {
         all.run_for(10ms);

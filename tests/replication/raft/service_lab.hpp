@@ -10,7 +10,6 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/group/lease_table.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/raft/group/snapshot_map.hpp>
 
 #include "frame_forger.hpp"
@@ -87,6 +86,8 @@ struct lab_options {
     /// The latency of each link; see net::sim::plan.
     net::nanoseconds latency = 100us;
     std::uint64_t bytes_per_second = 0;
+    /// See node_options. With 0, the tests choose the members of the groups.
+    std::size_t bootstrap_expect = 0;
 };
 
 struct lab_node {
@@ -94,23 +95,25 @@ struct lab_node {
     struct process {
         process(net::loop& here, const lab_node& of);
 
-        std::deque<text_list> states;
-        raft_service service;
+        /// Opens the next group.
+        void open_group();
+
+        std::vector<std::shared_ptr<text_list>> states;
         std::vector<raft::group> groups;
         frame_forger forger;
         node self;
     };
 
     [[nodiscard]] bool is_running() const noexcept {
-        return running != nullptr && running->service.is_running();
+        return running != nullptr && (running->groups.empty() || running->groups.front().core() != nullptr);
     }
 
     [[nodiscard]] bool has_said(std::string_view text) const;
 
     net::sim::node* machine = nullptr;
     process* running = nullptr;
-    service_options options;
     node_options node_settings;
+    /// The number of groups that the next process opens before it runs.
     std::size_t groups = 1;
     /// If set, it replaces the content of the disk at the next start.
     std::optional<disk_image> next_disk;
@@ -133,13 +136,13 @@ public:
     }
 
     [[nodiscard]] text_list& state(std::uint64_t id, std::size_t which = 0) {
-        return at(id).running->states.at(which);
+        return *at(id).running->states.at(which);
     }
 
     [[nodiscard]] group_status status(std::uint64_t id) { return group(id).status(); }
 
     /// Founds a group on node 1, and adds all other nodes.
-    void found(std::size_t which = 0);
+    void bootstrap(std::size_t which = 0);
 
     void kill(std::uint64_t id) { all.kill(machine(id)); }
 

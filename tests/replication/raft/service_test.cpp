@@ -28,7 +28,7 @@ net::task<texts> answer_read(lab_node* on) {
     net::listener door(on->machine->here(), net::endpoint::any_v4(9000));
     const net::stream client = co_await door.accept();
     co_await on->running->groups.front().catch_up();
-    co_return on->running->states.front().all();
+    co_return on->running->states.front()->all();
 }
 
 net::task<> propose_briefly(raft::group to) {

@@ -48,7 +48,7 @@ net::task<std::uint64_t> uncompressed_size(std::string path) {
 
 net::task<std::size_t> count_stale(lab_node::process* on) {
     co_await on->groups.front().allow_stale_read();
-    co_return on->states.front().list.size();
+    co_return on->states.front()->list.size();
 }
 
 } // namespace

@@ -119,7 +119,7 @@ BOOST_AUTO_TEST_CASE(trap_directory_fsync) {
 
 BOOST_AUTO_TEST_CASE(trap_fsync_failure) {
     service_lab here({.nodes = 1, .groups = 2});
-    here.found(1);
+    here.bootstrap(1);
     here.write(1, "tea");
     const texts& seen = here.watch(1, log_index(100));
     here.all.change_disk(here.machine(1), {.sync_error_rate = 1'000'000});
@@ -172,7 +172,7 @@ BOOST_AUTO_TEST_CASE(a_sole_member_notices_the_loss_of_a_short_log_and_refuses_t
     const member_id before = here.status(1).self;
     here.restart(1, disk);
     BOOST_TEST((here.status(1).self != before));
-    BOOST_TEST(mentions(here.failure_of(1, here.group(1).found()).what(), "Restore a backup"));
+    BOOST_TEST(mentions(here.failure_of(1, here.group(1).bootstrap()).what(), "Restore a backup"));
 }
 
 BOOST_AUTO_TEST_CASE(a_member_whose_disk_was_reset_joins_again) {
@@ -210,7 +210,7 @@ BOOST_AUTO_TEST_CASE(idle_and_unopened_groups_keep_their_entries_while_the_share
     const texts few{"tea"};
     const texts many(20, std::string(500, 'y'));
     for (const std::size_t which : {1, 2}) {
-        here.found(which);
+        here.bootstrap(which);
         for (const std::string& each : which == 1 ? many : few) {
             BOOST_TEST(here.await(1, here.group(1, which).propose(bytes_of(each))).is_committed());
         }
@@ -278,8 +278,8 @@ BOOST_AUTO_TEST_CASE(a_new_group_can_begin_with_a_backup) {
         for (const std::uint64_t id : {1, 2, 3}) {
             here.restart(id, saved);
         }
-        BOOST_TEST((here.failure_of(1, here.group(1).found("/broken")).code() == errc::unreadable_data));
-        here.await(1, here.group(1).found("/monday"));
+        BOOST_TEST((here.failure_of(1, here.group(1).bootstrap("/broken")).code() == errc::unreadable_data));
+        here.await(1, here.group(1).bootstrap("/monday"));
         for (const std::uint64_t id : {2, 3}) {
             here.await(1, here.group(1).add_member(id));
         }

@@ -60,7 +60,7 @@ struct two_nodes {
 };
 
 /// Greets each new peer with one frame, and has a metric of its own.
-class greeting_protocol final : public protocol, public telemetry::metric_source {
+class greeting_protocol final : public protocol {
     static constexpr std::array own_kinds{codec::frame_kind{200}};
 
     [[nodiscard]] std::string_view name() const noexcept override { return "greeting"; }

@@ -37,7 +37,7 @@ BOOST_AUTO_TEST_CASE(only_a_limited_number_of_groups_get_metrics_with_extra_room
              options.metrics_groups_max = 2;
          }});
     for (std::size_t each = 1; each < groups; ++each) {
-        lab.found(each);
+        lab.bootstrap(each);
     }
     const scrape healthy(lab.at(1).running->self);
     BOOST_TEST(healthy.value("phoenix_raft_groups", {{"state", "leader"}}) == 6);

@@ -111,7 +111,7 @@ std::string bootstrap::suspicion(const survey& peers) const {
         return fmt::format("node {} has the group. If a majority of its voters is lost, recover it there",
                            *holders_.begin());
     }
-    // A single founder has no witness of an earlier founding, so it needs the same evidence as group::found().
+    // A single founder has no witness of an earlier founding, so it needs the same evidence as group::bootstrap().
     const bool is_single = context_.options.bootstrap_expect == 1;
     std::string absent = is_single ? context_.cluster.absent_peers() : absent_initial_members(context_);
     if (absent.empty() && (is_single || context_.cluster.is_agreed())) {

@@ -1,4 +1,4 @@
-// Founds a group without an operator; see service_options::bootstrap_expect.
+// Founds a group without an operator; see node_options::bootstrap_expect.
 //
 // The founders are the nodes 1 to N. Their disk ids determine the group's first configuration, including its founding id.
 //

@@ -1,5 +1,6 @@
 #include <phoenix/replication/raft/group/detail/cluster_view.hpp>
 
+#include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
 
@@ -29,7 +30,7 @@ void cluster_view::tick() {
         }
     }
     is_loading_ = others_->phase() == codec::node_phase::loading;
-    missing_peers_ = find_missing_peers_();
+    missing_peers_ = host_->missing_peers();
     is_fresh_.set();
 }
 

@@ -32,10 +32,9 @@ public:
 
     // --- Calls from the node.
 
-    void attach(const membership& others) noexcept { others_ = &others; }
-
-    void attach_dialler(std::function<std::string()> missing_peers) noexcept {
-        find_missing_peers_ = std::move(missing_peers);
+    void attach(const node_context& node) noexcept {
+        others_ = &node.members;
+        host_ = &node.host;
     }
 
     /// `has_groups` is true if the peer can take part in Raft groups, even if it is still starting.
@@ -74,7 +73,7 @@ private:
 
     const std::function<void()> request_tick_;
     const membership* others_ = nullptr;
-    std::function<std::string()> find_missing_peers_;
+    const member_host* host_ = nullptr;
     std::map<link_id, linked_node> links_;
 
     net::event is_fresh_;

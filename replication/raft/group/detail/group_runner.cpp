@@ -45,14 +45,12 @@ void move_in(std::set<std::pair<Key, std::uint64_t>>& set, std::uint64_t group, 
 
 group_runner::group_runner(service_context& context, const group_map& groups,
                            std::optional<directory_content> content)
-    : context_(context), groups_(groups) {
-    for (const auto& [id, each] : groups) {
-        each->promised = content && context.options.is_initial_member(context.self.node)
-                             ? content->promises[id]
-                             : configuration();
-    }
+    : context_(context), opened_(groups) {
     if (!content) {
         return;
+    }
+    if (context.options.is_initial_member(context.self.node)) {
+        promises_ = content->promises;
     }
     for (const group_file& each : content->files) {
         if (each.what == group_file::kind::incoming) {
@@ -103,13 +101,21 @@ void group_runner::start_groups(net::scope& children) {
     if (log_ && context_.was_contradicted) {
         children.spawn(watch_contradicted_files());
     }
-    for (const auto& [id, each] : groups_) {
-        slots_[id].driver.emplace(*each, log_ ? &*log_ : nullptr, children, incoming_[id],
-                                  [this, group = id] { schedule(group); });
-    }
+    tasks_ = &children;
+    start_new_groups();
     context_.links.announce({.disk = context_.self.disk,
                              .entry_kind_max = static_cast<std::uint8_t>(entry_kind_max),
                              .has_directory = log_.has_value()});
+}
+
+void group_runner::start_new_groups() {
+    for (const auto& [id, each] : opened_) {
+        if (groups_.try_emplace(id, each.get()).second) {
+            each->promised = promises_[id];
+            slots_[id].driver.emplace(*each, log_ ? &*log_ : nullptr, *tasks_, incoming_[id],
+                                      [this, group = id] { schedule(group); });
+        }
+    }
 }
 
 net::task<> group_runner::watch_contradicted_files() {
@@ -180,12 +186,15 @@ net::task<> group_runner::finish_log() {
 }
 
 bool group_runner::renew(const std::string& why) {
-    const auto is_replaceable = [&](const auto& each) {
-        const configuration& members = each.second->core().log().members();
+    std::vector<configuration> all = log_ ? log_->untracked_configurations() : std::vector<configuration>();
+    for (const auto& [id, each] : groups_) {
+        all.push_back(each->core().log().members());
+    }
+    const auto is_replaceable = [&](const configuration& members) {
         return !members.is_voter(context_.self) ||
                members.has_quorum([&](const member_id& id) { return id != context_.self; });
     };
-    if (!std::ranges::all_of(groups_, is_replaceable)) {
+    if (!std::ranges::all_of(all, is_replaceable)) {
         return false;
     }
     doubt_ = why;
@@ -231,6 +240,8 @@ void group_runner::receive(node_id node, const codec::raft_survey& received) {
                                   .has_damaged_files = context_.has_damaged_files};
         if (driver != nullptr) {
             driver->describe(answer);
+        } else if (const auto promise = promises_.find(received.group); promise != promises_.end()) {
+            answer.promised = promise->second.cluster_id;
         }
         context_.links.send(node, codec::encode(answer));
     } else if (driver != nullptr) {
@@ -263,6 +274,14 @@ void group_runner::receive(node_id node, codec::raft_snapshot part) {
         } catch (const std::system_error& e) {
             blame_sender(node, "a Raft snapshot", to, e);
         }
+    } else if (part.to_disk == context_.self.disk) {
+        // The group is not open yet. Without an answer, the leader would wait for this transfer as long as the link
+        // lasts.
+        context_.links.send(
+            node, codec::encode(codec::raft_snapshot_ack{.group = part.group,
+                                                         .to_disk = part.from_disk,
+                                                         .session = part.session,
+                                                         .offset = codec::raft_snapshot_ack::needs_nothing}));
     }
 }
 
@@ -282,6 +301,9 @@ void group_runner::schedule(std::uint64_t group) {
 }
 
 void group_runner::tick(net::monotonic_time now) {
+    if (groups_.size() < opened_.size() && !is_stopping()) {
+        start_new_groups();
+    }
     const auto take = [this](std::uint64_t group) {
         if (!std::exchange(slots_.at(group).is_scheduled, true)) {
             scheduled_.push_back(group);

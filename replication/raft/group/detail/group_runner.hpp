@@ -27,7 +27,8 @@ class group_runner {
 public:
     using group_map = std::map<std::uint64_t, std::unique_ptr<hosted_group>>;
 
-    /// `content` is empty if the node has no directory. The other arguments must outlive the runner.
+    /// `content` is empty if the node has no directory. The other arguments must outlive the runner. Groups that
+    /// are added to `groups` later start in the next tick().
     group_runner(service_context& context, const group_map& groups, std::optional<directory_content> content);
 
     /// Runs the groups until the task is cancelled or a group is discarded, then hands over leadership and returns an
@@ -67,6 +68,7 @@ private:
 
     [[nodiscard]] static net::task<> serve(net::scope& children, group_runner* self);
     void start_groups(net::scope& children);
+    void start_new_groups();
     void stop_groups(const std::string& why);
     [[nodiscard]] net::task<> hand_over();
     [[nodiscard]] net::task<> finish_log();
@@ -81,11 +83,17 @@ private:
     void run_group(std::uint64_t group);
 
     /// Ends run(), so that this node joins its groups as a new member. Does nothing and returns false if one of the
-    /// groups would have no quorum without this member.
+    /// groups, open or not, would have no quorum without this member.
     bool renew(const std::string& why);
 
     service_context& context_;
-    const group_map& groups_;
+    const group_map& opened_;
+    /// The groups of `opened_` that this runner has started.
+    std::map<std::uint64_t, hosted_group*> groups_;
+    /// Owns the tasks of the groups; null until they start.
+    net::scope* tasks_ = nullptr;
+    /// The promises (bootstrap.hpp) that were in the directory, by group.
+    std::map<std::uint64_t, configuration> promises_;
     /// The index of each group's incomplete snapshot in the directory.
     std::map<std::uint64_t, log_index> incoming_;
     std::optional<shared_log> log_;

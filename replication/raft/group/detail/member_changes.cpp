@@ -125,8 +125,8 @@ private:
            });
 }
 
-/// The evidence that group::found() needs. A node claims the group before it asks its peers. So of two nodes that ask
-/// each other, at least one sees the other's claim. The node with the higher id then withdraws its own.
+/// The evidence that group::bootstrap() needs. A node claims the group before it asks its peers. So of two nodes that
+/// ask each other, at least one sees the other's claim. The node with the higher id then withdraws its own.
 class bootstrap_claim {
 public:
     explicit bootstrap_claim(hosted_group& group) noexcept : group_(group) { set_claimed(true); }
@@ -189,7 +189,7 @@ private:
 
     hosted_group& group_;
     bool is_claimed_ = false;
-    std::string obstacle_ = "the peers have not answered: check that the service was added to a running node";
+    std::string obstacle_ = "the peers have not answered: check that this node is running";
 };
 
 [[nodiscard]] wanted_members wanted_members_of(const hosted_group& group) {

@@ -8,7 +8,7 @@
 #include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/raft/group/detail/cluster_view.hpp>
 #include <phoenix/replication/raft/group/detail/peer_links.hpp>
-#include <phoenix/replication/raft/group/service_options.hpp>
+#include <phoenix/replication/raft/group/detail/service_settings.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -23,12 +23,12 @@ namespace phoenix::replication::raft {
 
 class service_context {
 public:
-    service_context(net::loop& owner, node_id node, service_options settings, std::function<void()> wake)
+    service_context(net::loop& owner, node_id node, service_settings settings, std::function<void()> wake)
         : loop(owner), options(std::move(settings)), self(node, 0), request_tick(std::move(wake)),
           links(request_tick), cluster(request_tick) {}
 
     net::loop& loop;
-    const service_options options;
+    const service_settings options;
     /// The disk id is 0 until the service has read its directory.
     member_id self;
     /// Makes the node call the service's tick() at the end of this turn.

@@ -30,7 +30,9 @@ net::task<> survey::complete(std::string* obstacle) {
     for (std::optional<net::monotonic_time> retry_due;;) {
         co_await context.cluster.refresh();
         std::erase_if(answers_, [&](const auto& each) {
-            return !context.links.reaches({each.first, each.second.disk});
+            // A node without any group has no disk id. Its answer holds until it gets one.
+            const codec::raft_hello* const greeting = context.links.greeting_of(each.first);
+            return each.second.disk != (greeting != nullptr ? greeting->disk : 0);
         });
         std::vector<node_id> silent = context.cluster.linked_hosts();
         std::erase_if(silent, [this](node_id node) { return answers_.contains(node); });

@@ -1,0 +1,99 @@
+#include <phoenix/replication/detail/service_host.hpp>
+
+#include <phoenix/config.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/detail/list_keeper.hpp>
+#include <phoenix/replication/detail/node_impl.hpp>
+
+#include <fmt/format.h>
+
+#include <system_error>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+namespace {
+
+[[nodiscard]] raft::service_settings raft_settings_of(const node_options& options) {
+    raft::service_settings settings{options.raft, options.bootstrap_expect, options.bootstrap_delay};
+    if (settings.directory.empty() && !options.directory.empty()) {
+        settings.parent = options.directory;
+        settings.directory = options.directory + "/raft";
+    }
+    return settings;
+}
+
+} // namespace
+
+service_host::service_host(net::loop& owner, const node_options& options)
+    : loop_(owner), options_(options), groups_(owner, options.id, raft_settings_of(options)) {}
+
+service_host::~service_host() {
+    while (!owned_.empty()) {
+        owned_.pop_back();
+    }
+}
+
+void service_host::attach(node_impl& core) {
+    core_ = &core;
+    add(groups_);
+    if (std::optional<member_options> list = options_.raft_members) {
+        if (list->directory.empty()) {
+            list->directory = options_.directory.empty() ? options_.raft.directory : options_.directory;
+        }
+        add(members_.emplace(loop_, *list, groups_));
+    }
+}
+
+void service_host::add(service& added) {
+    if (has_started_) {
+        throw_error(
+            errc::invalid_options,
+            "adding a service, a key space or causal broadcast: expected a node that does not run yet");
+    }
+    core_->add(added);
+    services_.push_back(&added);
+}
+
+void service_host::keep(std::shared_ptr<void> owned) {
+    PHOENIX_ASSERT(owned != nullptr, "a service, a state machine or a handler is not null");
+    owned_.push_back(std::move(owned));
+}
+
+net::task<> service_host::run() {
+    has_started_ = true;
+    try {
+        co_await net::when_all(core_->run(), net::with_scope(&run_services, this));
+    } catch (const std::system_error& e) {
+        if (e.code() != errc::unknown_type || agents == nullptr) {
+            throw;
+        }
+        throw_error(
+            errc::unknown_type,
+            fmt::format("starting a node with agents: if this release has removed or changed the last field "
+                        "of a CRDT type, declare a field of that type again, for example with "
+                        "policy::local. The directory is intact. The cause: {}",
+                        e.what()));
+    }
+}
+
+net::task<> service_host::run_services(net::scope& children, service_host* host) {
+    for (service* const each : host->services_) {
+        children.spawn(each->run());
+    }
+    co_await children.join();
+}
+
+net::task<> service_host::bootstrap(net::nanoseconds timeout) {
+    if (members_ && members_->status().number == 0) {
+        const auto created = co_await members_->bootstrap(timeout);
+        if (members_->status().number == 0) {
+            throw_error(errc::unavailable, "bootstrapping the member list: " + created.reason);
+        }
+    }
+    co_await groups_.bootstrap_groups(list_keeper::group_name, timeout);
+}
+
+} // namespace phoenix::replication::detail

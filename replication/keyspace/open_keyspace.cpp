@@ -1,0 +1,19 @@
+// Defined here, so that only programs with key spaces link this folder.
+#include <phoenix/replication/detail/service_host.hpp>
+#include <phoenix/replication/keyspace/placement_service.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include <memory>
+
+namespace phoenix::replication {
+
+placement::keyspace& node::open_keyspace(const placement::space_options& layout) {
+    if (services_->keyspaces == nullptr) {
+        const auto added = std::make_shared<placement::placement_service>(options().placement);
+        add(added);
+        services_->keyspaces = added.get();
+    }
+    return services_->keyspaces->add_space(layout);
+}
+
+} // namespace phoenix::replication
