@@ -9,6 +9,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <system_error>
 #include <utility>
 
@@ -89,6 +90,11 @@ net::task<> service_host::run_services(net::scope& children, service_host* host)
 net::task<> service_host::bootstrap(net::nanoseconds timeout) {
     if (members_ && members_->status().number == 0) {
         const auto created = co_await members_->bootstrap(timeout);
+        if (members_->status().number == 0) {
+            // Another node may be the one to create the list.
+            const net::nanoseconds patience = std::max(timeout, 2 * options_.bootstrap_delay);
+            [[maybe_unused]] const auto joined = co_await members_->until_joined(patience);
+        }
         if (members_->status().number == 0) {
             throw_error(errc::unavailable, "bootstrapping the member list: " + created.reason);
         }

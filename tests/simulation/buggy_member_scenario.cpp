@@ -172,7 +172,7 @@ private:
                 const auto outcome = co_await node.members()->bootstrap();
                 world_.note("cluster_id the list: " + outcome.reason);
             }
-            if (id == first_leader_) {
+            if (id == first_leader_ && (!is_agreed_ || node.members()->status().number != 0)) {
                 co_await node.bootstrap();
             }
         }
