@@ -26,8 +26,8 @@ using last_visits = replication::map<std::string, std::int64_t>;
 /// The program's own periodic work, on an Asio timer.
 class visitor {
 public:
-    visitor(asio::io_context& host, replication::node& self)
-        : self_(self), visits_(self.open<counter>("visits")), last_(self.open<last_visits>("last")),
+    visitor(asio::io_context& host, replication::node& node)
+        : node_(node), visits_(node.open<counter>("visits")), last_(node.open<last_visits>("last")),
           timer_(host) {
         visit_later();
     }
@@ -47,10 +47,10 @@ private:
 
     void visit() {
         visits_.edit([](auto count) { count.increment(); });
-        last_.edit([&](auto map) { map.put("node " + std::to_string(self_.self().node), visits_->value()); });
+        last_.edit([&](auto map) { map.put("node " + std::to_string(node_.self().node), visits_->value()); });
     }
 
-    replication::node& self_;
+    replication::node& node_;
     replication::object<counter> visits_;
     replication::object<last_visits> last_;
     asio::steady_timer timer_;
@@ -70,20 +70,20 @@ int main(int argc, char** argv) try {
 
     asio::io_context host;
     net::loop loop(net::make_asio_driver(host));
-    replication::node self(loop, options);
-    visitor visits(host, self);
-    const auto watching = self.on_remote_change([&](const replication::change& seen) {
+    replication::node node(loop, options);
+    visitor visits(host, node);
+    const auto watching = node.on_remote_change([&](const replication::change& seen) {
         if (seen.object.key() != "last") {
             return; // each visit changes both objects, so print once
         }
-        std::cout << self.open<counter>("visits")->value() << " visits; each node's latest:";
-        for (const auto& [who, count] : *self.open<last_visits>("last")) {
+        std::cout << node.open<counter>("visits")->value() << " visits; each node's latest:";
+        for (const auto& [who, count] : *node.open<last_visits>("last")) {
             std::cout << ' ' << who << ": visit " << count << ';';
         }
         std::cout << std::endl;
     });
 
-    loop.spawn(self.run());
+    loop.spawn(node.run());
     asio::signal_set signals(host, SIGINT, SIGTERM);
     const auto end = [&] {
         visits.stop();

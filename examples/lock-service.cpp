@@ -9,7 +9,6 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/raft/kv.hpp>
 
 #include <iostream>
@@ -42,12 +41,10 @@ int main(int count, char** arguments) {
     options.secret = "read it from a file in your own program";
     options.listen = net::endpoint::parse("127.0.0.1:790" + std::to_string(options.id));
     options.peers = {"127.0.0.1:7901", "127.0.0.1:7902", "127.0.0.1:7903"};
-    net::loop here;
-    const auto state = std::make_shared<raft::kv_machine>();
-    // With a directory, the lock would survive a restart of all nodes.
-    raft::raft_service service(here, options.id, {.bootstrap_expect = 3});
-    replication::node self(here, {}, options);
-    self.add(service);
-    net::task<> client = take_locks(raft::kv(service.open("locks", *state), state), arguments[2]);
-    here.run(net::when_any(net::until_signal(), self.run(), service.run(), std::move(client)));
+    options.bootstrap_expect = 3; // with options.directory, the lock would survive a restart of all nodes
+
+    net::loop loop;
+    replication::node node(loop, options);
+    const raft::kv locks = node.open_kv("locks");
+    loop.run(net::when_any(net::until_signal(), node.run(), take_locks(locks, arguments[2])));
 }

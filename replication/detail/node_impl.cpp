@@ -6,7 +6,6 @@
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
@@ -132,27 +131,19 @@ node_impl::~node_impl() {
     shard_.tracing().stop();
 }
 
-void node_impl::add(protocol& added) {
-    PHOENIX_ASSERT(!is_running_, "protocols are added before run()");
-    share_settings(added);
-    protocols_.add(added);
-    added.set_host([this] { work_.set(); });
-    if (auto* const client = dynamic_cast<membership_client*>(&added)) {
-        client->attach(self(), others());
-        client->attach_detector(detector_);
-        client->attach_rpc(rpc_);
-        client->attach_dialler([this] { return missing_peers(); });
+void node_impl::add(service& added) {
+    PHOENIX_ASSERT(!is_running_, "services are added before run()");
+    added.attach({loop_, self(), others(), detector_, rpc_, domains_, *this});
+    for (protocol* const each : added.protocols()) {
+        if (each != &added) {
+            add(*each);
+        } else {
+            protocols_.add(*each);
+            each->set_host([this] { work_.set(); });
+        }
     }
-    if (std::ranges::count(added.kinds(), codec::frame_kind::raft_survey) > 0) {
-        mesh_.announce_feature(codec::feature::raft_survey);
-    }
-    if (auto* const source = dynamic_cast<member_source*>(&added)) {
-        set_source(*source);
-    }
-    if (const auto* const source = dynamic_cast<const telemetry::metric_source*>(&added)) {
-        collectors_.push_back(
-            metrics_.add_collector([source](telemetry::metric_writer& out) { source->write_metrics(out); }));
-    }
+    collectors_.push_back(
+        metrics_.add_collector([&added](telemetry::metric_writer& out) { added.write_metrics(out); }));
 }
 
 void node_impl::members_changed() {
@@ -595,7 +586,6 @@ void node_impl::set_source(member_source& source) {
     source_ = &source;
     is_non_member_ = true;
     mesh_.announce_feature(codec::feature::raft_member_list);
-    source.set_node(*this);
 }
 
 void node_impl::adopt(const codec::raft_member_list& list) {
@@ -720,12 +710,6 @@ placement::domain_settings node_impl::domain_settings_of(const node_options& opt
         return is_fenced();
     };
     return made;
-}
-
-void node_impl::share_settings(protocol& added) const {
-    if (auto* const host = dynamic_cast<placement::domain_host*>(&added)) {
-        host->configure(domains_);
-    }
 }
 
 cluster_lag node_impl::lag() {

@@ -1,5 +1,6 @@
 // A linearizable map of strings in a Raft group, with revisions, compare-and-set and expiry.
 //
+//   raft::kv settings = node.open_kv("settings");
 //   const auto written = co_await settings.put("color", "red");
 //   const auto read = co_await settings.get("color");
 //   if (read && read.value) { ... read.value->value, read.value->revision ... }
@@ -16,7 +17,6 @@
 #pragma once
 
 #include <phoenix/replication/raft/group/group.hpp>
-#include <phoenix/replication/raft/kv_store.hpp>
 #include <phoenix/replication/result.hpp>
 
 #include <chrono>
@@ -28,14 +28,7 @@
 
 namespace phoenix::replication::raft {
 
-/// The state machine of a kv.
-class kv_machine final : public kv_store<std::string> {
-public:
-    kv_machine() : kv_store("raft::kv, version 1") {}
-
-    [[nodiscard]] std::vector<std::byte> apply(const command& next) override;
-    void validate(std::span<const std::byte> data) const override;
-};
+class kv_machine;
 
 class kv {
 public:

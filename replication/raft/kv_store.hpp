@@ -147,4 +147,13 @@ private:
     std::chrono::microseconds time_{0};
 };
 
+/// The state machine of a kv.
+class kv_machine final : public kv_store<std::string> {
+public:
+    kv_machine() : kv_store("raft::kv, version 1") {}
+
+    [[nodiscard]] std::vector<std::byte> apply(const command& next) override;
+    void validate(std::span<const std::byte> data) const override;
+};
+
 } // namespace phoenix::replication::raft

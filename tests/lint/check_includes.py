@@ -35,7 +35,11 @@ REPLICATION = (
 TOP = len(REPLICATION)
 # Public headers beside node.hpp that belong to a layer, with their sources.
 VOCABULARY = {"result": "core", "consistency_level": "core", "causal_token": "core", "peer_event": "core",
-              "change": "shard/store", "update_log": "shard", "node_status": "shard", "lag_status": "shard"}
+              "rpc": "transport", "change": "shard/store", "types": "shard/store",
+              "update_log": "shard", "node_status": "shard", "lag_status": "shard"}
+# Sources that define members of `node` in the optional libraries. They are above all layers, like node.cpp.
+NODE_MEMBERS = ("replication/agents/agent_service.cpp", "replication/causal/open_causal.cpp",
+                "replication/keyspace/open_keyspace.cpp")
 DRIVERS = ("uring", "asio", "sim")
 DRIVER_FACTORY = "net/default_driver.cpp"
 # Headers of other libraries, each with the only folder that may include them.
@@ -49,7 +53,7 @@ INCLUDE = re.compile(r"^[ \t]*#[ \t]*(?:include|import)[ \t]*([<\"])([^>\"\n]+)[
 
 def replication_layer(path):
     parts = path.split("/")
-    if len(parts) == 2 or parts[1] == "detail":
+    if len(parts) == 2 or parts[1] == "detail" or path in NODE_MEMBERS:
         name = VOCABULARY.get(parts[1].partition(".")[0])
         if name is None:
             return TOP, "node"

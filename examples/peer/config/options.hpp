@@ -32,7 +32,7 @@ struct peer_options {
     bool admits_restrictive_nodes = false;
     /// Set by --agreed-members and by --bootstrap-expect.
     std::optional<phoenix::replication::member_options> raft_members;
-    /// Without the directory.
+    std::size_t bootstrap_expect = 0;
     phoenix::replication::raft::service_options groups;
     phoenix::net::driver_kind driver = phoenix::net::driver_kind::automatic;
     /// See net::loop_options.

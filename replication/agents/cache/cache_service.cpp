@@ -110,18 +110,15 @@ std::span<const codec::frame_kind> cache_service::kinds() const noexcept {
     return all;
 }
 
-void cache_service::attach(const crdt::replica_id& self, const membership& others) {
+void cache_service::attach(const node_context& node) {
     if (parts_->others != nullptr) {
         throw_error(errc::invalid_options, "adding a cache_service: expected one that no node has used");
     }
-    parts_->node_self = &self;
-    parts_->others = &others;
-    parts_->listed.attach(others);
-}
-
-void cache_service::attach_rpc(rpc& calls) {
-    parts_->shared.calls = calls.service();
-    parts_->serving = calls.service()->serve<codec::cache_request>(
+    parts_->node_self = &node.self;
+    parts_->others = &node.members;
+    parts_->listed.attach(node.members);
+    parts_->shared.calls = node.calls.service();
+    parts_->serving = node.calls.service()->serve<codec::cache_request>(
         parts_->shared.method(), [this](const rpc_call& call, codec::cache_request request) {
             if (call.id.link != own_link) {
                 parts_->observe_node();

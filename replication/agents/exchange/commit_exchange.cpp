@@ -81,12 +81,9 @@ acknowledgements commit_exchange::count(raft::log_index index, consistency_level
 
 // --- The node.
 
-void commit_exchange::attach(const crdt::replica_id& /*self*/, const membership& others) {
-    members_.attach(others);
-}
-
-void commit_exchange::attach_rpc(rpc& calls) {
-    calls_ = calls.service();
+void commit_exchange::attach(const node_context& node) {
+    members_.attach(node.members);
+    calls_ = node.calls.service();
     if (group_) {
         serving_ = calls_->serve<codec::commit_query>(
             commit_method, [this](const rpc_call& call, codec::commit_query query) {

@@ -56,7 +56,7 @@ public:
     explicit conflict_server(conflict_source& source) noexcept : source_(source) {}
 
     /// Serves requests one at a time, in the order of their arrival, until the server is destroyed.
-    void serve(rpc& calls);
+    void serve(rpc& calls) override;
 
 private:
     [[nodiscard]] net::task<> answer(call_id call, codec::conflict_request request, std::size_t bytes_max);

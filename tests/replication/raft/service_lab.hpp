@@ -10,9 +10,9 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/group/lease_table.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/raft/group/snapshot_map.hpp>
 #include <phoenix/replication/raft/kv.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include "frame_forger.hpp"
 
@@ -90,6 +90,8 @@ struct lab_options {
     std::uint64_t bytes_per_second = 0;
     /// If true, the first group is a kv instead of a list of texts.
     bool has_kv = false;
+    /// See node_options. With 0, the tests choose the members of the groups.
+    std::size_t bootstrap_expect = 0;
 };
 
 struct lab_node {
@@ -97,24 +99,26 @@ struct lab_node {
     struct process {
         process(net::loop& here, const lab_node& of);
 
+        /// Opens the next group.
+        void open_group();
+
+        std::vector<std::shared_ptr<text_list>> states;
         std::shared_ptr<kv_machine> map = std::make_shared<kv_machine>();
-        std::deque<text_list> states;
-        raft_service service;
         std::vector<raft::group> groups;
         frame_forger forger;
         node self;
     };
 
     [[nodiscard]] bool is_running() const noexcept {
-        return running != nullptr && running->service.is_running();
+        return running != nullptr && (running->groups.empty() || running->groups.front().core() != nullptr);
     }
 
     [[nodiscard]] bool has_said(std::string_view text) const;
 
     net::sim::node* machine = nullptr;
     process* running = nullptr;
-    service_options options;
     node_options node_settings;
+    /// The number of groups that the next process opens before it runs.
     std::size_t groups = 1;
     bool has_kv = false;
     /// If set, it replaces the content of the disk at the next start.
@@ -138,13 +142,13 @@ public:
     }
 
     [[nodiscard]] text_list& state(std::uint64_t id, std::size_t which = 0) {
-        return at(id).running->states.at(which);
+        return *at(id).running->states.at(which);
     }
 
     [[nodiscard]] group_status status(std::uint64_t id) { return group(id).status(); }
 
     /// Founds a group on node 1, and adds all other nodes.
-    void found(std::size_t which = 0);
+    void bootstrap(std::size_t which = 0);
 
     void kill(std::uint64_t id) { all.kill(machine(id)); }
 
