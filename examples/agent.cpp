@@ -42,7 +42,7 @@ struct server {
     agent<worker_state> worker;
 };
 
-void report(const std::string& action, const update_result& result) {
+void report(const std::string& action, const replication::result<>& result) {
     std::cout << "  " << action << ": " << (result ? "done" : "not done") << std::endl;
     if (!result) {
         std::cerr << "    " << to_string(result) << std::endl;
@@ -57,7 +57,7 @@ net::task<> work(agent<worker_state>* worker, std::string job) {
     const auto record = [&](auto entries) {
         entries.append(job);
     };
-    update_result result = co_await worker->request_count.update(count);
+    replication::result<> result = co_await worker->request_count.update(count);
     if (result) {
         result = co_await worker->last_result.set(job);
     }
@@ -72,24 +72,26 @@ net::task<> move_to(agent<worker_state>* worker, std::string region) {
         next.region = region;
     };
     // The first update waits until a new cluster has formed its Raft group, which can take several seconds.
-    const update_result result = co_await worker->settings.update(change, consistency_level::local, 30s);
+    const replication::result<> result =
+        co_await worker->settings.update(change, consistency_level::local, 30s);
     report("move " + region, result);
 }
 
 net::task<> cache_prices(agent<worker_state>* worker, std::string prices) {
-    const update_result result = co_await worker->price_list.set(prices);
+    const replication::result<> result = co_await worker->price_list.set(prices);
     report("cache " + prices, result);
 }
 
 net::task<> count_everywhere(server* at) {
     // A call can ask for more than the field's policy promises.
-    const pn_counter requests = co_await at->worker.request_count.read(consistency_level::all, 20s);
-    std::cout << "  node " << at->self.base().self().node << " asks all nodes: requests " << requests.value()
-              << std::endl;
+    const auto requests = co_await at->worker.request_count.read(consistency_level::all, 20s);
+    std::cout << "  node " << at->self.base().self().node << " asks all nodes: requests "
+              << requests.value_or_throw().value() << std::endl;
 }
 
 net::task<> show(server* at) {
-    const snapshot<worker_state> seen = co_await at->worker.snapshot();
+    const auto taken = co_await at->worker.snapshot();
+    const snapshot<worker_state>& seen = taken.value_or_throw();
     std::cout << "  node " << at->self.base().self().node << " holds: requests "
               << seen[&worker_state::request_count].value() << ", region "
               << seen[&worker_state::settings].region << ", audit entries "
@@ -131,12 +133,12 @@ net::task<> partition(server* one, server* three) {
 
 net::task<> restart(server* one, server* three) {
     std::cout << "Node 3 restarts." << std::endl;
-    const configuration settings = co_await three->worker.settings.read();
-    std::cout << "  node 3 reads: region " << settings.region << std::endl;
+    const auto settings = co_await three->worker.settings.read();
+    std::cout << "  node 3 reads: region " << settings.value_or_throw().region << std::endl;
     co_await show(three);
     co_await cache_prices(&three->worker, "tea 4");
-    const std::string prices = co_await one->worker.price_list.read();
-    std::cout << "  node 1 reads: prices " << prices << std::endl;
+    const auto prices = co_await one->worker.price_list.read();
+    std::cout << "  node 1 reads: prices " << prices.value_or_throw() << std::endl;
 }
 
 using port_list = std::vector<std::string>;

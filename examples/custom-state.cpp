@@ -55,13 +55,13 @@ replication::node_options options(std::uint64_t id) {
 }
 
 net::task<> race(replication::node& pit, replication::node& track) {
-    pit.open<lap_times>("spa").change([](auto& laps, auto&) { return laps.drive("bob", 108'100); });
+    pit.open<lap_times>("spa").update([](auto& laps, auto&) { return laps.drive("bob", 108'100); });
     const auto drive = [](auto& laps, auto&) {
         return laps.drive("ann", 107'300);
     };
     auto spa = track.open<lap_times>("spa");
     const auto sent =
-        co_await spa.change(drive, replication::consistency_level::others(1), std::chrono::seconds(5));
+        co_await spa.update(drive, replication::consistency_level::others(1), std::chrono::seconds(5));
     std::cout << (sent ? "" : "the pit has not answered\n");
     std::cout << "drivers with a time: " << pit.open<lap_times>("spa")->best_ms.size() << '\n';
 }

@@ -49,9 +49,9 @@ private:
     }
 
     void visit() {
-        visits_.edit([](auto count) { count.increment(); });
+        visits_.update([](auto count) { count.increment(); });
         // The write with the latest timestamp wins. stamp() is later than all timestamps that the node has received.
-        last_.change([&](auto& map, auto& me) {
+        last_.update([&](auto& map, auto& me) {
             return map.put(me, "node " + std::to_string(me.node), visits_->value(), self_.stamp());
         });
     }

@@ -55,11 +55,11 @@ int main(int argc, char** argv) try {
     for (std::string name; std::getline(std::cin, name);) {
         loop.post([&, name] {
             if (name.starts_with('-')) {
-                guests.edit([&](auto set) { set.remove(name.substr(1)); });
+                guests.update([&](auto set) { set.remove(name.substr(1)); });
                 return;
             }
-            hits.edit([](auto count) { count.increment(); });
-            guests.edit([&](auto set) { set.add(name); });
+            hits.update([](auto count) { count.increment(); });
+            guests.update([&](auto set) { set.add(name); });
         });
     }
     loop.stop();

@@ -52,8 +52,8 @@ int main(int argc, char** argv) try {
     std::thread running([&] { loop.run(self.run()); });
     for (std::string name; std::getline(std::cin, name);) {
         loop.post([&, name] {
-            hits.edit([](auto count) { count.increment(); });
-            guests.edit([&](auto set) { set.add(name); });
+            hits.update([](auto count) { count.increment(); });
+            guests.update([&](auto set) { set.add(name); });
         });
     }
     loop.stop();

@@ -43,8 +43,8 @@ class lock_state final : public raft::state_machine {
 
 net::task<> take_locks(raft::group locks, std::string name) {
     for (const std::vector<std::byte> command;;) {
-        const raft::outcome asked = co_await locks.propose(command);
-        if (!asked.is_committed()) {
+        const replication::result<raft::receipt> asked = co_await locks.propose(command);
+        if (!asked.is_ok()) {
             std::cerr << to_string(asked.kind) << ": " << asked.reason << std::endl;
         } else if (asked.result.front() == std::byte(1)) {
             std::cout << name << " has the lock, with number " << asked.index.value << std::endl;

@@ -39,7 +39,7 @@ net::task<> auction(net::sim::node& self, std::uint64_t& shown) {
     replication::node peer(self.here(), types, options);
     auto lot = peer.open<bid>("lot 7");
     const auto watch = lot.on_change([&shown](const bid& now) { shown = now.amount; });
-    lot.change([&](auto& now, auto&) { return now.delta_and_merge({self.here().random() % 1'000'000}); });
+    lot.update([&](auto& now, auto&) { return now.delta_and_merge({self.here().random() % 1'000'000}); });
     co_await peer.run();
 }
 

@@ -63,7 +63,7 @@ net::task<> handle_request(net::loop* here, replication::node* self, net::wall_t
     co_await net::sleep_for(5s); // the links are up by then
     *began = here->wall_now();
     const auto count = [self] {
-        self->open<crdt::pn_counter>("hits").edit([](auto counter) { counter.increment(); });
+        self->open<crdt::pn_counter>("hits").update([](auto counter) { counter.increment(); });
     };
     const std::string_view header = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     if (const auto context = replication::trace_context::parse(header)) {

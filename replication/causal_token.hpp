@@ -1,6 +1,6 @@
 // A causal token names everything that a client has read or written, so the client can move to another node.
 //
-//   hits.edit([](auto counter) { counter.increment(); });
+//   hits.update([](auto counter) { counter.increment(); });
 //   const std::string cookie = self.token().to_string();             // after each request of the client
 //
 //   co_await other.reach(causal_token::parse(cookie), 50ms);       // before its next request, on any node

@@ -73,8 +73,7 @@ client_status client::status() const {
     return impl_->status();
 }
 
-net::task<client_write_result> client::write(codec::client_write message,
-                                             const client_write_options& options) {
+net::task<result<>> client::write(codec::client_write message, const client_write_options& options) {
     return impl_->write(std::move(message), options);
 }
 

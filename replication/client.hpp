@@ -5,7 +5,7 @@
 //   co_await self.caught_up();
 //   const auto hits = self.open<crdt::pn_counter>("hits");
 //   const crdt::counter_operations::increment three{3};
-//   const client_write_result written = co_await hits.apply(three);
+//   const result<> written = co_await hits.update(three);
 //   if (written) { std::cout << hits->value(); }         // includes the write
 //
 // A client needs no id, and nobody waits for it. CLIENTS.md describes the guarantees. Use it only on its loop's thread.
@@ -84,23 +84,6 @@ struct client_write_options {
     net::nanoseconds timeout = std::chrono::seconds(5);
 };
 
-enum class client_write_outcome : std::uint8_t {
-    ok,
-    unconfirmed, ///< the write was applied, but has not met its level in time
-    rejected,    ///< nothing was changed
-    unknown,     ///< the write was sent, but no answer has arrived; repeating it may apply it twice
-};
-
-struct [[nodiscard]] client_write_result {
-    client_write_outcome outcome = client_write_outcome::ok;
-    /// For a rejected write: errc::unavailable if it may succeed later, and errc::invalid_request otherwise.
-    /// For an unconfirmed or unknown one: net::errc::timed_out or errc::closed.
-    std::error_code error = {};
-    std::string reason = {};
-
-    explicit operator bool() const noexcept { return outcome == client_write_outcome::ok; }
-};
-
 struct client_status {
     /// The id of the linked member; 0 if there is none.
     node_id member = 0;
@@ -163,8 +146,7 @@ private:
     template <crdt::delta_crdt T>
     friend class client_object;
 
-    [[nodiscard]] net::task<client_write_result> write(codec::client_write message,
-                                                       const client_write_options& options);
+    [[nodiscard]] net::task<result<>> write(codec::client_write message, const client_write_options& options);
     [[nodiscard]] subscription subscribe(const object_type& type, std::string key, change_callback callback);
 
     std::unique_ptr<detail::client_impl> impl_;
@@ -172,7 +154,9 @@ private:
 
 /// A typed handle on one object of a client. For a crdt::expiring<Value>, it reads and changes the inner Value.
 ///
-/// A write is sent when its task is awaited. If the task is cancelled, the write may still be applied.
+/// A write is sent when its task is awaited. If the task is cancelled, the write may still be applied. A rejected
+/// write has the error errc::unavailable if it may succeed later, and errc::invalid_request otherwise. An unconfirmed
+/// one has errc::level_not_met, and an unknown one net::errc::timed_out or errc::closed.
 template <crdt::delta_crdt T>
 class client_object {
 public:
@@ -210,26 +194,26 @@ public:
 
     /// Lets the member apply an operation. The member replaces its timestamps, so they may be left empty.
     template <class Value = value_type>
-    [[nodiscard]] net::task<client_write_result> apply(const typename Value::operation& operation,
-                                                       const client_write_options& options = {}) const {
+    [[nodiscard]] net::task<result<>> update(const typename Value::operation& operation,
+                                             const client_write_options& options = {}) const {
         return write({.operation = crdt::encode(operation)}, options);
     }
 
     /// These three act like the functions of object.hpp at the member. They succeed if there is no such object, and are
     /// rejected if the type does not support them.
-    [[nodiscard]] net::task<client_write_result> remove(const client_write_options& options = {}) const {
+    [[nodiscard]] net::task<result<>> remove(const client_write_options& options = {}) const {
         return write({.action = codec::client_action::remove}, options);
     }
 
-    [[nodiscard]] net::task<client_write_result>
-    expire_after(std::chrono::microseconds time, const client_write_options& options = {}) const {
+    [[nodiscard]] net::task<result<>> expire_after(std::chrono::microseconds time,
+                                                   const client_write_options& options = {}) const {
         const auto lifetime = std::clamp<std::int64_t>(time.count(), 0, codec::client_write::lifetime_us_max);
         return write(
             {.action = codec::client_action::expire, .lifetime_us = static_cast<std::uint64_t>(lifetime)},
             options);
     }
 
-    [[nodiscard]] net::task<client_write_result> persist(const client_write_options& options = {}) const {
+    [[nodiscard]] net::task<result<>> persist(const client_write_options& options = {}) const {
         return write({.action = codec::client_action::persist}, options);
     }
 
@@ -239,8 +223,8 @@ private:
     client_object(client& owner, std::string key)
         : owner_(&owner), type_(&owner.objects().types().at<T>()), key_(std::move(key)) {}
 
-    [[nodiscard]] net::task<client_write_result> write(codec::client_write message,
-                                                       const client_write_options& options) const {
+    [[nodiscard]] net::task<result<>> write(codec::client_write message,
+                                            const client_write_options& options) const {
         message.type = type_->id();
         message.key = key_;
         return owner_->write(std::move(message), options);

@@ -53,7 +53,7 @@ void apply_client_operation(node& member, object<T>& target, const codec::client
         // A trial, so that a refused operation neither creates the object nor clears an expired one.
         static_cast<void>(value().apply(member.self(), operation));
     }
-    target.change([&](value& state, const crdt::replica_id& here) { return state.apply(here, operation); });
+    target.update([&](value& state, const crdt::replica_id& here) { return state.apply(here, operation); });
 }
 
 } // namespace detail

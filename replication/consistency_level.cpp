@@ -33,10 +33,23 @@ bool consistency_level::is_met_by(bool has_self, std::size_t others, std::size_t
     return false;
 }
 
-std::string to_string(const acknowledgements& result) {
-    return fmt::format("{}: acknowledged by {}; missing {}{}", result.is_met ? "level met" : "level not met",
-                       list_nodes(result.nodes), list_nodes(result.missing),
-                       result.knows_members ? "" : "; this node does not know all members yet");
+bool consistency_level::is_met_by(const acknowledgements& found) const noexcept {
+    return (found.knows_members || !depends_on_members()) &&
+           is_met_by(found.nodes.size() > found.others, found.others,
+                     found.nodes.size() + found.missing.size());
+}
+
+result<acknowledgements> consistency_level::check(acknowledgements found, outcome failure) const {
+    result<> status;
+    if (!is_met_by(found)) {
+        status = {failure, errc::level_not_met, "level not met: " + to_string(found)};
+    }
+    return {std::move(status), std::move(found)};
+}
+
+std::string to_string(const acknowledgements& found) {
+    return fmt::format("acknowledged by {}; missing {}{}", list_nodes(found.nodes), list_nodes(found.missing),
+                       found.knows_members ? "" : "; this node does not know all members yet");
 }
 
 } // namespace phoenix::replication

@@ -1,16 +1,17 @@
 // Consistency levels: how many nodes must acknowledge a write or a read, and which nodes did.
 //
 //   const auto increment = [](auto counter) { counter.increment(); };
-//   const acknowledgements written = co_await hits.edit(increment, consistency_level::majority, 50ms);
+//   const result<acknowledgements> written = co_await hits.update(increment, consistency_level::majority, 50ms);
 //   if (!written) { std::cerr << to_string(written); }       // the write stays, and is still sent to the other nodes
 //
-//   const acknowledgements fresh = co_await other.read_barrier(consistency_level::majority, 50ms);      // on any node
+//   const auto fresh = co_await other.read_barrier(consistency_level::majority, 50ms);      // on any node
 //   if (fresh) { std::cout << hits_there->value(); }       // includes every write that a majority has acknowledged
 //
 // CONSISTENCY.md lists the failures that a write survives at each level.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -18,6 +19,21 @@
 #include <vector>
 
 namespace phoenix::replication {
+
+/// The members that have acknowledged a write or a read.
+struct acknowledgements {
+    /// Ids of the members that have acknowledged, ascending. This node may be one of them.
+    std::vector<node_id> nodes;
+    /// Ids of the members that have not, ascending.
+    std::vector<node_id> missing;
+    /// The number of ids in `nodes`, not counting this node.
+    std::size_t others = 0;
+    /// False while this node does not know who the members are. The levels `majority` and `all` are not met then.
+    bool knows_members = true;
+};
+
+/// Returns a line for a log, such as "acknowledged by 1; missing 2, 3".
+[[nodiscard]] std::string to_string(const acknowledgements& found);
 
 /// The nodes that must acknowledge a write or a read. Only members count (BEHAVIOUR.md), whether linked or not.
 class consistency_level {
@@ -68,6 +84,11 @@ public:
     /// `members` includes this node.
     [[nodiscard]] bool is_met_by(bool has_self, std::size_t others, std::size_t members) const noexcept;
 
+    [[nodiscard]] bool is_met_by(const acknowledgements& found) const noexcept;
+
+    /// Returns `found` as a result: `ok` if it meets this level, and otherwise `failure` with errc::level_not_met.
+    result<acknowledgements> check(acknowledgements found, outcome failure = outcome::unconfirmed) const;
+
 private:
     constexpr consistency_level(kind of, std::size_t count) noexcept : count_(count), kind_(of) {}
 
@@ -79,23 +100,5 @@ private:
 inline constexpr consistency_level consistency_level::local{kind::local, 0};
 inline constexpr consistency_level consistency_level::majority{kind::majority, 0};
 inline constexpr consistency_level consistency_level::all{kind::all, 0};
-
-/// The members that have acknowledged a write or a read, and whether they meet its level.
-struct [[nodiscard]] acknowledgements {
-    bool is_met = false;
-    /// Ids of the members that have acknowledged, ascending. This node may be one of them.
-    std::vector<node_id> nodes;
-    /// Ids of the members that have not, ascending.
-    std::vector<node_id> missing;
-    /// The number of ids in `nodes`, not counting this node.
-    std::size_t others = 0;
-    /// False while this node does not know who the members are. consistency_level::majority and consistency_level::all are not met then.
-    bool knows_members = true;
-
-    explicit operator bool() const noexcept { return is_met; }
-};
-
-/// Returns a line for a log, such as "level not met: acknowledged by 1; missing 2, 3".
-[[nodiscard]] std::string to_string(const acknowledgements& result);
 
 } // namespace phoenix::replication

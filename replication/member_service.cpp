@@ -59,7 +59,7 @@ void member_options::validate() const {
 class member_service::parts {
 public:
     /// Returns an outcome once there is one.
-    using condition = std::function<std::optional<list_outcome>()>;
+    using condition = std::function<std::optional<result<std::uint64_t>>()>;
 
     parts(net::loop& owner, const member_options& settings, raft::raft_service* voting)
         : loop(owner), options(settings), groups(voting),
@@ -75,11 +75,11 @@ public:
     [[nodiscard]] static net::task<> serve(net::scope& children, parts* self);
 
     /// Waits until `is_done` returns an outcome. Meanwhile, repeats the request that `wanted` returns, if it is set.
-    [[nodiscard]] net::task<list_outcome> wait(condition is_done, net::nanoseconds timeout,
-                                               std::function<codec::list_row()> wanted = nullptr);
+    [[nodiscard]] net::task<result<std::uint64_t>> wait(condition is_done, net::nanoseconds timeout,
+                                                        std::function<codec::list_row()> wanted = nullptr);
 
     /// Runs list_keeper::found() or recover(), and waits until this node has adopted the list.
-    [[nodiscard]] net::task<list_outcome> establish(bool recovers, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<std::uint64_t>> establish(bool recovers, net::nanoseconds timeout);
 
     [[nodiscard]] bool can_vote() const noexcept {
         return groups != nullptr && !groups->options().directory.empty();
@@ -233,15 +233,15 @@ std::string member_service::parts::diagnose() const {
     return "the voters have not agreed on the change" + missing;
 }
 
-net::task<list_outcome> member_service::parts::wait(condition is_done, net::nanoseconds timeout,
-                                                    std::function<codec::list_row()> wanted) {
+net::task<result<std::uint64_t>> member_service::parts::wait(condition is_done, net::nanoseconds timeout,
+                                                             std::function<codec::list_row()> wanted) {
     const net::monotonic_time deadline = net::later(loop.now(), timeout);
     for (net::monotonic_time retry = loop.now();;) {
-        if (std::optional<list_outcome> found = is_done()) {
+        if (std::optional<result<std::uint64_t>> found = is_done()) {
             co_return std::move(*found);
         }
         if (loop.now() >= deadline) {
-            co_return list_outcome::unknown("timed out: " + diagnose());
+            co_return result<>::unknown(net::errc::timed_out, "timed out: " + diagnose());
         }
         if (loop.now() >= retry) {
             retry = net::later(loop.now(), list_exchange::retry_interval);
@@ -262,32 +262,33 @@ net::task<std::string> member_service::parts::delay_bootstrap() {
     co_return obstacle;
 }
 
-net::task<list_outcome> member_service::parts::establish(bool recovers, net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> member_service::parts::establish(bool recovers, net::nanoseconds timeout) {
     if (!keeper) {
-        co_return list_outcome::rejected("expected a node that can vote, found one without a disk");
+        co_return result<>::rejected(errc::invalid_options,
+                                     "expected a node that can vote, found one without a disk");
     }
     if (recovers && exchange.latest().number == 0) {
-        co_return list_outcome::rejected("this node has no member list");
+        co_return result<>::rejected(errc::invalid_request, "this node has no member list");
     }
     if (!recovers) {
         std::string obstacle = co_await delay_bootstrap();
         if (!obstacle.empty()) {
-            co_return list_outcome::rejected(std::move(obstacle));
+            co_return result<>::rejected(errc::unavailable, std::move(obstacle));
         }
     }
     const net::monotonic_time deadline = net::later(loop.now(), timeout);
-    net::task<list_outcome> work = recovers ? keeper->recover(timeout) : keeper->found(timeout);
-    list_outcome made;
+    net::task<result<std::uint64_t>> work = recovers ? keeper->recover(timeout) : keeper->found(timeout);
+    result<std::uint64_t> made;
     try {
         made = co_await std::move(work);
     } catch (const std::system_error& e) {
         if (net::is_canceled(e.code())) {
             throw;
         }
-        made = list_outcome::rejected(e.what());
+        made = result<>::rejected(e.code(), e.what());
     }
     const condition is_adopted = [&] {
-        return exchange.current().number >= made.number ? std::optional(made) : std::nullopt;
+        return exchange.current().number >= made.value ? std::optional(made) : std::nullopt;
     };
     co_return co_await wait(is_adopted, deadline - loop.now());
 }
@@ -308,35 +309,38 @@ net::task<> member_service::run() {
     co_await net::with_scope(&parts::serve, parts_.get());
 }
 
-net::task<list_outcome> member_service::found(net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> member_service::found(net::nanoseconds timeout) {
     return parts_->initial_members() != 0 ? until_joined(timeout) : parts_->establish(false, timeout);
 }
 
-net::task<list_outcome> member_service::recover(net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> member_service::recover(net::nanoseconds timeout) {
     return parts_->establish(true, timeout);
 }
 
-net::task<list_outcome> member_service::until_joined(net::nanoseconds timeout) {
-    const auto has_joined = [&with = *parts_]() -> std::optional<list_outcome> {
+net::task<result<std::uint64_t>> member_service::until_joined(net::nanoseconds timeout) {
+    const auto has_joined = [&with = *parts_]() -> std::optional<result<std::uint64_t>> {
         const codec::raft_member_list& list = with.exchange.current();
         const node_id self = with.exchange.self();
         if (with.exchange.is_leaving()) {
-            return list_outcome::rejected("this node was told to leave: restart it to join again");
+            return result<>::rejected(errc::stopping,
+                                      "this node was told to leave: restart it to join again");
         }
         if (!has_room_for(list, self)) {
-            return list_outcome::rejected(fmt::format(
-                "the list is full: it holds at most {} members, and {} nodes with the former members",
-                list_members_max, list_rows_max));
+            return result<>::rejected(
+                errc::limit_exceeded,
+                fmt::format(
+                    "the list is full: it holds at most {} members, and {} nodes with the former members",
+                    list_members_max, list_rows_max));
         }
         if (has_member(list, self) && find_row(list, self)->address == with.options.address) {
-            return list_outcome::committed(list.number);
+            return result<std::uint64_t>::ok(list.number);
         }
         return std::nullopt;
     };
     return parts_->wait(has_joined, timeout);
 }
 
-net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> member_service::leave(net::nanoseconds timeout) {
     list_exchange& lists = parts_->exchange;
     const net::monotonic_time deadline = net::later(parts_->loop.now(), timeout);
     if (!lists.is_leaving() && has_other_voter(lists.current(), lists.self())) {
@@ -348,18 +352,19 @@ net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
             obstacle = co_await parts_->groups->give_up_votes(deadline - parts_->loop.now());
         }
         if (!obstacle.empty()) {
-            co_return list_outcome::rejected(std::move(obstacle));
+            co_return result<>::rejected(errc::unavailable, std::move(obstacle));
         }
         lists.leave();
     }
-    const parts::condition has_left = [&]() -> std::optional<list_outcome> {
+    const parts::condition has_left = [&]() -> std::optional<result<std::uint64_t>> {
         if (!lists.is_leaving()) {
-            return list_outcome::rejected(lists.current().number == 0
-                                              ? "this node has no member list"
-                                              : "no other member can vote: add one with a disk first");
+            return result<>::rejected(errc::invalid_request,
+                                      lists.current().number == 0
+                                          ? "this node has no member list"
+                                          : "no other member can vote: add one with a disk first");
         }
         if (lists.has_left()) {
-            list_outcome left = list_outcome::committed(lists.current().number);
+            result<std::uint64_t> left = result<std::uint64_t>::ok(lists.current().number);
             left.reason = lists.has_left_with_last_disk() ? list_exchange::last_disk_warning : "";
             return left;
         }
@@ -368,27 +373,29 @@ net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
     co_return co_await parts_->wait(has_left, deadline - parts_->loop.now());
 }
 
-net::task<list_outcome> member_service::remove(node_id node, departure kind, net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> member_service::remove(node_id node, departure kind,
+                                                        net::nanoseconds timeout) {
     const list_exchange& lists = parts_->exchange;
     const std::string name = fmt::format("node {}", node);
     if (node == lists.self() || lists.list_at(node)) {
-        co_return list_outcome::rejected(name +
-                                         " is running, and would join again: let it leave, or stop it");
+        co_return result<>::rejected(errc::invalid_request,
+                                     name + " is running, and would join again: let it leave, or stop it");
     }
     const codec::list_row* const present = find_row(lists.current(), node);
     if (present == nullptr) {
-        co_return list_outcome::rejected(lists.current().number == 0 ? "this node has no member list"
-                                                                     : "expected the id of a member, but " +
-                                                                           name + " has never been one");
+        co_return result<>::rejected(errc::invalid_request, lists.current().number == 0
+                                                                ? "this node has no member list"
+                                                                : "expected the id of a member, but " + name +
+                                                                      " has never been one");
     }
     const codec::list_row removed = removing_row(*present, kind);
     // A higher listing shows that the node was removed, and has joined again since.
-    const parts::condition is_removed = [&]() -> std::optional<list_outcome> {
+    const parts::condition is_removed = [&]() -> std::optional<result<std::uint64_t>> {
         // A recovered list may lack the row. `wanted` is called only after this check.
         const codec::list_row* const now = find_row(lists.current(), node);
         if (now == nullptr ||
             std::pair(now->listing, now->is_dismissed) >= std::pair(removed.listing, removed.is_dismissed)) {
-            return list_outcome::committed(lists.current().number);
+            return result<std::uint64_t>::ok(lists.current().number);
         }
         return std::nullopt;
     };

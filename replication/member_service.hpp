@@ -8,7 +8,7 @@
 //   children.spawn(agreed.run());
 //   children.spawn(members.run());
 //   children.spawn(self.run());
-//   const list_outcome first = co_await members.found();    // not needed with raft_options.bootstrap_expect
+//   const auto first = co_await members.found();    // not needed with raft_options.bootstrap_expect
 //
 // A running node that is not in the list joins by itself, and is loading until it has joined. MEMBERS.md describes the
 // rules. Use the service only on the loop's thread, and only while its node runs. It must outlive the node.
@@ -18,6 +18,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/cluster/departure.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <chrono>
 #include <cstdint>
@@ -58,29 +59,6 @@ struct member_options {
     void validate() const;
 };
 
-/// The result of a change of the member list.
-struct [[nodiscard]] list_outcome {
-    enum class result : std::uint8_t {
-        committed, ///< this node uses a list that contains the change
-        rejected,  ///< the list was not changed
-        unknown,   ///< the time was up; the change may still be made
-    };
-
-    result kind = result::unknown;
-    /// The number of a list that contains the change; 0 unless the change was committed.
-    std::uint64_t number = 0;
-    /// The reason, unless the change was committed. A committed leave() may have a warning here.
-    std::string reason = {};
-
-    static list_outcome committed(std::uint64_t number) { return {result::committed, number}; }
-
-    static list_outcome rejected(std::string reason) { return {result::rejected, 0, std::move(reason)}; }
-
-    static list_outcome unknown(std::string reason) { return {result::unknown, 0, std::move(reason)}; }
-
-    [[nodiscard]] bool is_committed() const noexcept { return kind == result::committed; }
-};
-
 /// The member list, as one node sees it. node_status::forgetting names the member that blocks forgetting.
 struct members_status {
     struct member {
@@ -104,6 +82,9 @@ struct members_status {
     node_id leader = 0;
 };
 
+/// A change is `ok` once this node uses a list that contains it; the value is the number of that list, and otherwise 0.
+/// After a timeout, the outcome is `unknown` with net::errc::timed_out. A change that the present list forbids is
+/// rejected with errc::invalid_request, and one that must wait for other nodes with errc::unavailable.
 class member_service {
 public:
     static constexpr net::nanoseconds default_timeout = std::chrono::seconds(10);
@@ -129,33 +110,33 @@ public:
     /// list already. Also rejected unless all members and dialled peers are linked to this node and have a
     /// member_service. Of the members that can vote, only the one with the lowest id may found the list. Waits until
     /// member_options::bootstrap_delay has passed since run() began. With `bootstrap_expect`, only waits for the list.
-    [[nodiscard]] net::task<list_outcome> found(net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<result<std::uint64_t>> found(net::nanoseconds timeout = default_timeout);
 
     /// Waits until the list contains this node with its present address. Rejected if the node has left, or if the list
     /// is full. To wait for the data, too, use node::caught_up().
-    [[nodiscard]] net::task<list_outcome> until_joined(net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<result<std::uint64_t>> until_joined(net::nanoseconds timeout = default_timeout);
 
     /// Refuses further writes with errc::stopping, hands over this node's data, and takes the node off the list for
     /// good. Key groups move to their new holders; placed writes are forwarded, not refused. All other objects must reach
     /// every linked member, and a majority of the other members. If this node keeps data on disk, the same rule applies
     /// to the disks of the other members that keep data on disk. If there is no such member, the node leaves only
-    /// departure::for_now, and the outcome has a warning. First of all, the node gives up its votes in the groups that
+    /// departure::for_now, and the reason has a warning. First of all, the node gives up its votes in the groups that
     /// follow the members (raft_service::give_up_votes); the call is rejected if that fails.
     ///
     /// Rejected if no other member can vote, even if the last one leaves during the call; the node then accepts writes
     /// again. If the outcome is unknown, the node still refuses writes and goes on leaving; call again to wait. A
     /// restarted node joins again.
-    [[nodiscard]] net::task<list_outcome> leave(net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<result<std::uint64_t>> leave(net::nanoseconds timeout = default_timeout);
 
     /// Takes an unreachable node off the list, so that the others no longer wait for it. If the node returns, it joins
     /// again and hands over its changes. Rejected if `node` is the local node, is linked to the local node, or was
     /// never a member.
-    [[nodiscard]] net::task<list_outcome> remove(node_id node, departure kind = departure::for_now,
-                                                 net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<result<std::uint64_t>> remove(node_id node, departure kind = departure::for_now,
+                                                          net::nanoseconds timeout = default_timeout);
 
     /// Makes this voter the only one, after a majority of the voters has been lost for good; see
     /// raft::group::recover(). The members stay the same, so remove() the lost ones afterwards.
-    [[nodiscard]] net::task<list_outcome> recover(net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<result<std::uint64_t>> recover(net::nanoseconds timeout = default_timeout);
 
     [[nodiscard]] members_status status() const;
 

@@ -39,8 +39,9 @@ handshake_options handshake_of(const node_options& options, const type_registry&
     return made;
 }
 
-net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta,
-                                               const consistency_level& wanted, net::nanoseconds timeout) {
+net::task<result<acknowledgements>> acknowledge_writes(node* owner, bool has_own_delta,
+                                                       const consistency_level& wanted,
+                                                       net::nanoseconds timeout) {
     PHOENIX_ASSERT(owner != nullptr, "a write with a level needs a handle from node::open()");
     // A write without a delta relies on an earlier write with the same effect, and any node may have made that one.
     return has_own_delta ? owner->until_acknowledged(owner->mark(), wanted, timeout)
@@ -163,20 +164,22 @@ write_mark node::mark() {
     return impl_->mark();
 }
 
-acknowledgements node::acknowledged(const write_mark& mark, const consistency_level& wanted) const {
-    return impl_->writes().acknowledged(mark, wanted);
+result<acknowledgements> node::acknowledged(const write_mark& mark, const consistency_level& wanted) const {
+    return wanted.check(impl_->writes().acknowledged(mark, wanted));
 }
 
-net::task<acknowledgements> node::until_acknowledged(write_mark mark, const consistency_level& wanted,
-                                                     net::nanoseconds timeout) {
+net::task<result<acknowledgements>> node::until_acknowledged(write_mark mark, const consistency_level& wanted,
+                                                             net::nanoseconds timeout) {
     return impl_->writes().until_acknowledged(mark, wanted, timeout);
 }
 
-net::task<acknowledgements> node::write_barrier(const consistency_level& wanted, net::nanoseconds timeout) {
+net::task<result<acknowledgements>> node::write_barrier(const consistency_level& wanted,
+                                                        net::nanoseconds timeout) {
     return impl_->writes().write_barrier(mark(), wanted, timeout);
 }
 
-net::task<acknowledgements> node::read_barrier(const consistency_level& wanted, net::nanoseconds timeout) {
+net::task<result<acknowledgements>> node::read_barrier(const consistency_level& wanted,
+                                                       net::nanoseconds timeout) {
     return impl_->reads().read_barrier(wanted, timeout);
 }
 
@@ -200,7 +203,7 @@ bool node::is_disk_behind() const noexcept {
     return impl_->is_disk_behind();
 }
 
-net::task<full_sync_result> node::request_full_sync(node_id peer) {
+net::task<result<transfer_status>> node::request_full_sync(node_id peer) {
     return impl_->request_full_sync(peer);
 }
 

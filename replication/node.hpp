@@ -11,7 +11,7 @@
 //   options.peers = {"127.0.0.1:7002", "127.0.0.1:7003"};    // all other nodes; a node ignores its own address
 //   replication::node self(loop, std::move(types), options);
 //   auto hits = self.open<crdt::pn_counter>("hits");
-//   hits.edit([](auto counter) { counter.increment(); });
+//   hits.update([](auto counter) { counter.increment(); });
 //   loop.run(self.run());                                // until the loop stops
 //
 // Objects are read and changed locally, without waiting. Changes are sent within milliseconds, and reach all other
@@ -41,6 +41,7 @@
 #include <phoenix/replication/peer_event.hpp>
 #include <phoenix/replication/presence/presence_options.hpp>
 #include <phoenix/replication/shard/delta/delta_options.hpp>
+#include <phoenix/replication/shard/delta/transfer_status.hpp>
 #include <phoenix/replication/shard/gc/gc_options.hpp>
 #include <phoenix/replication/shard/persistence/durability_options.hpp>
 #include <phoenix/replication/shard/progress/life_cycle_options.hpp>
@@ -85,7 +86,6 @@ class protocol;
 class trace_context;
 class update_log;
 struct cluster_lag;
-struct full_sync_result;
 struct logged_update;
 struct node_status;
 struct trace_event;
@@ -255,12 +255,12 @@ public:
     [[nodiscard]] crdt::buffer_allocator& buffers() noexcept;
 
     /// Returns a timestamp later than any that this node has issued or accepted. Use it for types ordered by write
-    /// time: `prices.edit([&](auto map) { map.put("tea", 3, self.stamp()); })`. If you used a clock of your own, a
+    /// time: `prices.update([&](auto map) { map.put("tea", 3, self.stamp()); })`. If you used a clock of your own, a
     /// write could get an earlier timestamp than the value that it replaces, and would be lost silently.
     [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
 
     /// Calls change(), which may change any number of objects. Other nodes see either all of these changes or none:
-    /// `self.batch([&] { from.change(...); to.change(...); })`. However, a partial result can be visible if
+    /// `self.batch([&] { from.update(...); to.update(...); })`. However, a partial result can be visible if
     /// the changes together exceed delta_options::group_bytes_max or a member's size limit for objects, or if they
     /// arrive in a state transfer.
     template <class Change>
@@ -276,9 +276,9 @@ public:
         std::forward<Change>(change)();
     }
 
-    /// Calls change(), and traces its changes as one write: `self.traced(context, [&] { hits.edit(...); })`. The trace
-    /// hooks of all nodes are told the steps of this write (telemetry/TRACING.md). Nothing is traced if the context is
-    /// not sampled, or if change() changes no object. Propagates the exceptions of change().
+    /// Calls change(), and traces its changes as one write: `self.traced(context, [&] { hits.update(...); })`. The
+    /// trace hooks of all nodes are told the steps of this write (telemetry/TRACING.md). Nothing is traced if the
+    /// context is not sampled, or if change() changes no object. Propagates the exceptions of change().
     template <class Change>
     void traced(const trace_context& context, Change&& change) {
         trace(context, [&change] { std::forward<Change>(change)(); });
@@ -309,23 +309,23 @@ public:
 
     /// Returns the members that are known to have all writes up to `mark`. Include consistency_level.hpp. Copies lost in a restart
     /// do not count, and durable copies count only while their node is linked to this one.
-    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark,
-                                                const consistency_level& wanted) const;
+    [[nodiscard]] result<acknowledgements> acknowledged(const write_mark& mark,
+                                                        const consistency_level& wanted) const;
 
     /// Waits until the writes up to `mark` meet a level, or until `timeout` has passed. The writes stay in either case.
-    /// For a durable level, the nodes sync their disks at once. object::edit() does this for a single write.
-    [[nodiscard]] net::task<acknowledgements>
+    /// For a durable level, the nodes sync their disks at once. object::update() does this for a single write.
+    [[nodiscard]] net::task<result<acknowledgements>>
     until_acknowledged(write_mark mark, const consistency_level& wanted, net::nanoseconds timeout);
 
     /// Like until_acknowledged(mark(), ...), but also waits for all writes that this node has received from others.
-    [[nodiscard]] net::task<acknowledgements> write_barrier(const consistency_level& wanted,
-                                                            net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<acknowledgements>> write_barrier(const consistency_level& wanted,
+                                                                    net::nanoseconds timeout);
 
     /// Waits until this node has everything that enough members had when the wait began, or until `timeout` has passed.
     /// Once consistency_level::majority is met, local reads see every write that a majority had acknowledged before the wait. Nodes
     /// that are loading do not count. Include consistency_level.hpp. Throws errc::invalid_options for a durable level.
-    [[nodiscard]] net::task<acknowledgements> read_barrier(const consistency_level& wanted,
-                                                           net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
+                                                                   net::nanoseconds timeout);
 
     /// Returns a token for everything that was written or could be read on this node so far. Include causal_token.hpp.
     /// It covers only ordinary objects: no placed objects, causal operations, presence or Raft groups.
@@ -359,9 +359,11 @@ public:
     bool repair_now(node_id peer);
 
     /// Fetches all ordinary objects of a linked peer and joins them, even if the nodes seem to be equal (BEHAVIOUR.md,
-    /// "Full sync"). Local changes are kept, and both nodes go on serving. Failures are results: include
-    /// shard/delta/full_sync.hpp. Cancelling the task ends only the wait, not the transfer. The node must outlive the task.
-    [[nodiscard]] net::task<full_sync_result> request_full_sync(node_id peer);
+    /// "Full sync"). Local changes are kept, and both nodes go on serving. The value counts the objects that have
+    /// arrived; they stay joined after a failure, whose outcome is then `unknown`. The errors are errc::not_linked,
+    /// `busy`, `not_ready`, `stale`, `incomplete`, `closed` and `interrupted`. Cancelling the task ends only the wait,
+    /// not the transfer. The node must outlive the task.
+    [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
 
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the
     /// node returns, it becomes a member again, and may have to reload its data. Returns false if the node is linked to

@@ -1,16 +1,16 @@
 // A typed handle on one object of a node.
 //
 //   object<crdt::pn_counter> hits = self.open<crdt::pn_counter>("hits");      // `self` is the node
-//   hits.edit([](auto counter) { counter.increment(3); });
+//   hits.update([](auto counter) { counter.increment(3); });
 //   std::cout << hits->value();
 //   object<crdt::or_set<std::string>> names = self.open<crdt::or_set<std::string>>("names");
-//   names.edit([](auto set) { set.add("ann"); });
+//   names.update([](auto set) { set.add("ann"); });
 //   const subscription watching = names.on_change([](const auto& all, const auto& added) { ... });
 //   names.remove();
 //   const auto add_bob = [](auto set) { set.add("bob"); };
-//   const acknowledgements written = co_await names.edit(add_bob, consistency_level::majority, 50ms);      // consistency_level.hpp
+//   const result<acknowledgements> written = co_await names.update(add_bob, consistency_level::majority, 50ms);
 //   auto visits = self.open<crdt::expiring<crdt::folding_counter>>("visits");
-//   visits.edit([](auto counter) { counter.increment(); });
+//   visits.update([](auto counter) { counter.increment(); });
 //   visits.expire_after(std::chrono::minutes(1));
 //
 // The value of an object is bottom, the empty state of its type, if the object was removed, has expired or was never
@@ -21,6 +21,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/change.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <algorithm>
@@ -34,17 +35,15 @@
 
 namespace phoenix::replication {
 
-class consistency_level;
 class node;
-struct acknowledgements;
 
 namespace detail {
 
 /// Marks the writes that `owner` has made so far, and returns a task that waits for their acknowledgements.
 /// `has_own_delta` is false if the last write may have changed nothing.
-[[nodiscard]] net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta,
-                                                             const consistency_level& wanted,
-                                                             net::nanoseconds timeout);
+[[nodiscard]] net::task<result<acknowledgements>> acknowledge_writes(node* owner, bool has_own_delta,
+                                                                     const consistency_level& wanted,
+                                                                     net::nanoseconds timeout);
 
 } // namespace detail
 
@@ -59,63 +58,66 @@ public:
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 
     /// Returns the object's state, which is valid until the object changes or the caller is suspended. If T is a
-    /// crdt::expiring<Value>, this operator and the functions below work on the inner Value.
-    [[nodiscard]] const auto& operator*() const { return visible(state(), *store_); }
+    /// crdt::expiring<Value>, this function and those below work on the inner Value.
+    [[nodiscard]] const auto& read() const { return visible(state(), *store_); }
 
-    [[nodiscard]] const auto* operator->() const { return &**this; }
+    [[nodiscard]] const auto& operator*() const { return read(); }
 
-    /// Calls edit(editor). The methods of the editor change the object. If the node cannot accept the change, throws
-    /// errc::stopping, `overtaken`, `reloading`, `storage_full`, `unsupported_type`, `limit_exceeded` or
+    [[nodiscard]] const auto* operator->() const { return &read(); }
+
+    /// Calls change(editor), whose methods change the object. Alternatively, and for types without an editor, calls
+    /// change(state, self), which changes the state and returns the delta. If the node cannot accept the change, throws
+    /// errc::stopping, `fenced`, `reloading`, `storage_full`, `members_absent`, `unsupported_type`, `limit_exceeded` or
     /// `provisional_time`.
-    template <class Edit>
-    void edit(Edit&& edit) {
-        if constexpr (expirable<T>) {
-            update([&](auto& value, auto& delta) {
-                crdt::edit(value, store_->self(), delta, std::forward<Edit>(edit));
-            });
-        } else {
-            store().template edit<T>(key_, std::forward<Edit>(edit));
-        }
-    }
-
-    /// Calls change(state, self), which changes the state and returns the delta. Meant for types without an editor.
-    /// Throws like edit().
     template <class Change>
-    void change(Change&& change) {
-        if constexpr (expirable<T>) {
-            update([&](auto& value, auto& delta) {
-                delta.join(std::forward<Change>(change)(value, store_->self()));
+    void update(Change&& change) {
+        using value_type = std::remove_cvref_t<decltype(read())>;
+        constexpr bool returns_delta = std::is_invocable_v<Change, value_type&, const crdt::replica_id&>;
+        if constexpr (!returns_delta && !has_editor<value_type>) {
+            static_assert(returns_delta, "update() of a CRDT without an editor expects a function that takes "
+                                         "the state and the writer, and returns the delta");
+        } else if constexpr (expirable<T>) {
+            update_expiring([&](auto& value, auto& delta) {
+                if constexpr (returns_delta) {
+                    delta.join(std::forward<Change>(change)(value, store_->self()));
+                } else {
+                    crdt::edit(value, store_->self(), delta, std::forward<Change>(change));
+                }
             });
-        } else {
+        } else if constexpr (returns_delta) {
             store().template change<T>(key_, std::forward<Change>(change));
+        } else {
+            store().template edit<T>(key_, std::forward<Change>(change));
         }
     }
 
-    /// Like edit() and change(), but returns a task. The task waits until this write and all earlier ones of the node
-    /// meet a level, or until `timeout` has passed. Include consistency_level.hpp. The call itself, not the task, makes or refuses
-    /// the write. The write stays even if the level is not met, or if the task is cancelled. Never call these within
-    /// node::batch().
-    template <class Edit>
-    [[nodiscard]] net::task<acknowledgements> edit(Edit&& edit, const consistency_level& wanted,
-                                                   net::nanoseconds timeout) {
-        check_awaitable<Edit>();
-        const bool had_delta = has_delta();
-        this->edit(std::forward<Edit>(edit));
-        return detail::acknowledge_writes(owner_, !had_delta && has_delta(), wanted, timeout);
-    }
-
+    /// Like update(), but returns a task that waits until this write and all earlier ones of the node meet a level.
+    /// The call itself, not the task, makes the write. The result is `rejected` with one of the errors above, or
+    /// `unconfirmed` with errc::level_not_met after `timeout`. The write stays if the task is cancelled. Never call
+    /// this within node::batch().
     template <class Change>
-    [[nodiscard]] net::task<acknowledgements> change(Change&& change, const consistency_level& wanted,
-                                                     net::nanoseconds timeout) {
-        check_awaitable<Change>();
+    [[nodiscard]] net::task<result<acknowledgements>> update(Change&& change, const consistency_level& wanted,
+                                                             net::nanoseconds timeout) {
+        static_assert(
+            std::is_lvalue_reference_v<Change> || std::is_trivially_destructible_v<Change>,
+            "g++ 12.2 destroys a lambda's captures twice if the lambda is in the same expression as "
+            "co_await: capture by reference, or give the lambda a name first");
+        try {
+            if (!store_->can_change(*type_, key_)) {
+                store_->check_change(*type_, key_);
+            }
+            check_time();
+        } catch (const std::system_error& e) {
+            return reject(e.code(), e.what());
+        }
         const bool had_delta = has_delta();
-        this->change(std::forward<Change>(change));
+        update(std::forward<Change>(change));
         return detail::acknowledge_writes(owner_, !had_delta && has_delta(), wanted, timeout);
     }
 
     /// Removes the object's content, as far as this node has received it. Concurrent changes on other nodes survive.
     /// The object's memory is freed once all members know of the removal. Returns false if there was nothing to remove.
-    /// Throws like edit().
+    /// Throws like update().
     bool remove() {
         static_assert(crdt::removable<T>,
                       "remove() expects a removable type (crdt/gc.hpp): a folding_counter instead of a "
@@ -134,7 +136,7 @@ public:
 
     /// Makes the object expire at this cluster time (node::cluster_time), in microseconds since 1970. From then on, all
     /// nodes read it as bottom; its memory is freed later. T must be a crdt::expiring; see crdt/expiring.hpp for
-    /// details. Returns false, without any change, if the object is empty or has expired. Throws like edit().
+    /// details. Returns false, without any change, if the object is empty or has expired. Throws like update().
     bool expire_at(std::uint64_t cluster_time) {
         static_assert(expirable<T>, "only a crdt::expiring<T> has a deadline: register and open that type");
         if (!state().exists(store_->wall_time())) {
@@ -161,23 +163,23 @@ public:
                                                                              : std::nullopt;
     }
 
-    /// Calls told(state) or told(state, news) after local and remote changes. Changes in quick succession share one
-    /// call. `news` is the join of all changes since the last call: for a set, the elements that were added.
+    /// Calls callback(state) or callback(state, delta) after local and remote changes. Changes in quick succession
+    /// share one call. `delta` is the join of all changes since the last call: for a set, the elements that were added.
     /// An expiry causes a call only when the object is removed, some seconds after its deadline.
-    template <class Told>
-    [[nodiscard]] subscription on_change(Told told) const {
+    template <class Callback>
+    [[nodiscard]] subscription on_change(Callback callback) const {
         using value = decltype(**this);
-        constexpr bool wants_delta = std::is_invocable_v<Told&, value, value>;
+        constexpr bool wants_delta = std::is_invocable_v<Callback&, value, value>;
         return detail::subscribe(
             *changes_, *type_, key_,
-            [told = std::move(told), store = store_](const replication::change& seen) mutable {
+            [callback = std::move(callback), store = store_](const replication::change& seen) mutable {
                 value state = visible(static_cast<const typed_object<T>&>(seen.object).state(), *store);
                 if constexpr (!wants_delta) {
-                    told(state);
+                    callback(state);
                 } else if (seen.news != nullptr) {
-                    value news = visible(static_cast<const typed_delta<T>*>(seen.news)->delta, *store);
-                    if (!crdt::is_bottom(news)) {
-                        told(state, news);
+                    value delta = visible(static_cast<const typed_delta<T>*>(seen.news)->delta, *store);
+                    if (!crdt::is_bottom(delta)) {
+                        callback(state, delta);
                     }
                 }
             },
@@ -185,12 +187,9 @@ public:
     }
 
 private:
-    template <class Function>
-    static constexpr void check_awaitable() noexcept {
-        static_assert(
-            std::is_lvalue_reference_v<Function> || std::is_trivially_destructible_v<Function>,
-            "g++ 12.2 destroys a lambda's captures twice if the lambda is in the same expression as "
-            "co_await: capture by reference, or give the lambda a name first");
+    [[nodiscard]] static net::task<result<acknowledgements>> reject(std::error_code error,
+                                                                    std::string reason) {
+        co_return result<>::rejected(error, std::move(reason));
     }
 
     /// True if the object has local changes that are not in a batch yet.
@@ -222,14 +221,19 @@ private:
         return false;
     }
 
-    /// Calls update(value, delta) for the value of a crdt::expiring.
-    template <class Update>
-    void update(Update&& update) {
-        if (store_->is_time_provisional()) [[unlikely]] {
+    /// Throws errc::provisional_time if a write would start an object anew that only seems to have expired.
+    void check_time() const {
+        if (expirable<T> && store_->is_time_provisional()) [[unlikely]] {
             if (const stored_object* const found = store().find_object(*type_, key_)) {
                 store_->deadlines().check_start_anew(*found, found->deadline());
             }
         }
+    }
+
+    /// Calls update(value, delta) for the value of a crdt::expiring.
+    template <class Update>
+    void update_expiring(Update&& update) {
+        check_time();
         store().template change_object<T>(key_, [&](T& all, T& pending) {
             all.update(store_->self(), store_->wall_time(), pending, std::forward<Update>(update));
         });

@@ -3,7 +3,15 @@
 //   const result<> written = co_await worker->region.set("north");
 //   if (written.outcome == outcome::rejected) { ... }      // only then is it always safe to try again
 //   if (!written) { std::cerr << to_string(written) << '\n'; }
+//
+//   const result<std::string> region = co_await worker->region.read();
+//   if (region) { std::cout << region.value; }
+//
+// A read changes nothing, so it is either `ok` or `rejected`. Cancellation, exceptions of the caller's own functions,
+// and mistakes of the program, such as a type that is not registered, are thrown instead.
 #pragma once
+
+#include <phoenix/replication/core/error.hpp>
 
 #include <cstdint>
 #include <string>
@@ -44,20 +52,39 @@ struct [[nodiscard("the operation can fail: check its result")]] result<void> {
         return {outcome::unknown, error, std::move(reason)};
     }
 
-    /// True if the outcome is `ok`.
-    explicit operator bool() const noexcept { return outcome == outcome::ok; }
+    [[nodiscard]] bool is_ok() const noexcept { return outcome == outcome::ok; }
+
+    explicit operator bool() const noexcept { return is_ok(); }
+
+    /// Throws std::system_error with `error` and `reason`, unless the outcome is `ok`.
+    void throw_if_failed() const {
+        if (!is_ok()) {
+            throw std::system_error(error, reason);
+        }
+    }
 };
 
 template <class T>
 struct [[nodiscard("the operation can fail: check its result")]] result : result<void> {
     result() = default;
 
-    result(result<void> status, T value = {}) : result<void>(std::move(status)), value(std::move(value)) {}
+    result(result<void> status, T value = T()) : result<void>(std::move(status)), value(std::move(value)) {}
 
     static result ok(T value) { return {result<void>(), std::move(value)}; }
 
+    /// Returns the value, or throws like throw_if_failed().
+    [[nodiscard]] const T& value_or_throw() const& {
+        throw_if_failed();
+        return value;
+    }
+
+    [[nodiscard]] T value_or_throw() && {
+        throw_if_failed();
+        return std::move(value);
+    }
+
     /// Each operation documents what the value holds after a failure.
-    T value = {};
+    T value = T();
 };
 
 [[nodiscard]] constexpr std::string_view to_string(outcome kind) noexcept {

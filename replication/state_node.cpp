@@ -120,14 +120,14 @@ private:
 
     [[nodiscard]] net::task<> caught_up() override { return self.caught_up(); }
 
-    [[nodiscard]] net::task<acknowledgements> read_barrier(const consistency_level& wanted,
-                                                           net::nanoseconds timeout) override {
+    [[nodiscard]] net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
+                                                                   net::nanoseconds timeout) override {
         return self.read_barrier(wanted, timeout);
     }
 
-    [[nodiscard]] net::task<acknowledgements> acknowledge_writes(bool has_own_delta,
-                                                                 const consistency_level& wanted,
-                                                                 net::nanoseconds timeout) override {
+    [[nodiscard]] net::task<result<acknowledgements>> acknowledge_writes(bool has_own_delta,
+                                                                         const consistency_level& wanted,
+                                                                         net::nanoseconds timeout) override {
         return detail::acknowledge_writes(&self, has_own_delta, wanted, timeout);
     }
 
@@ -176,7 +176,7 @@ net::task<std::vector<agents::field_conflict>> state_node::conflicts() {
     return parts_->fields.conflicts();
 }
 
-net::task<agents::update_result> state_node::resolve(const agents::field_conflict& found, std::size_t write) {
+net::task<result<>> state_node::resolve(const agents::field_conflict& found, std::size_t write) {
     return parts_->fields.resolve(found.field, found.agent, found.ticket, write);
 }
 

@@ -78,13 +78,12 @@ public:
     /// confirm in time that it lacks the group.
     [[nodiscard]] net::task<> found(net::nanoseconds timeout = agents::default_timeout);
 
-    /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Throws like
+    /// Returns the unresolved conflicts of all agents, open or not, sorted by field and agent. Throws the errors of
     /// agents::field::read().
     [[nodiscard]] net::task<std::vector<agents::field_conflict>> conflicts();
 
     /// Resolves a conflict in favour of `found.writes[write]`. agents::field::resolve() takes any value instead.
-    [[nodiscard]] net::task<agents::update_result> resolve(const agents::field_conflict& found,
-                                                           std::size_t write);
+    [[nodiscard]] net::task<result<>> resolve(const agents::field_conflict& found, std::size_t write);
 
     /// Returns the fields that a member declares differently. Include agents/exchange/schema_exchange.hpp.
     [[nodiscard]] std::vector<agents::dispute> disputes() const;

@@ -2,7 +2,7 @@
 //
 //   {
 //       const operation_label label(self.updates(), "checkout");      // optional
-//       basket.edit(...);
+//       basket.update(...);
 //   }
 //   for (const logged_update& each : self.recent_updates(10)) {
 //       std::cout << each.operation << ' ' << each.key << ' ' << each.time_us << ' ' << each.batch << '\n';

@@ -1,9 +1,9 @@
 // The state of one agent: a struct of fields, connected to a node.
 //
 //   agent<worker_state> state = self.open<worker_state>("worker-7");       // `self` is a state_node
-//   const update_result done = co_await state.region.set("north");
-//   const snapshot<worker_state> seen = co_await state.snapshot();
-//   std::cout << seen[&worker_state::region];
+//   const result<> done = co_await state.region.set("north");
+//   const result<snapshot<worker_state>> seen = co_await state.snapshot();
+//   if (seen) { std::cout << seen.value[&worker_state::region]; }
 //
 // Any node can open any agent, and several nodes can update it at the same time. Copies of an agent are handles on the
 // same fields. The values of local fields last as long as this node has a handle on the agent. Destroy all handles
@@ -27,12 +27,19 @@ namespace phoenix::replication::agents {
 template <class State>
 class snapshot {
 public:
+    /// A snapshot in which all fields are empty.
+    snapshot() = default;
+
     /// Use agent::snapshot().
     snapshot(std::shared_ptr<const State> layout, std::vector<std::shared_ptr<const void>> values) noexcept
         : layout_(std::move(layout)), values_(std::move(values)) {}
 
     template <class T>
-    [[nodiscard]] const T& operator[](field<T> State::* member) const noexcept {
+    [[nodiscard]] const T& operator[](field<T> State::* member) const {
+        if (layout_ == nullptr) {
+            static const T empty = T();
+            return empty;
+        }
         return *static_cast<const T*>(values_[detail::field_access::position(*layout_.*member)].get());
     }
 
@@ -67,17 +74,21 @@ public:
 
     /// Copies the values of all fields in one turn of the loop. Asks no other node, so the values of the tiers
     /// `consensus` and `crdt` may be outdated, and a cached field is empty unless this node has a valid copy. Waits
-    /// only while the node is loading. Throws like field::read().
-    [[nodiscard]] net::task<agents::snapshot<State>> snapshot(net::nanoseconds timeout = default_timeout) {
+    /// only while the node is loading. Fails like field::read().
+    [[nodiscard]] net::task<result<agents::snapshot<State>>>
+    snapshot(net::nanoseconds timeout = default_timeout) {
         net::loop& here = co_await net::this_loop();
         const net::monotonic_time deadline = net::later(here.now(), timeout);
         for (;;) {
             std::vector<std::shared_ptr<const void>> values;
             detail::field_slot* const missing = copy_values(values);
             if (missing == nullptr) {
-                co_return agents::snapshot<State>(layout_, std::move(values));
+                co_return result<agents::snapshot<State>>::ok({layout_, std::move(values)});
             }
-            co_await missing->until_held(deadline);
+            result<> held = co_await missing->until_held(deadline);
+            if (!held) {
+                co_return held;
+            }
         }
     }
 

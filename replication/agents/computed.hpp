@@ -2,7 +2,7 @@
 //
 //   auto size = state.tags.computed([](const or_set<std::string>& tags) { return tags.size(); });
 //   auto digest = state.tags.computed([](const auto& tags) { return crdt::bytes_hash(tags); });
-//   std::cout << co_await size.read();
+//   const result<std::size_t> found = co_await size.read();
 //
 // Each read asks the field's tier, like field::read(). The function runs only if the field has been updated on any
 // node, has expired or has moved since the previous read. The agent must outlive this object, and this object must
@@ -76,28 +76,31 @@ public:
         : slot_(&source), compute_(std::move(compute)), size_of_(std::move(size_of)),
           cached_(std::make_shared<cached_result>(cache)) {}
 
-    /// Throws like field::read(), and propagates the function's exceptions.
-    [[nodiscard]] net::task<Result> read(consistency_level wanted = consistency_level::local,
-                                         net::nanoseconds timeout = default_timeout) {
-        std::optional<detail::field_source> source = slot_->try_locate(wanted);
-        if (!source) {
-            source = co_await slot_->locate(wanted, timeout);
-        }
-        if (source->at != cached_->revision) {
-            cached_->clear();
-        }
-        if (const void* const found = cached_->find()) {
-            co_return *static_cast<const Result*>(found);
-        }
-        const T* const value = slot_->value(*source);
-        const auto result =
-            std::make_shared<const Result>(value != nullptr ? compute_(*value) : compute_(T()));
-        cached_->store(result, size_of_ ? size_of_(*result) : 0);
-        cached_->revision = source->at;
-        co_return *result;
+    /// Fails like field::read(), and propagates the function's exceptions.
+    [[nodiscard]] net::task<result<Result>> read(consistency_level wanted = consistency_level::local,
+                                                 net::nanoseconds timeout = default_timeout) {
+        const auto use = [this](const detail::field_source& source) {
+            return value_at(source);
+        };
+        return detail::visit(slot_, use, wanted, timeout);
     }
 
 private:
+    [[nodiscard]] Result value_at(const detail::field_source& source) {
+        if (source.at != cached_->revision) {
+            cached_->clear();
+        }
+        if (const void* const found = cached_->find()) {
+            return *static_cast<const Result*>(found);
+        }
+        const T* const value = slot_->value(source);
+        const auto result =
+            std::make_shared<const Result>(value != nullptr ? compute_(*value) : compute_(T()));
+        cached_->store(result, size_of_ ? size_of_(*result) : 0);
+        cached_->revision = source.at;
+        return *result;
+    }
+
     struct cached_result : detail::computed_entry {
         using computed_entry::computed_entry;
 

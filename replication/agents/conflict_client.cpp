@@ -26,18 +26,18 @@ namespace {
     return made;
 }
 
-[[nodiscard]] agents::update_result to_update_result(const codec::conflict_reply& reply) {
+[[nodiscard]] result<> result_of(const codec::conflict_reply& reply) {
     switch (reply.outcome) {
     case codec::conflict_outcome::done:
         return {};
     case codec::conflict_outcome::unconfirmed:
-        return agents::update_result::unconfirmed(reply.reason);
+        return result<>::unconfirmed(errc::level_not_met, reply.reason);
     case codec::conflict_outcome::rejected:
-        return agents::update_result::rejected(reply.reason);
+        return result<>::rejected(errc::invalid_request, reply.reason);
     case codec::conflict_outcome::unknown:
         break;
     }
-    return agents::update_result::unknown(reply.reason);
+    return result<>::unknown(errc::unavailable, reply.reason);
 }
 
 } // namespace
@@ -65,19 +65,19 @@ net::task<conflict_list> conflict_client::list() {
     co_return found;
 }
 
-net::task<agents::update_result> conflict_client::resolve(std::string field, std::string agent,
-                                                          std::uint64_t ticket, std::uint32_t write) {
+net::task<result<>> conflict_client::resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                             std::uint32_t write) {
     const codec::conflict_request decision{codec::conflict_action::resolve, std::move(field),
                                            std::move(agent), ticket, write};
     const codec::frame request = codec::encode(decision, visitor_.limits());
     try {
         const codec::conflict_reply reply = co_await ask_about_conflicts(&visitor_, request);
-        co_return to_update_result(reply);
+        co_return result_of(reply);
     } catch (const std::system_error& e) {
         if (net::is_canceled(e.code())) {
             throw;
         }
-        co_return agents::update_result::unknown(std::string("the node did not answer: ") + e.what());
+        co_return result<>::unknown(e.code(), std::string("the node did not answer: ") + e.what());
     }
 }
 

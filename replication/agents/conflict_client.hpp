@@ -4,7 +4,7 @@
 //   co_await client.connect(address);                        // where the node listens for its peers
 //   const conflict_list found = co_await client.list();
 //   const agents::field_conflict& first = found.conflicts.at(0);
-//   const agents::update_result done = co_await client.resolve(first.field, first.agent, first.ticket, 1);
+//   const result<> done = co_await client.resolve(first.field, first.agent, first.ticket, 1);
 //
 // The node needs a agents::conflict_server. Make one call at a time, and only on the loop's thread.
 #pragma once
@@ -14,7 +14,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/admin/admin_client.hpp>
 #include <phoenix/replication/agents/conflict.hpp>
-#include <phoenix/replication/agents/update_result.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <cstdint>
 #include <string>
@@ -44,8 +44,8 @@ public:
     /// Keeps the write with the index `write`, and discards the conflict's other writes. The outcome is `unknown` if
     /// the connection fails; the client must not be used again then. Throws codec::errc::limit_exceeded if the names
     /// do not fit into a frame.
-    [[nodiscard]] net::task<agents::update_result> resolve(std::string field, std::string agent,
-                                                           std::uint64_t ticket, std::uint32_t write);
+    [[nodiscard]] net::task<result<>> resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                              std::uint32_t write);
 
 private:
     admin_client visitor_;

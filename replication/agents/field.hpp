@@ -5,9 +5,9 @@
 //       field<std::string> region{policy::configuration};
 //   };
 //   const auto increment = [](auto counter) { counter.increment(); };
-//   const update_result counted = co_await state.request_count.update(increment);
-//   const update_result agreed = co_await state.region.set("north");
-//   const std::string region = co_await state.region.read();
+//   const result<> counted = co_await state.request_count.update(increment);
+//   const result<> agreed = co_await state.region.set("north");
+//   const result<std::string> region = co_await state.region.read();
 //
 // T is a CRDT (crdt/lattice.hpp), or a plain value that can be serialized (crdt/bytes.hpp, crdt/memberwise.hpp). A
 // field is empty, and reads as T(), until its first update and after its TTL.
@@ -78,42 +78,42 @@ public:
     /// faster. So it should have no other effects. Its exceptions propagate. A local field or a CRDT keeps the changes
     /// that were made before the exception.
     template <class Change>
-    net::task<update_result> update(Change&& change,
-                                    const consistency_level& wanted = consistency_level::local,
-                                    net::nanoseconds timeout = default_timeout) {
+    net::task<result<>> update(Change&& change, const consistency_level& wanted = consistency_level::local,
+                               net::nanoseconds timeout = default_timeout) {
         detail::check_argument<Change>();
         using operation = typename slot_type::template operation<std::decay_t<Change>>;
         return apply<operation>(std::forward<Change>(change), wanted, timeout);
     }
 
     template <class Change>
-    net::task<update_result> update(Change&& change, net::nanoseconds timeout) {
+    net::task<result<>> update(Change&& change, net::nanoseconds timeout) {
         return update(std::forward<Change>(change), consistency_level::local, timeout);
     }
 
     /// Replaces a plain value.
     template <class Value>
-    net::task<update_result> set(Value&& value, const consistency_level& wanted = consistency_level::local,
-                                 net::nanoseconds timeout = default_timeout) {
+    net::task<result<>> set(Value&& value, const consistency_level& wanted = consistency_level::local,
+                            net::nanoseconds timeout = default_timeout) {
         detail::check_argument<Value>();
         return apply<typename slot_type::assignment>(std::forward<Value>(value), wanted, timeout);
     }
 
     template <class Value>
-    net::task<update_result> set(Value&& value, net::nanoseconds timeout) {
+    net::task<result<>> set(Value&& value, net::nanoseconds timeout) {
         return set(std::forward<Value>(value), consistency_level::local, timeout);
     }
 
-    // --- Reads. They throw errc::unavailable with the reason if the tier or the level cannot answer in time, and
-    // errc::unknown_type if the stored value has another type. A cache that cannot answer reads as empty.
+    // --- Reads. If the tier or the level cannot answer in time, they are rejected, with a default-constructed value.
+    // The usual errors are errc::not_ready while the node loads, `unavailable` without a quorum, and `level_not_met`.
+    // A cache that cannot answer reads as empty. Reads throw errc::unknown_type if the stored value has another type.
 
     /// Returns a copy of the value.
-    [[nodiscard]] net::task<T> read(const consistency_level& wanted = consistency_level::local,
-                                    net::nanoseconds timeout = default_timeout) const {
-        return detail::visit(&slot(), detail::copy_or_default<T>(), wanted, timeout);
+    [[nodiscard]] net::task<result<T>> read(const consistency_level& wanted = consistency_level::local,
+                                            net::nanoseconds timeout = default_timeout) const {
+        return with_value([](const T* value) { return value != nullptr ? *value : T(); }, wanted, timeout);
     }
 
-    [[nodiscard]] net::task<T> read(net::nanoseconds timeout) const {
+    [[nodiscard]] net::task<result<T>> read(net::nanoseconds timeout) const {
         return read(consistency_level::local, timeout);
     }
 
@@ -125,47 +125,53 @@ public:
         auto call = [inspect = std::forward<Inspect>(inspect)](const T* value) mutable {
             return value != nullptr ? std::invoke(inspect, *value) : std::invoke(inspect, T());
         };
-        return detail::visit(&slot(), std::move(call), wanted, timeout);
+        return with_value(std::move(call), wanted, timeout);
     }
 
     /// Like read(), but returns nothing for an empty plain value, such as a miss of the cache.
-    [[nodiscard]] net::task<std::optional<T>> find(const consistency_level& wanted = consistency_level::local,
-                                                   net::nanoseconds timeout = default_timeout) const
+    [[nodiscard]] net::task<result<std::optional<T>>>
+    find(const consistency_level& wanted = consistency_level::local,
+         net::nanoseconds timeout = default_timeout) const
         requires(!detail::mergeable<T>)
     {
         const auto copy = [](const T* value) {
             return value != nullptr ? std::optional<T>(*value) : std::nullopt;
         };
-        return detail::visit(&slot(), copy, wanted, timeout);
+        return with_value(copy, wanted, timeout);
     }
 
     /// Returns a value that is derived from this field by `compute(value)`, and cached until the field changes.
     template <std::invocable<const T&> Compute>
     [[nodiscard]] auto computed(Compute compute) const {
-        using result = std::decay_t<std::invoke_result_t<Compute&, const T&>>;
-        return agents::computed<T, result>(slot(), std::move(compute));
+        using derived = std::decay_t<std::invoke_result_t<Compute&, const T&>>;
+        return agents::computed<T, derived>(slot(), std::move(compute));
     }
 
     /// Like computed(), but the result counts towards the limits of `cache`, with `size_of(result)` bytes.
     template <std::invocable<const T&> Compute, class Size = estimated_size>
     [[nodiscard]] auto computed(Compute compute, computed_cache& cache, Size size_of = {}) const {
-        using result = std::decay_t<std::invoke_result_t<Compute&, const T&>>;
-        return agents::computed<T, result>(slot(), std::move(compute), &cache, std::move(size_of));
+        using derived = std::decay_t<std::invoke_result_t<Compute&, const T&>>;
+        return agents::computed<T, derived>(slot(), std::move(compute), &cache, std::move(size_of));
     }
 
     // --- Conflicts. While one is unresolved, reads return the latest write, and updates are rejected.
 
-    /// Returns the conflict that the field's strategy has left unresolved, if there is one. Throws like read().
-    [[nodiscard]] net::task<std::optional<conflict_of<T>>>
+    /// Returns the conflict that the field's strategy has left unresolved, if there is one. Fails like read().
+    [[nodiscard]] net::task<result<std::optional<conflict_of<T>>>>
     conflict(net::nanoseconds timeout = default_timeout) const
         requires(!detail::mergeable<T>)
     {
-        return find_conflict(&slot(), timeout);
+        const auto look_up = [from = &slot()](const detail::field_source& source) {
+            std::optional<field_conflict> found = from->conflict(source);
+            return found ? std::optional(conflict_of<T>{*std::move(found), from->siblings(source)})
+                         : std::nullopt;
+        };
+        return detail::visit(&slot(), look_up, consistency_level::local, timeout);
     }
 
     /// Replaces the writes of a conflict by a value. Rejected if the conflict has changed or ended meanwhile.
-    [[nodiscard]] net::task<update_result> resolve(const field_conflict& found, const T& value,
-                                                   net::nanoseconds timeout = default_timeout)
+    [[nodiscard]] net::task<result<>> resolve(const field_conflict& found, const T& value,
+                                              net::nanoseconds timeout = default_timeout)
         requires(!detail::mergeable<T>)
     {
         return slot().decide(found.ticket, detail::to_bytes(value), timeout);
@@ -201,22 +207,22 @@ public:
 
     template <class Change>
         requires(!detail::change_of<std::decay_t<Change>, T>)
-    net::task<update_result> update(Change&&, const consistency_level& = consistency_level::local,
-                                    net::nanoseconds = {}) {
+    net::task<result<>> update(Change&&, const consistency_level& = consistency_level::local,
+                               net::nanoseconds = {}) {
         detail::refuse_change<T, std::decay_t<Change>>();
-        co_return update_result();
+        co_return result<>();
     }
 
     template <class Value>
         requires(detail::mergeable<T> || !std::convertible_to<Value, T>)
-    net::task<update_result> set(Value&&, const consistency_level& = consistency_level::local,
-                                 net::nanoseconds = {}) {
+    net::task<result<>> set(Value&&, const consistency_level& = consistency_level::local,
+                            net::nanoseconds = {}) {
         static_assert(!detail::mergeable<T>, "a CRDT cannot be assigned: change it with update(), as in "
                                              "update([](auto counter) { counter.increment(); })");
         static_assert(
             detail::mergeable<T> || std::convertible_to<Value, T>,
             "set() expects a value of the field's type: convert the value, or use update() for a function");
-        co_return update_result();
+        co_return result<>();
     }
 
 private:
@@ -225,22 +231,21 @@ private:
     [[nodiscard]] slot_type& slot() const { return static_cast<slot_type&>(any_slot()); }
 
     template <class Operation, class Argument>
-    [[nodiscard]] net::task<update_result> apply(Argument&& argument, const consistency_level& wanted,
-                                                 net::nanoseconds timeout) {
+    [[nodiscard]] net::task<result<>> apply(Argument&& argument, const consistency_level& wanted,
+                                            net::nanoseconds timeout) {
         slot_type& target = slot();
         std::unique_ptr<detail::field_operation> change(
             new Operation(target, std::forward<Argument>(argument)));
         return target.update(std::move(change), wanted, timeout);
     }
 
-    [[nodiscard]] static net::task<std::optional<conflict_of<T>>> find_conflict(slot_type* slot,
-                                                                                net::nanoseconds timeout) {
-        const detail::field_source source = co_await slot->locate(consistency_level::local, timeout);
-        std::optional<field_conflict> found = slot->conflict(source);
-        if (!found) {
-            co_return std::nullopt;
-        }
-        co_return conflict_of<T>{*std::move(found), slot->siblings(source)};
+    /// Reads the field, and returns the result of `use(value)`. The value is null if the field is empty.
+    template <class Use>
+    [[nodiscard]] auto with_value(Use use, const consistency_level& wanted, net::nanoseconds timeout) const {
+        auto call = [from = &slot(), use = std::move(use)](const detail::field_source& source) mutable {
+            return use(from->value(source));
+        };
+        return detail::visit(&slot(), std::move(call), wanted, timeout);
     }
 };
 

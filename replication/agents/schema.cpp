@@ -27,11 +27,6 @@ constexpr std::size_t kind_bytes_max = 64;
 
 } // namespace
 
-void field_base::throw_unbound() {
-    throw_error(errc::invalid_options,
-                "this field belongs to no agent: get the struct from state_node::open()");
-}
-
 void schema::check_kind(const std::string& name, std::type_index type) const {
     constexpr std::string_view allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
     if (name.empty() || name.size() > kind_bytes_max ||

@@ -51,19 +51,19 @@ causal_service::~causal_service() = default;
 
 // --- Publishing.
 
-publish_result causal_service::publish(std::vector<std::byte> payload, const crdt::version_vector& after) {
+result<> causal_service::publish(std::vector<std::byte> payload, const crdt::version_vector& after) {
     expect_writable();
     expect_fits(payload.size());
     schedule_tick();
     if (!has_loaded_ || is_busy_ || !after.leq(delivered()) || parts_->queue.has_ready(delivered())) {
         parts_->queue.push(std::move(payload), after);
-        return publish_result::queued;
+        return result<>::unknown(errc::queued, "the operation waits for earlier ones");
     }
     is_busy_ = true;
     const scope_exit idle([this] { is_busy_ = false; });
     deliver_own(payload);
     parts_->order.check();
-    return publish_result::delivered;
+    return {};
 }
 
 void causal_service::schedule_tick() {

@@ -4,9 +4,9 @@
 //   causal::causal_service ordered(posts);
 //   replication::node self(loop, types, options);
 //   self.add(ordered);                              // on every member, before run()
-//   ordered.publish(question);
+//   const result<> asked = ordered.publish(question);
 //   const crdt::version_vector seen = ordered.delivered();
-//   elsewhere.publish(answer, seen);                // queued until that node has the question
+//   const result<> replied = elsewhere.publish(answer, seen);    // queued until that node has the question
 //
 // README.md describes restarts, stability and the bounds. For sets, registers and counters, see pure_store.hpp. Use the
 // service only on the loop's thread. Source: K. Birman, A. Schiper, P. Stephenson, Lightweight Causal and Atomic Group
@@ -18,6 +18,7 @@
 #include <phoenix/replication/causal/handler.hpp>
 #include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/result.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
 #include <cstddef>
@@ -28,13 +29,6 @@
 #include <vector>
 
 namespace phoenix::replication::causal {
-
-enum class publish_result : std::uint8_t {
-    /// This node has delivered the operation. Other nodes get it asynchronously.
-    delivered,
-    /// No node has the operation yet. It will be passed to either handler::deliver() or handler::dropped().
-    queued,
-};
 
 class causal_service final : public protocol, public membership_client, public telemetry::metric_source {
 public:
@@ -52,7 +46,10 @@ public:
     /// accept. Throws errc::compacted while this node cannot load (causal_status::failure). Also throws errc::overtaken
     /// and errc::stopping; the latter also while the node leaves its cluster. Propagates the exceptions of
     /// handler::prepare(). After an exception, nothing was published.
-    publish_result publish(std::vector<std::byte> payload, const crdt::version_vector& after = {});
+    ///
+    /// The result is `ok` if this node has delivered the operation; other nodes get it asynchronously. It is `unknown`
+    /// with errc::queued if the operation will be passed to either handler::deliver() or handler::dropped() later.
+    result<> publish(std::vector<std::byte> payload, const crdt::version_vector& after = {});
 
     /// The operations that this node has delivered, or whose effects it has merged.
     [[nodiscard]] const crdt::version_vector& delivered() const noexcept;

@@ -2,7 +2,8 @@
 //
 //   causal::pure_objects<crdt::pure_counter> objects;
 //   causal::causal_service ordered(objects);
-//   ordered.publish(objects.payload_of<crdt::pure_counter>("visits", crdt::counter_operations::increment{}));
+//   auto payload = objects.payload_of<crdt::pure_counter>("visits", crdt::counter_operations::increment{});
+//   const result<> counted = ordered.publish(std::move(payload));
 //   objects.find<crdt::pure_counter>("visits").value();
 //
 // Most programs use pure_store.hpp. This class is for handlers that have further operations of their own.

@@ -5,7 +5,7 @@
 //   replication::node self(loop, types, options);
 //   self.add(store.service());
 //   auto shelf = store.open<names>("shelf");
-//   shelf.publish(crdt::set_operations<std::string>::add{"tea"});
+//   const result<> added = shelf.publish(crdt::set_operations<std::string>::add{"tea"});
 //   shelf.value().contains("tea");                            // true once the operation is delivered
 //
 // Only operations travel; causal delivery provides their timestamps. Each object is compacted as its operations become
@@ -32,7 +32,7 @@ public:
     class object {
     public:
         /// See causal_service::publish(). Also propagates the exceptions of the policy's check().
-        publish_result publish(const typename Type::operation& what, const crdt::version_vector& after = {}) {
+        result<> publish(const typename Type::operation& what, const crdt::version_vector& after = {}) {
             return store_->service_.publish(pure_objects<Types...>::template payload_of<Type>(key_, what),
                                             after);
         }
@@ -65,17 +65,17 @@ public:
     }
 
     /// Publishes the operations of a batch one by one, and empties it. Appends those for which publish() throws to
-    /// `refused`. Returns `queued` if any operation was queued.
-    publish_result publish(batch& operations, std::vector<typename batch::refusal>& refused) {
-        publish_result result = publish_result::delivered;
+    /// `refused`. The error is errc::queued if any operation was queued.
+    result<> publish(batch& operations, std::vector<typename batch::refusal>& refused) {
+        result<> all;
         operations.drain(
             [&]<class Type>(const std::string& key, const typename Type::operation& what) {
-                if (open<Type>(key).publish(what) == publish_result::queued) {
-                    result = publish_result::queued;
+                if (result<> published = open<Type>(key).publish(what); !published) {
+                    all = std::move(published);
                 }
             },
             refused);
-        return result;
+        return all;
     }
 
 private:

@@ -152,11 +152,12 @@ void client_server::send_results(net::monotonic_time now, link_id id, client_lin
                                  protocol_output& out) {
     for (auto each = link.results.begin(); each != link.results.end();) {
         if (each->check) {
-            if (const acknowledgements found = each->check()) {
+            if (const std::optional<acknowledgements> too_few = each->check(); !too_few) {
                 each->check = nullptr;
             } else if (each->deadline <= now) {
                 each->check = nullptr;
-                each->result = {each->result.number, codec::client_outcome::unconfirmed, to_string(found)};
+                each->result = {each->result.number, codec::client_outcome::unconfirmed,
+                                "level not met: " + to_string(*too_few)};
             } else {
                 timeout_due_ = std::min(timeout_due_, each->deadline);
             }

@@ -29,8 +29,8 @@ namespace phoenix::replication {
 /// The facts about its node that a client_server needs.
 class client_host {
 public:
-    /// Returns the members that have acknowledged a write so far.
-    using level_check = std::function<acknowledgements()>;
+    /// Returns nothing once a write has met its level; until then, the members that have acknowledged it.
+    using level_check = std::function<std::optional<acknowledgements>()>;
 
     virtual ~client_host() = default;
 

@@ -50,6 +50,30 @@ public:
             return "the entries are no longer in the log";
         case errc::reloading:
             return "the node is about to load again";
+        case errc::level_not_met:
+            return "the consistency level was not met";
+        case errc::conflict:
+            return "conflict with a concurrent change";
+        case errc::schema_mismatch:
+            return "the schemas of the members differ";
+        case errc::outcome_expired:
+            return "the outcome is no longer known";
+        case errc::not_leader:
+            return "this node is not the leader";
+        case errc::queued:
+            return "the operation is queued";
+        case errc::not_linked:
+            return "the peer is not linked";
+        case errc::not_ready:
+            return "the node is not ready";
+        case errc::busy:
+            return "an earlier operation has not ended";
+        case errc::stale:
+            return "the node is out of date";
+        case errc::incomplete:
+            return "the data is incomplete";
+        case errc::interrupted:
+            return "the operation was interrupted";
         case errc::members_absent:
             return "absent members pin too much memory";
         case errc::provisional_time:
@@ -72,25 +96,9 @@ public:
             return condition == std::errc::no_space_on_device;
         case errc::storage_in_use:
             return condition == std::errc::device_or_resource_busy;
-        case errc::limit_exceeded:
-        case errc::refused:
-        case errc::cryptography_failed:
-        case errc::fenced:
-        case errc::stopping:
-        case errc::closed:
-        case errc::unsupported_type:
-        case errc::not_durable:
-        case errc::unreadable_data:
-        case errc::unsupported_format:
-        case errc::unavailable:
-        case errc::provisional_time:
-        case errc::invalid_request:
-        case errc::compacted:
-        case errc::members_absent:
-        case errc::reloading:
-            break;
+        default:
+            return false;
         }
-        return false;
     }
 };
 

@@ -25,10 +25,22 @@ enum class errc : int {
     unsupported_format,  ///< a file has the format of another release, or of another program
     storage_full,        ///< there is no disk space for a change that must be durable
     storage_in_use,      ///< another process uses the folder
-    unavailable, ///< a Raft group has no leader or no quorum, or this node is not ready to take part in it
-    invalid_request, ///< the present state of a Raft group forbids the request, e.g. to remove the last voter
+    unavailable, ///< no node can serve the request now, e.g. because a Raft group has no leader or no quorum
+    invalid_request, ///< the request is malformed, or the present state forbids it, e.g. to remove the last voter
     compacted,       ///< the entries of a Raft group were replaced by a snapshot
     reloading, ///< the node must reload its data, and refuses new writes until its earlier ones have reached a peer
+    level_not_met,    ///< too few members have acknowledged a write or a read in time
+    conflict,         ///< a concurrent change stands in the way, or the condition of an update does not hold
+    schema_mismatch,  ///< the members declare a field differently
+    outcome_expired,  ///< a Raft group has forgotten whether it has applied a proposal
+    not_leader,       ///< another node leads the Raft group, or none does
+    queued,           ///< an operation waits for the operations on which it depends
+    not_linked,       ///< there is no direct link to the node that a request needs
+    not_ready,        ///< this node or a peer is still loading, or cannot serve for the moment
+    busy,             ///< an earlier operation of the same kind has not ended yet
+    stale,            ///< a node lacks changes that the operation needs
+    incomplete,       ///< a peer cannot supply all of its data
+    interrupted,      ///< an operation has begun, and was given up or has failed halfway
     invalid_token,    ///< a causal token is malformed, or is from another cluster
     provisional_time, ///< an object seems to have expired, but the members have not confirmed this node's time
     members_absent, ///< absent members keep the node from freeing expired and removed data, so it refuses writes

@@ -35,25 +35,21 @@ void set_client_level(codec::client_write& message, consistency_level wanted, ne
         std::clamp<std::int64_t>(timeout / std::chrono::milliseconds(1), 1, UINT32_MAX));
 }
 
-[[nodiscard]] client_write_result rejected_write(errc code, std::string reason) {
-    return {client_write_outcome::rejected, code, std::move(reason)};
-}
-
-[[nodiscard]] client_write_result unanswered_write(bool is_linked) {
+[[nodiscard]] result<> unanswered_write(bool is_linked) {
     if (is_linked) {
-        return {client_write_outcome::unknown, net::errc::timed_out, "the member has not answered in time"};
+        return {outcome::unknown, net::errc::timed_out, "the member has not answered in time"};
     }
-    return {client_write_outcome::unknown, errc::closed, "the link has ended before the member's answer"};
+    return {outcome::unknown, errc::closed, "the link has ended before the member's answer"};
 }
 
-[[nodiscard]] client_write_result answered_write(const codec::client_result& answer) {
+[[nodiscard]] result<> answered_write(const codec::client_result& answer) {
     switch (answer.outcome) {
     case codec::client_outcome::unconfirmed:
-        return {client_write_outcome::unconfirmed, net::errc::timed_out, answer.reason};
+        return {outcome::unconfirmed, errc::level_not_met, answer.reason};
     case codec::client_outcome::invalid:
-        return rejected_write(errc::invalid_request, answer.reason);
+        return result<>::rejected(errc::invalid_request, answer.reason);
     case codec::client_outcome::unavailable:
-        return rejected_write(errc::unavailable, answer.reason);
+        return result<>::rejected(errc::unavailable, answer.reason);
     case codec::client_outcome::applied:
         break;
     }
@@ -319,7 +315,7 @@ client_status client_impl::status() const {
 
 // --- Writes.
 
-net::task<client_write_result> client_impl::write(codec::client_write message, client_write_options options) {
+net::task<result<>> client_impl::write(codec::client_write message, client_write_options options) {
     const auto pending = std::make_shared<pending_write>();
     pending->message = std::move(message);
     pending->wanted = options.wanted;
@@ -332,7 +328,7 @@ net::task<client_write_result> client_impl::write(codec::client_write message, c
         co_await pending->ended.wait();
     }
     if (pending->number == 0) {
-        co_return rejected_write(errc::unavailable, describe_obstacle());
+        co_return result<>::rejected(errc::unavailable, describe_obstacle());
     }
     if (writes_.contains(pending->number)) {
         // The member answers at the deadline, so its result may still be on the way.

@@ -87,24 +87,25 @@ void list_keeper::restore(crdt::byte_reader& in) {
     exchange_.offer(list);
 }
 
-net::task<list_outcome> list_keeper::commit(codec::raft_member_list next, net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> list_keeper::commit(codec::raft_member_list next, net::nanoseconds timeout) {
     next.checksum = codec::checksum_of(next);
     const codec::frame encoded = codec::encode(next);
     std::vector<std::byte> command(encoded.payload().begin(), encoded.payload().end());
-    const raft::outcome found = co_await group_.propose_if_leading(std::move(command), timeout);
-    if (!found.is_committed()) {
-        co_return found.kind == raft::outcome_kind::rejected ? list_outcome::rejected(found.reason)
-                                                             : list_outcome::unknown(found.reason);
+    const result<raft::receipt> found = co_await group_.propose_if_leading(std::move(command), timeout);
+    if (!found) {
+        co_return result<>(found);
     }
-    co_return found.result.empty() ? list_outcome::rejected("the list has changed meanwhile")
-                                   : list_outcome::committed(next.number);
+    if (found.value.reply.empty()) {
+        co_return result<>::rejected(errc::conflict, "the list has changed meanwhile");
+    }
+    co_return result<std::uint64_t>::ok(next.number);
 }
 
 // --- Founding and recovering.
 
-net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> list_keeper::found(net::nanoseconds timeout) {
     if (std::exchange(is_bootstrapping_, true)) {
-        co_return list_outcome::rejected("this node is founding a list already");
+        co_return result<>::rejected(errc::busy, "this node is founding a list already");
     }
     const scope_exit guard([this] { is_bootstrapping_ = false; });
     co_await group_.allow_stale_read(timeout);
@@ -120,7 +121,7 @@ net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
         obstacle = exchange_.bootstrap_obstacle();
     }
     if (!obstacle.empty()) {
-        co_return list_outcome::rejected(obstacle);
+        co_return result<>::rejected(errc::unavailable, obstacle);
     }
     co_return co_await commit_first(timeout);
 }
@@ -128,14 +129,14 @@ net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
 net::task<> list_keeper::finish_bootstrap() {
     const bool is_up_to_date = co_await attempt(group_.catch_up(keeper_timeout));
     if (is_up_to_date && exchange_.latest().number == 0) {
-        const list_outcome made = co_await commit_first(keeper_timeout);
-        if (!made.is_committed()) {
+        const result<std::uint64_t> made = co_await commit_first(keeper_timeout);
+        if (!made.is_ok()) {
             log_delay(made.reason, net::log_level::warning);
         }
     }
 }
 
-net::task<list_outcome> list_keeper::commit_first(net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> list_keeper::commit_first(net::nanoseconds timeout) {
     codec::raft_member_list first = exchange_.draft_first();
     // The other founders must keep their votes until they have sent their own rows.
     for (const raft::member& each : status().members.all()) {
@@ -144,7 +145,8 @@ net::task<list_outcome> list_keeper::commit_first(net::nanoseconds timeout) {
         }
     }
     if (first.rows.size() > list_rows_max || count_members(first) > list_members_max) {
-        co_return list_outcome::rejected(
+        co_return result<>::rejected(
+            errc::limit_exceeded,
             fmt::format("expected at most {} members, and {} nodes with the former members", list_members_max,
                         list_rows_max));
     }
@@ -171,7 +173,7 @@ bool list_keeper::is_recovering() const {
     return is_sole_voter(now) && (now.applied != now.last || committed_by_ == exchange_.latest().group);
 }
 
-net::task<list_outcome> list_keeper::recover(net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> list_keeper::recover(net::nanoseconds timeout) {
     // The group has a new founding id already if an earlier recovery was interrupted.
     if (!status().is_leader() || status().members.cluster_id == exchange_.latest().group) {
         group_.recover();
@@ -278,8 +280,8 @@ net::task<> list_keeper::change_list(list_exchange::requests wanted) {
     }
     if (has_changed) {
         ++next.number;
-        const list_outcome made = co_await commit(std::move(next), keeper_timeout);
-        if (!made.is_committed()) {
+        const result<std::uint64_t> made = co_await commit(std::move(next), keeper_timeout);
+        if (!made.is_ok()) {
             log_delay(made.reason, net::log_level::warning);
         }
     }

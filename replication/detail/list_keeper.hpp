@@ -35,8 +35,8 @@ public:
 
     /// As in member_service, except that they do not wait until this node has adopted the list. Both throw the errors
     /// of raft::group.
-    [[nodiscard]] net::task<list_outcome> found(net::nanoseconds timeout);
-    [[nodiscard]] net::task<list_outcome> recover(net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<std::uint64_t>> found(net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<std::uint64_t>> recover(net::nanoseconds timeout);
 
     [[nodiscard]] raft::group_status status() const { return group_.status(); }
 
@@ -46,7 +46,7 @@ private:
     void snapshot(crdt::byte_writer& out) const override;
     void restore(crdt::byte_reader& in) override;
 
-    [[nodiscard]] net::task<list_outcome> commit_first(net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<std::uint64_t>> commit_first(net::nanoseconds timeout);
     /// Commits the first list of a group that was founded automatically, unless the group has one.
     [[nodiscard]] net::task<> finish_bootstrap();
     /// Discards the data of a group that has neither a list nor a majority, so that a new one can be founded.
@@ -65,7 +65,8 @@ private:
     [[nodiscard]] net::task<> change_list(list_exchange::requests wanted);
     /// Takes a node out of the group. Returns true if it is out.
     [[nodiscard]] net::task<bool> dismiss_voter(node_id node);
-    [[nodiscard]] net::task<list_outcome> commit(codec::raft_member_list next, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<std::uint64_t>> commit(codec::raft_member_list next,
+                                                          net::nanoseconds timeout);
     /// Runs a request to the group. Logs its failure and returns false.
     [[nodiscard]] net::task<bool> attempt(net::task<> request,
                                           net::log_level level = net::log_level::warning);

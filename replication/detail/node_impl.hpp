@@ -139,7 +139,7 @@ public:
 
     [[nodiscard]] convergence_status convergence() const;
 
-    [[nodiscard]] net::task<full_sync_result> request_full_sync(node_id peer);
+    [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
 
     [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
 

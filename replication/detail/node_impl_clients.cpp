@@ -21,10 +21,12 @@ client_host::level_check node_impl::watch_level(const object_type& type, consist
     }
     // A write that has changed nothing relies on an earlier one, which any node may have made.
     return [this, written, wanted, needs_disk, received = delta_.covered()] {
-        const acknowledgements found = writes_.acknowledged(written, wanted, received);
-        return found && needs_disk
-                   ? writes_.acknowledged(written, consistency_level::local.durable(), received)
-                   : found;
+        const auto shortfall = [&](consistency_level level) {
+            acknowledgements found = writes_.acknowledged(written, level, received);
+            return level.is_met_by(found) ? std::nullopt : std::optional(std::move(found));
+        };
+        const auto too_few = shortfall(wanted);
+        return !too_few && needs_disk ? shortfall(consistency_level::local.durable()) : too_few;
     };
 }
 

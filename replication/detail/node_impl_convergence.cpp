@@ -30,21 +30,21 @@ convergence_status node_impl::convergence() const {
     return result;
 }
 
-net::task<full_sync_result> node_impl::request_full_sync(node_id peer) {
+net::task<result<transfer_status>> node_impl::request_full_sync(node_id peer) {
     struct completion {
-        full_sync_result result;
+        result<transfer_status> synced;
         net::event finished;
     };
 
     // Shared, since the transfer outlives this task if the task is cancelled.
     const auto shared = std::make_shared<completion>();
-    delta_.request_full_sync(peer, [shared](const full_sync_result& result) {
-        shared->result = result;
+    delta_.request_full_sync(peer, [shared](const result<transfer_status>& synced) {
+        shared->synced = synced;
         shared->finished.set();
     });
     work_.set();
     co_await shared->finished.wait();
-    co_return shared->result;
+    co_return shared->synced;
 }
 
 std::vector<logged_update> node_impl::recent_updates(std::size_t count) const {

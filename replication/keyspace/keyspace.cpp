@@ -1,5 +1,6 @@
 #include <phoenix/replication/keyspace/keyspace.hpp>
 
+#include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
@@ -7,7 +8,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <phoenix/replication/core/identity.hpp>
 
 namespace phoenix::replication::placement {
 
@@ -32,45 +32,39 @@ namespace {
                 fmt::format("{}that {} nodes can meet (space_options::factor)", expected, space.factor));
 }
 
-[[nodiscard]] acknowledgements acknowledged_in(const codec::placement_reply& reply, std::uint32_t copies,
-                                               node_id self) {
+result<acknowledgements> result_in(const codec::placement_reply& reply, std::uint32_t copies, node_id self) {
+    switch (reply.status) {
+    case codec::reply_status::elsewhere:
+        return result<>::rejected(errc::unavailable, reply.error);
+    case codec::reply_status::refused:
+        return result<>::rejected(errc::invalid_request, reply.error);
+    case codec::reply_status::failed:
+        return result<>::unknown(errc::interrupted, reply.error);
+    case codec::reply_status::done:
+        break;
+    }
     const auto own = static_cast<std::size_t>(std::ranges::count(reply.nodes, self));
-    return {.is_met = reply.status == codec::reply_status::done && reply.nodes.size() >= copies,
-            .nodes = from_wire(reply.nodes),
-            .missing = from_wire(reply.missing),
-            .others = reply.nodes.size() - own};
+    return consistency_level::nodes(copies).check(
+        {from_wire(reply.nodes), from_wire(reply.missing), reply.nodes.size() - own});
 }
 
-[[nodiscard]] std::string reason_in(const codec::placement_reply& reply, const acknowledgements& found) {
-    return reply.status == codec::reply_status::done && !found.is_met ? to_string(found) : reply.error;
-}
-
-[[nodiscard]] net::task<write_result> submit_write(detail::space_machine& space,
-                                                   detail::request_client& client,
-                                                   codec::placement_request& request,
-                                                   consistency_level wanted, net::nanoseconds timeout) {
+[[nodiscard]] net::task<result<acknowledgements>>
+submit_write(detail::space_machine& space, detail::request_client& client, codec::placement_request& request,
+             consistency_level wanted, net::nanoseconds timeout) {
     request.copies = copies_for(wanted, space.options());
     const codec::placement_reply reply = co_await client.call(space, request, timeout);
-    write_result result;
-    result.acknowledged = acknowledged_in(reply, request.copies, space.shared().self.node);
-    result.reason = reason_in(reply, result.acknowledged);
+    result<acknowledgements> written = result_in(reply, request.copies, space.shared().self.node);
     space_counters& counted = space.counters();
-    if (reply.status == codec::reply_status::done) {
-        result.outcome = write_outcome::applied;
-        ++counted.writes_applied;
-    } else if (reply.status == codec::reply_status::failed) {
-        result.outcome = write_outcome::unknown;
-        ++counted.writes_unknown;
-    } else {
-        ++counted.writes_rejected;
-    }
-    co_return result;
+    ++(written.outcome == outcome::rejected  ? counted.writes_rejected
+       : written.outcome == outcome::unknown ? counted.writes_unknown
+                                             : counted.writes_applied);
+    co_return written;
 }
 
 } // namespace
 
-net::task<write_result> keyspace::operate(std::uint64_t id, std::string key, bytes argument,
-                                          consistency_level wanted, net::nanoseconds timeout) {
+net::task<result<acknowledgements>> keyspace::operate(std::uint64_t id, std::string key, bytes argument,
+                                                      consistency_level wanted, net::nanoseconds timeout) {
     codec::placement_request request{.action = codec::placement_action::operate,
                                      .target = id,
                                      .key = std::move(key),
@@ -78,31 +72,29 @@ net::task<write_result> keyspace::operate(std::uint64_t id, std::string key, byt
     co_return co_await submit_write(space_, client_, request, wanted, timeout);
 }
 
-net::task<write_result> keyspace::remove_object(const object_type& type, std::string key,
-                                                consistency_level wanted, net::nanoseconds timeout) {
+net::task<result<acknowledgements>> keyspace::remove_object(const object_type& type, std::string key,
+                                                            consistency_level wanted,
+                                                            net::nanoseconds timeout) {
     codec::placement_request request{.action = codec::placement_action::remove,
                                      .target = space_.shared().common_version(type),
                                      .key = std::move(key)};
     co_return co_await submit_write(space_, client_, request, wanted, timeout);
 }
 
-net::task<read_result<keyspace::bytes>> keyspace::read_object(const object_type& type, std::string key,
-                                                              consistency_level wanted,
-                                                              net::nanoseconds timeout) {
+net::task<result<keyspace::bytes>> keyspace::read_object(const object_type& type, std::string key,
+                                                         consistency_level wanted, net::nanoseconds timeout) {
     codec::placement_request request{.action = codec::placement_action::read,
                                      .target = space_.shared().common_version(type),
                                      .key = std::move(key)};
     request.copies = copies_for(wanted, options());
     codec::placement_reply reply = co_await client_.call(space_, request, timeout);
-    read_result<bytes> result;
-    result.acknowledged = acknowledged_in(reply, request.copies, space_.shared().self.node);
-    result.reason = reason_in(reply, result.acknowledged);
-    if (result.acknowledged.is_met) {
-        const bool is_previous = request.target != type.id() && !reply.state.empty();
-        result.value = is_previous ? type.from_previous(reply.state) : std::move(reply.state);
+    const result<acknowledgements> fresh = result_in(reply, request.copies, space_.shared().self.node);
+    ++(fresh ? space_.counters().reads_answered : space_.counters().reads_failed);
+    if (!fresh) {
+        co_return result<>::rejected(fresh.error, fresh.reason);
     }
-    ++(result ? space_.counters().reads_answered : space_.counters().reads_failed);
-    co_return result;
+    const bool is_previous = request.target != type.id() && !reply.state.empty();
+    co_return result<bytes>::ok(is_previous ? type.from_previous(reply.state) : std::move(reply.state));
 }
 
 const type_registry& keyspace::types() const {

@@ -1,9 +1,9 @@
 // A set of objects that are spread over the nodes by their keys. Any node can read and write any key.
 //
 //   placement::keyspace& carts = placed.add_space({.name = "carts", .groups = 64, .factor = 3});
-//   const write_result written = co_await carts.write(add, "cart:17", "tea", consistency_level::majority, 1s);
-//   const read_result<cart> found = co_await carts.read<cart>("cart:17", consistency_level::majority, 1s);
-//   if (found) { std::cout << found.value->contains("tea"); }
+//   const auto written = co_await carts.update(add, "cart:17", "tea", consistency_level::majority, 1s);
+//   const result<cart> found = co_await carts.read<cart>("cart:17", consistency_level::majority, 1s);
+//   if (found) { std::cout << found.value.contains("tea"); }
 //
 // A request is carried out by this node if it holds the key's group, and otherwise by a linked holder. Levels count the
 // holders of that group: README.md. Use a key space only on the loop's thread, after node::add(), and end all of its
@@ -16,7 +16,7 @@
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/keyspace/placement_options.hpp>
 #include <phoenix/replication/keyspace/placement_status.hpp>
-#include <phoenix/replication/keyspace/results.hpp>
+#include <phoenix/replication/result.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <cstddef>
@@ -57,34 +57,34 @@ public:
     /// Applies an operation to the object of type T with this key, on one node. Waits until the write meets a level, or
     /// until `timeout` has passed. If the task is cancelled, the outcome is unknown. The task throws
     /// errc::invalid_options if the level is durable, or needs more nodes than space_options::factor.
+    ///
+    /// The value names the replicas that have acknowledged the write. The errors are errc::level_not_met (unconfirmed),
+    /// `unavailable` or `invalid_request` (rejected), and `interrupted` (unknown).
     template <class T, class Argument>
-    [[nodiscard]] net::task<write_result> write(operation<T, Argument> what, std::string key,
-                                                const std::type_identity_t<Argument>& argument,
-                                                consistency_level wanted, net::nanoseconds timeout) {
+    [[nodiscard]] net::task<result<acknowledgements>>
+    update(operation<T, Argument> what, std::string key, const std::type_identity_t<Argument>& argument,
+           consistency_level wanted, net::nanoseconds timeout) {
         return operate(what.id_, std::move(key), crdt::encode(argument), wanted, timeout);
     }
 
-    /// Like write(), but removes the content of the object, as far as the holder that carries it out has received it.
+    /// Like update(), but removes the content of the object, as far as the holder that carries it out has received it.
     /// Throws errc::unknown_type if T is not registered.
     template <crdt::removable T>
-    [[nodiscard]] net::task<write_result> remove(std::string key, consistency_level wanted,
-                                                 net::nanoseconds timeout) {
+    [[nodiscard]] net::task<result<acknowledgements>> remove(std::string key, consistency_level wanted,
+                                                             net::nanoseconds timeout) {
         return remove_object(types().at<T>(), std::move(key), wanted, timeout);
     }
 
     /// Returns a copy of an object, from a holder that has caught up with as many holders as the level requires. The
-    /// read fails if this takes longer than `timeout`, or if the object must come from another node and does not fit
-    /// into a frame. The task throws the same errors as that of write(), and also errc::unknown_type if T is not
-    /// registered.
+    /// read is rejected if this takes longer than `timeout`, or if the object must come from another node and does not
+    /// fit into a frame. The value is bottom then, and if the object does not exist. The errors are those of update().
+    /// The task also throws errc::unknown_type if T is not registered.
     template <crdt::delta_crdt T>
-    [[nodiscard]] net::task<read_result<T>> read(std::string key, consistency_level wanted,
-                                                 net::nanoseconds timeout) {
+    [[nodiscard]] net::task<result<T>> read(std::string key, consistency_level wanted,
+                                            net::nanoseconds timeout) {
         auto found = co_await read_object(types().at<T>(), std::move(key), wanted, timeout);
-        read_result<T> result{{}, std::move(found.acknowledged), std::move(found.reason)};
-        if (found.value) {
-            result.value = found.value->empty() ? T() : crdt::decode<T>(*found.value);
-        }
-        co_return result;
+        T value = found.value.empty() ? T() : crdt::decode<T>(found.value);
+        co_return result<T>(std::move(found), std::move(value));
     }
 
     /// Returns the object in this node's copy of its group, which may be incomplete (see status()). Returns null if
@@ -109,13 +109,15 @@ private:
 
     [[nodiscard]] const type_registry& types() const;
     [[nodiscard]] const object_store* find_store(std::uint32_t group) const;
-    [[nodiscard]] net::task<write_result> operate(std::uint64_t id, std::string key, bytes argument,
-                                                  consistency_level wanted, net::nanoseconds timeout);
-    [[nodiscard]] net::task<write_result> remove_object(const object_type& type, std::string key,
-                                                        consistency_level wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<acknowledgements>> operate(std::uint64_t id, std::string key,
+                                                              bytes argument, consistency_level wanted,
+                                                              net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<acknowledgements>> remove_object(const object_type& type, std::string key,
+                                                                    consistency_level wanted,
+                                                                    net::nanoseconds timeout);
     /// The value is the encoded state in the latest version of the type, and has no bytes if there is no such object.
-    [[nodiscard]] net::task<read_result<bytes>>
-    read_object(const object_type& type, std::string key, consistency_level wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<bytes>> read_object(const object_type& type, std::string key,
+                                                       consistency_level wanted, net::nanoseconds timeout);
 
     detail::space_machine& space_;
     detail::request_client& client_;

@@ -6,7 +6,7 @@
 //   const auto add = placed.define<cart, std::string>("add", [](auto set, const auto& item) { set.add(item); });
 //   replication::node self(loop, types, options);
 //   self.add(placed);                               // on every member, before run()
-//   const write_result written = co_await carts.write(add, "cart:17", "tea", consistency_level::majority, 1s);
+//   const auto written = co_await carts.update(add, "cart:17", "tea", consistency_level::majority, 1s);
 //
 // A write may be carried out by another node, so it consists of a named operation and an argument. README.md describes
 // moves, levels and the features that placed objects lack. Use the service only on the loop's thread.

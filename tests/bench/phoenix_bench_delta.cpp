@@ -275,7 +275,7 @@ private:
     }
 
     void increment(std::size_t number) {
-        objects_[number].change([](auto& state, auto& self) { return state.increment(self); });
+        objects_[number].update([](auto& state, auto& self) { return state.increment(self); });
     }
 
     net::task<> work() {

@@ -83,10 +83,10 @@ net::task<> operate(replication::node* node, const scene* what) {
     const auto increment = [](auto& counter, auto& here) {
         return counter.increment(here, 1);
     };
-    net::task<acknowledgements> pending =
+    net::task<replication::result<replication::acknowledgements>> pending =
         what->is_read ? node->read_barrier(what->wanted, patience)
-                      : node->open<crdt::grow_counter>("hits").change(increment, what->wanted, patience);
-    const acknowledgements done = co_await std::move(pending);
+                      : node->open<crdt::grow_counter>("hits").update(increment, what->wanted, patience);
+    const replication::result<replication::acknowledgements> done = co_await std::move(pending);
     if (!done) {
         throw std::runtime_error(std::string(what->name) + ": " + to_string(done));
     }

@@ -232,7 +232,7 @@ private:
     }
 
     void write(std::size_t number) {
-        objects_[number % entries].change([&](auto& state, auto& self) {
+        objects_[number % entries].update([&](auto& state, auto& self) {
             return state.set(self, values_[number % values_.size()], node_.stamp());
         });
     }

@@ -200,8 +200,8 @@ struct run_plan {
     results* seen = nullptr;
 };
 
-void require_committed(const raft::outcome& outcome) {
-    if (!outcome.is_committed()) {
+void require_committed(const replication::result<raft::receipt>& outcome) {
+    if (!outcome.is_ok()) {
         throw std::runtime_error("a command was not committed: " + outcome.reason);
     }
 }
@@ -210,7 +210,7 @@ net::task<> create_keys(raft::group* group, std::uint64_t first, std::uint64_t s
     crdt::bench::random_numbers random(first);
     for (std::uint64_t key = first; key < key_count; key += step) {
         const put_command command = make_put(key, random);
-        const raft::outcome outcome = co_await group->propose(command);
+        const replication::result<raft::receipt> outcome = co_await group->propose(command);
         require_committed(outcome);
     }
 }
@@ -228,7 +228,7 @@ net::task<> propose_until(raft::group* group, net::monotonic_time end, results* 
     crdt::bench::random_numbers random(here.random());
     for (net::monotonic_time began = here.now(); began < end;) {
         const put_command command = make_put(random.below(key_count), random);
-        const raft::outcome outcome = co_await group->propose(command);
+        const replication::result<raft::receipt> outcome = co_await group->propose(command);
         require_committed(outcome);
         const net::monotonic_time now = here.now();
         seen->times.push_back(now - began);

@@ -130,7 +130,7 @@ template <agents::field<std::string> in_memory::* Member>
 net::task<> set_field(sides* all, int count) {
     agents::field<std::string>& target = all->memory.*Member;
     while (count-- > 0) {
-        const agents::update_result done = co_await target.set(text);
+        const replication::result<> done = co_await target.set(text);
         expect(static_cast<bool>(done));
     }
 }
@@ -144,7 +144,7 @@ net::task<> insert_into_map(sides* all, int count) {
 
 net::task<> increment_field(sides* all, int count) {
     while (count-- > 0) {
-        const agents::update_result done = co_await all->memory.count.update(increment);
+        const replication::result<> done = co_await all->memory.count.update(increment);
         expect(static_cast<bool>(done));
     }
 }
@@ -152,7 +152,7 @@ net::task<> increment_field(sides* all, int count) {
 net::task<> increment_object(sides* all, int count) {
     auto counter = all->bare.open<crdt::pn_counter>(key);
     while (count-- > 0) {
-        counter.edit(increment);
+        counter.update(increment);
     }
     co_return;
 }
@@ -160,15 +160,15 @@ net::task<> increment_object(sides* all, int count) {
 net::task<> set_object(sides* all, int count) {
     auto value = all->bare.open<crdt::causal_register<std::string>>(key);
     while (count-- > 0) {
-        value.edit([&](auto stored) { stored.set(text, all->bare.stamp()); });
+        value.update([&](auto stored) { stored.set(text, all->bare.stamp()); });
     }
     co_return;
 }
 
 net::task<> read_cached_field(sides* all, int count) {
     while (count-- > 0) {
-        const std::string found = co_await all->memory.cached.read();
-        expect(found.size() == text.size());
+        const auto found = co_await all->memory.cached.read();
+        expect(found.value.size() == text.size());
     }
 }
 
@@ -182,7 +182,7 @@ net::task<> find_in_cache(sides* all, int count) {
 net::task<> put_into_cache(sides* all, int count) {
     while (count-- > 0) {
         std::vector<std::byte> value(text_bytes.begin(), text_bytes.end());
-        const agents::update_result done = co_await all->cache.put(key, std::move(value), 0s, 5s);
+        const replication::result<> done = co_await all->cache.put(key, std::move(value), 0s, 5s);
         expect(static_cast<bool>(done));
     }
 }
@@ -190,18 +190,19 @@ net::task<> put_into_cache(sides* all, int count) {
 net::task<> commit(sides* all, int count) {
     while (count-- > 0) {
         std::vector<std::byte> command(text_bytes.begin(), text_bytes.end());
-        const raft::outcome done = co_await all->group.propose(std::move(command));
-        expect(done.is_committed());
+        const replication::result<raft::receipt> done = co_await all->group.propose(std::move(command));
+        expect(done.is_ok());
     }
 }
 
 net::task<> increment_field_durably(agents::agent<on_disk>* agent) {
-    const agents::update_result done = co_await agent->count.update(increment);
+    const replication::result<> done = co_await agent->count.update(increment);
     expect(static_cast<bool>(done));
 }
 
 net::task<> increment_object_durably(replication::object<crdt::pn_counter>* counter) {
-    const replication::acknowledgements done = co_await counter->edit(increment, level::local.durable(), 5s);
+    const replication::result<replication::acknowledgements> done =
+        co_await counter->update(increment, level::local.durable(), 5s);
     expect(static_cast<bool>(done));
 }
 

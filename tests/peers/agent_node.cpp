@@ -35,7 +35,8 @@ struct books {
 };
 
 net::task<> show(std::string name, agents::field<numbers>* entries) {
-    const numbers all = co_await entries->read(replication::consistency_level::all, 30s);
+    const auto all_read = co_await entries->read(replication::consistency_level::all, 30s);
+    const numbers all = all_read.value_or_throw();
     std::cout << "has " << name;
     for (const std::uint64_t each : all) {
         std::cout << ' ' << each;
@@ -48,7 +49,7 @@ net::task<> write(std::string name, agents::field<numbers>* entries, std::uint64
         all.append(next);
     };
     for (;; ++next) {
-        const agents::update_result result = co_await entries->update(append);
+        const replication::result<> result = co_await entries->update(append);
         if (result) {
             std::cout << "done " << name << ' ' << next << std::endl;
         }
@@ -80,12 +81,13 @@ net::task<> answer(std::string command, replication::state_node* self, agents::a
         co_await show("disk", &agent->disk);
         co_await show("replicated", &agent->replicated);
     } else if (command == "owner") {
-        const std::string name = co_await agent->owner.read(replication::consistency_level::all, 30s);
+        const auto name_read = co_await agent->owner.read(replication::consistency_level::all, 30s);
+        const std::string name = name_read.value_or_throw();
         std::cout << name << std::endl;
     } else if (command == "claim") {
         std::string name;
         std::cin >> name;
-        const agents::update_result result = co_await agent->owner.set(name);
+        const replication::result<> result = co_await agent->owner.set(name);
         std::cout << to_string(result) << std::endl;
     } else {
         change_links(self->base(), command == "heal");

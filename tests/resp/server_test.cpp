@@ -489,7 +489,7 @@ net::task<> syncs_with_another_peer(bench& here) {
 
 /// A node of the agents' cluster with one conflict. It accepts a decision only once `may_decide` is set.
 struct agents_node final : replication::agents::conflict_source {
-    using update_result = replication::agents::update_result;
+    using replication::result<> = replication::result<>;
 
     static constexpr std::uint64_t current_ticket = ~std::uint64_t{0};
 
@@ -506,12 +506,12 @@ struct agents_node final : replication::agents::conflict_source {
 
     net::task<std::vector<replication::agents::field_conflict>> conflicts() override { co_return listed; }
 
-    net::task<update_result> resolve(std::string field, std::string agent, std::uint64_t ticket,
-                                     std::size_t write) override {
+    net::task<replication::result<>> resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                             std::size_t write) override {
         is_asked.set();
         co_await may_decide.wait();
         if (ticket != current_ticket) {
-            co_return update_result::rejected("the ticket is stale");
+            co_return replication::result<>::rejected("the ticket is stale");
         }
         decision = field + " " + agent + " " + std::to_string(write);
         co_return result;
@@ -521,7 +521,7 @@ struct agents_node final : replication::agents::conflict_source {
 
     std::vector<replication::agents::field_conflict> listed{
         {"w.owner", "w1", current_ticket, "manual", {{7, {10, 0}, "ann"}}}};
-    update_result result;
+    replication::result<> result;
     net::event is_asked;
     net::event may_decide;
     std::string decision;
@@ -560,10 +560,10 @@ net::task<> decides_a_conflict(net::scope& children, bench* here, agents_node* a
     BOOST_TEST(said == "-ERR nothing was changed: the ticket is stale\r\n");
     said = co_await ask(peer, resolve + "5 -1\r\n");
     BOOST_TEST(said == "-ERR expected the number of a write from PHOENIX.CONFLICTS LIST, found '-1'\r\n");
-    agents->result = agents_node::update_result::unknown("no leader");
+    agents->result = replication::result<>::unknown("no leader");
     said = co_await ask(peer, decision);
     BOOST_TEST(said == "-UNKNOWN the conflict may still be resolved: no leader\r\n");
-    agents->result = agents_node::update_result::unconfirmed("too few copies");
+    agents->result = replication::result<>::unconfirmed("too few copies");
     said = co_await ask(peer, decision);
     BOOST_TEST(said.starts_with("-UNCONFIRMED the conflict is resolved"), said);
 }

@@ -211,8 +211,9 @@ private:
             const std::chrono::milliseconds pause(random_.below(30'000));
             co_await net::sleep_for(pause);
             std::vector<std::byte> command = register_command{.value = random_.below(1'000'000)}.encode();
-            const replication::raft::outcome result = co_await own.group->propose(std::move(command));
-            committed_ = std::max(committed_, result.is_committed() ? result.index.value : 0);
+            const replication::result<replication::raft::receipt> result =
+                co_await own.group->propose(std::move(command));
+            committed_ = std::max(committed_, result.is_ok() ? result.value.index.value : 0);
         }
     }
 
@@ -239,7 +240,7 @@ private:
         replication::node& peer = *own.peer;
         for (; own.pages_due > 0; --own.pages_due) {
             auto page = peer.open<session_set>("page:" + std::to_string(own.pages_due));
-            page.edit([](auto set) { set.add(std::string(100'000, 'x')); });
+            page.update([](auto set) { set.add(std::string(100'000, 'x')); });
             page.expire_after(1s);
             if (random_.below(16) == 0) {
                 co_await peer.until_durable();
@@ -253,7 +254,7 @@ private:
         auto object = peer.open<session_set>(key);
         const net::nanoseconds now = world_.elapsed();
         if (back == 0) {
-            object.edit([](auto set) { set.add("cart"); });
+            object.update([](auto set) { set.add("cart"); });
         }
         const bool is_in_time = back == 0 || (!record.acknowledged.empty() &&
                                               now + tolerance < record.acknowledged.front().deadline);

@@ -102,7 +102,7 @@ void buggy_process::change_object() {
     }
     std::string element = std::to_string(++ledger_.last_value);
     element.append(loop_.random() % 4 == 0 ? loop_.random() % 2500 : 0, '.');
-    object.edit([&](auto set) { set.add(element); });
+    object.update([&](auto set) { set.add(element); });
     own_.objects[key].insert(element);
 }
 
@@ -122,7 +122,7 @@ net::task<std::string> buggy_process::use_objects() {
         ledger_.is_busy ? replication::consistency_level::nodes(2) : replication::consistency_level::all;
     const replication::consistency_level durable = wanted.durable();
     const net::nanoseconds timeout = ledger_.is_busy ? 20ms : client_timeout;
-    replication::acknowledgements found = co_await base.write_barrier(durable, timeout);
+    auto found = co_await base.write_barrier(durable, timeout);
     if (found && !ledger_.is_busy) {
         found = co_await base.read_barrier(wanted, timeout);
     }
@@ -132,7 +132,8 @@ net::task<std::string> buggy_process::use_objects() {
 net::task<std::string> buggy_process::use_consensus() {
     // The check comes first, since a write would hide the loss of the previous one.
     auto agent = node_.open<buggy_agent>(key_of(id_));
-    const std::uint64_t found = co_await agent.setting.read(client_timeout);
+    const auto answer = co_await agent.setting.read(client_timeout);
+    const std::uint64_t found = answer.value_or_throw();
     if (found < own_.agreed) {
         co_return "the acknowledged value " + std::to_string(own_.agreed) + " is lost";
     }
@@ -148,7 +149,8 @@ net::task<std::string> buggy_process::use_cache() {
     auto agent = node_.open<buggy_agent>(ledger_.is_busy ? std::to_string(loop_.random() % 3) : key_of(id_));
     const std::uint64_t value = ++ledger_.last_value;
     const auto done = co_await agent.page.set(value, client_timeout);
-    const std::uint64_t found = co_await agent.page.read(client_timeout);
+    const auto answer = co_await agent.page.read(client_timeout);
+    const std::uint64_t found = answer.value_or_throw();
     co_return done&& found == value ? "" : "read " + std::to_string(found) + " after " + to_string(done);
 }
 
@@ -156,7 +158,7 @@ net::task<std::string> buggy_process::use_placement() {
     const std::string key = key_of(id_, loop_.random() % 4);
     const std::string element = std::to_string(++ledger_.last_value);
     const auto done =
-        co_await space_.write(add_, key, element, replication::consistency_level::majority, client_timeout);
+        co_await space_.update(add_, key, element, replication::consistency_level::majority, client_timeout);
     // The reply of another holder may be a false acknowledgement.
     if (const auto* const here = space_.find_here<text_set>(key);
         done && here != nullptr && here->contains(element)) {
@@ -169,7 +171,7 @@ net::task<std::string> buggy_process::use_causal_delivery() {
     if (operations_.service().is_loading()) {
         co_return "loading";
     }
-    operations_.open<crdt::pure_counter>(key_of(id_)).publish(crdt::counter_operations::increment{1});
+    (void)operations_.open<crdt::pure_counter>(key_of(id_)).publish(crdt::counter_operations::increment{1});
     ++own_.published;
     co_return "";
 }

@@ -185,9 +185,8 @@ private:
     /// Removes the buggy member, and the nodes that it has made up.
     net::task<> remove_others(replication::state_node* node) {
         const replication::write_mark unreachable{node->base().self(), ~std::uint64_t{0}};
-        const replication::acknowledgements members =
-            node->base().acknowledged(unreachable, replication::consistency_level::all);
-        for (const std::uint64_t id : members.missing) {
+        const auto members = node->base().acknowledged(unreachable, replication::consistency_level::all);
+        for (const std::uint64_t id : members.value.missing) {
             if (!ledger_.sound.contains(id) && is_agreed_) {
                 const auto outcome =
                     co_await node->members()->remove(id, replication::departure::for_good, 1s);
@@ -235,7 +234,7 @@ private:
         const auto set = client->open<client_set>("client");
         const client_set::operation add = client_set::operations::add{"tea"};
         for (;;) {
-            [[maybe_unused]] const replication::client_write_result result = co_await set.apply(add);
+            [[maybe_unused]] const replication::result<> result = co_await set.update(add);
             co_await net::sleep_for(80ms);
         }
     }

@@ -157,7 +157,7 @@ private:
         try {
             const auto result = on.running->service.publish(witness.record(request), request.after);
             ++witness.unsettled;
-            if ((result == causal::publish_result::delivered) != history_.requests.back().is_settled) {
+            if ((result.is_ok()) != history_.requests.back().is_settled) {
                 history_.blame(on.options.id, "answered publish() with the opposite of what it did");
             }
             return true;

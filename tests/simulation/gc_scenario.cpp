@@ -8,7 +8,7 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/shard/delta/full_sync.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include "cluster_run.hpp"
 #include "ledger.hpp"
@@ -160,9 +160,10 @@ private:
     [[nodiscard]] net::task<> request_full_syncs(machine& own) {
         net::loop& loop = own.runs_on->here();
         while (is_writing_) {
-            const replication::full_sync_result result =
+            const replication::result<replication::transfer_status> result =
                 co_await own.peer->request_full_sync(1 + loop.random() % shape_.nodes);
-            own.runs_on->note("full sync: " + to_string(result));
+            own.runs_on->note("full sync of " + std::to_string(result.value.objects) +
+                              " objects: " + to_string(result));
             co_await net::sleep_for(std::chrono::milliseconds(loop.random() % 3000));
         }
     }

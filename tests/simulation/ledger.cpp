@@ -100,9 +100,9 @@ void ledger::add(replication::node& on, const std::string& key, kind what, std::
             static_cast<void>(value.count_field("count", -bit));
         });
     case kind::tally:
-        return on.open<crdt::folding_counter>(key).edit([&](auto tally) { tally.increment(bit); });
+        return on.open<crdt::folding_counter>(key).update([&](auto tally) { tally.increment(bit); });
     case kind::timed_set:
-        return on.open<timed_set>(key).edit([&](auto set) { set.add(name); });
+        return on.open<timed_set>(key).update([&](auto set) { set.add(name); });
     }
 }
 

@@ -41,7 +41,6 @@ namespace {
 
 using namespace std::chrono_literals;
 using replication::departure;
-using replication::list_outcome;
 
 constexpr net::nanoseconds members_faulty_time = 15s;
 constexpr net::nanoseconds members_healing_max = 45s;
@@ -307,11 +306,12 @@ private:
         for (;;) {
             co_await net::sleep_for(200ms);
             if (own.id == 1 && process.members.status().number == 0) {
-                const list_outcome founded = co_await process.members.found();
+                const replication::result<std::uint64_t> founded = co_await process.members.found();
                 own.runs_on->note("founds the list: " + text_of(founded));
             } else if (!process.removals.empty()) {
                 const auto next = process.removals.extract(process.removals.begin());
-                const list_outcome removed = co_await process.members.remove(next.key(), next.mapped(), 2s);
+                const replication::result<std::uint64_t> removed =
+                    co_await process.members.remove(next.key(), next.mapped(), 2s);
                 own.runs_on->note("removes node " + std::to_string(next.key()) + ": " + text_of(removed));
             }
         }
@@ -321,20 +321,20 @@ private:
         member_process& process = *own->running;
         for (;;) {
             co_await process.leave_wanted.wait();
-            const list_outcome left = co_await process.members.leave(2s);
+            const replication::result<std::uint64_t> left = co_await process.members.leave(2s);
             own->runs_on->note("leaves: " + text_of(left));
-            if (left.is_committed()) {
+            if (left.is_ok()) {
                 own->is_wanted = false;
                 process.stop_wanted.set();
             }
-            if (left.kind != list_outcome::result::unknown) {
+            if (left.outcome != replication::outcome::unknown) {
                 process.leave_wanted.reset();
             }
         }
     }
 
-    [[nodiscard]] static std::string text_of(const list_outcome& found) {
-        return found.is_committed() ? "list " + std::to_string(found.number) : found.reason;
+    [[nodiscard]] static std::string text_of(const replication::result<std::uint64_t>& found) {
+        return found.is_ok() ? "list " + std::to_string(found.value) : found.reason;
     }
 
     /// Notes which writes may be lost with a process. A node that has left has no such excuse.
@@ -538,9 +538,8 @@ private:
             return "has not forgotten all deleted keys, and waits for node " +
                    std::to_string(status.gc.blocked_by);
         }
-        const replication::acknowledgements all =
-            process.peer.acknowledged({}, replication::consistency_level::all);
-        if (all.nodes.size() + all.missing.size() != judge_.members().size()) {
+        const auto all = process.peer.acknowledged({}, replication::consistency_level::all);
+        if (all.value.nodes.size() + all.value.missing.size() != judge_.members().size()) {
             return "counts a node that is not a member";
         }
         const auto ours = live_contents(process.peer);

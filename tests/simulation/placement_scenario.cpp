@@ -30,7 +30,7 @@ constexpr std::size_t digits_per_key = 30;
 
 struct placed_write {
     /// `unknown` until the result has arrived.
-    placement::write_outcome outcome = placement::write_outcome::unknown;
+    replication::outcome outcome = replication::outcome::unknown;
     bool is_acknowledged = false;
     /// The processes that ended with this write since it was last on a majority of holders.
     std::size_t crashes = 0;
@@ -176,15 +176,14 @@ private:
                                     net::nanoseconds timeout) {
         const bool must_succeed = is_calm_ && machines_.size() - (leaver_ != nullptr ? 1 : 0) >= majority();
         const std::int64_t amount = std::int64_t{1} << (2 * digit);
-        const placement::write_result result = co_await on->space.write(
+        const replication::result<replication::acknowledgements> result = co_await on->space.update(
             on->increment, placed_key(key), amount, replication::consistency_level::majority, timeout);
         writes_[key][digit].outcome = result.outcome;
         writes_[key][digit].is_acknowledged = static_cast<bool>(result);
         acknowledged_ += result ? 1 : 0;
         if (result && world_.keeps_journal()) {
             world_.note(describe_write(key, digit) + " in group " +
-                        std::to_string(on->space.group_of(placed_key(key))) + ": " +
-                        to_string(result.acknowledged));
+                        std::to_string(on->space.group_of(placed_key(key))) + ": " + to_string(result.value));
         } else if (!result && must_succeed) {
             blame("a write fails after all faults have ended: " + result.reason);
         }
@@ -195,7 +194,7 @@ private:
         const auto result = co_await on->space.read<crdt::pn_counter>(
             placed_key(key), replication::consistency_level::majority, timeout);
         for (std::size_t digit = 0; result && keeps_members_ && digit < before.size(); ++digit) {
-            if (before[digit].is_acknowledged && digit_of(result.value->value(), digit) == 0) {
+            if (before[digit].is_acknowledged && digit_of(result.value.value(), digit) == 0) {
                 blame("a majority read misses the acknowledged " + describe_write(key, digit));
             }
         }
@@ -243,7 +242,7 @@ private:
                 each.crashes = held[digit] >= majority() ? 0 : each.crashes;
                 if (each.is_acknowledged && copies[digit] + each.crashes < majority()) {
                     blame("the acknowledged " + describe_write(key, digit) + " has too few copies");
-                } else if (each.outcome == placement::write_outcome::rejected && copies[digit] > 0) {
+                } else if (each.outcome == replication::outcome::rejected && copies[digit] > 0) {
                     blame("the rejected " + describe_write(key, digit) + " was applied");
                 }
             }

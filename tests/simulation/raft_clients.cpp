@@ -69,9 +69,10 @@ net::task<> raft_clients::write(raft::group group, register_command wanted) {
         {now(), 0, is_swap ? operation_kind::swap : operation_kind::write, wanted.value, wanted.expected});
     // Short timeouts cause many unknown outcomes.
     const net::nanoseconds timeout = wanted.value % 4 == 0 ? 5ms : 1s;
-    const raft::outcome found = co_await group.propose(wanted.encode(), timeout);
-    const open_write made{found.id, wanted.index, at};
-    if (found.kind == raft::outcome_kind::expired) {
+    const replication::result<replication::raft::receipt> found =
+        co_await group.propose(wanted.encode(), timeout);
+    const open_write made{found.value.id, wanted.index, at};
+    if (found.error == replication::errc::outcome_expired) {
         blame("the session of a running process has ended");
     }
     record(made, found);
@@ -84,27 +85,29 @@ net::task<> raft_clients::resolve(raft::group group) {
         if (!open_.empty() && is_running_) {
             const open_write next = open_.back();
             open_.pop_back();
-            const raft::outcome found = co_await group.resolve(next.id, 300ms);
+            const replication::result<replication::raft::receipt> found =
+                co_await group.resolve(next.id, 300ms);
             record(next, found);
         }
     }
 }
 
-void raft_clients::record(const open_write& which, const raft::outcome& found) {
+void raft_clients::record(const open_write& which,
+                          const replication::result<replication::raft::receipt>& found) {
     register_operation& done = histories_[which.index][which.at];
-    if (found.is_committed()) {
+    if (found.is_ok()) {
         ++operations_;
-        const auto before = crdt::decode<std::uint64_t>(found.result);
+        const auto before = crdt::decode<std::uint64_t>(found.value.reply);
         done.end = now();
         done.has_swapped = before == done.expected;
         if (done.kind == operation_kind::swap && !done.has_swapped) {
             // If a swap wrote nothing, it counts as a read of the value that it found.
             done = {done.begin, done.end, operation_kind::read, before};
         }
-    } else if (found.kind == raft::outcome_kind::rejected) {
+    } else if (found.outcome == replication::outcome::rejected) {
         // A rejected write must have no effect. Remove it from the history, so any read of its value fails the check.
         done = {done.begin, 0, operation_kind::read, 0};
-    } else if (found.kind == raft::outcome_kind::unknown) {
+    } else if (found.error != replication::errc::outcome_expired) {
         open_.push_back(which);
     }
 }
@@ -112,9 +115,9 @@ void raft_clients::record(const open_write& which, const raft::outcome& found) {
 net::task<> raft_clients::lock(raft::group group) {
     const net::nanoseconds began = world_.elapsed();
     const register_command wanted{register_command::kind::lock};
-    const raft::outcome found = co_await group.propose(wanted.encode(), 1s);
-    if (found.is_committed() && crdt::decode<std::uint64_t>(found.result) == 1) {
-        locks_[found.index] = {began, world_.elapsed()};
+    const replication::result<replication::raft::receipt> found = co_await group.propose(wanted.encode(), 1s);
+    if (found.is_ok() && crdt::decode<std::uint64_t>(found.value.reply) == 1) {
+        locks_[found.value.index] = {began, world_.elapsed()};
     }
 }
 

@@ -59,7 +59,7 @@ private:
                                    std::size_t index);
     [[nodiscard]] net::task<> write(replication::raft::group group, register_command wanted);
     [[nodiscard]] net::task<> lock(replication::raft::group group);
-    void record(const open_write& which, const replication::raft::outcome& found);
+    void record(const open_write& which, const replication::result<replication::raft::receipt>& found);
     [[nodiscard]] std::uint64_t now() const noexcept;
     void blame(const std::string& what);
 

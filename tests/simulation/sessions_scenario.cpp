@@ -167,15 +167,21 @@ private:
         done.write = history_.size() + 1;
         const majority_write made{done.write, shape_.durability && done.write % 2 == 0, starts_};
         const bool is_majority = wanted.depends_on_members();
+        bool is_applied = false;
         const auto add = [&](auto log) {
+            is_applied = true;
             log.put(made.number, made.number, self.stamp());
             log.put(winner_entry, made.number, self.stamp());
         };
-        net::task<acknowledgements> pending =
-            log_of(self, key).edit(add, is_majority && made.is_durable ? wanted.durable() : wanted, patience);
+        net::task<replication::result<replication::acknowledgements>> pending = log_of(self, key).update(
+            add, is_majority && made.is_durable ? wanted.durable() : wanted, patience);
+        if (!is_applied) {
+            const auto refused = co_await std::move(pending);
+            throw std::system_error(refused.error, refused.reason);
+        }
         record(machine, std::move(done));
         client.token = self.token().to_string();
-        const acknowledgements written = co_await std::move(pending);
+        const replication::result<replication::acknowledgements> written = co_await std::move(pending);
         if (written && is_majority) {
             on_majority_[key].push_back(made);
         }
@@ -183,7 +189,8 @@ private:
 
     net::task<> read_from_majority(replication::node& self, std::size_t key) {
         const std::vector<majority_write> earlier = on_majority_[key];
-        const acknowledgements fresh = co_await self.read_barrier(consistency_level::majority, patience);
+        const replication::result<replication::acknowledgements> fresh =
+            co_await self.read_barrier(consistency_level::majority, patience);
         for (const majority_write& each : earlier) {
             const bool is_kept = each.is_durable || each.starts == starts_;
             if (fresh && is_kept && !log_of(self, key)->contains(each.number) && wrong_.empty()) {
@@ -225,7 +232,7 @@ private:
     [[nodiscard]] std::string judge_recovery() {
         const auto has_recovered = [this](replication::node* self) {
             const causal_token token = self->token();
-            return self->acknowledged(self->mark(), consistency_level::all).is_met &&
+            return self->acknowledged(self->mark(), consistency_level::all).is_ok() &&
                    std::ranges::all_of(nodes_, [&](const auto* other) { return other->has_reached(token); });
         };
         while (std::ranges::count(nodes_, nullptr) > 0 || !std::ranges::all_of(nodes_, has_recovered)) {

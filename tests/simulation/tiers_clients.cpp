@@ -77,6 +77,15 @@ constexpr std::size_t counter_units_max = 63;
     return before.current == tier::persistent ? 1 : 0;
 }
 
+/// Returns the value of a read. Throws errc::unavailable if the read has failed in the documented way.
+template <class Value>
+[[nodiscard]] Value answered_value(const replication::result<Value>& answer) {
+    if (answer.outcome == replication::outcome::rejected && answer.error) {
+        replication::throw_error(replication::errc::unavailable, answer.reason);
+    }
+    return answer.value_or_throw();
+}
+
 } // namespace
 
 } // namespace tiers
@@ -183,7 +192,7 @@ void tiers_clients::count(success kind) noexcept {
 }
 
 void tiers_clients::end_update(const process& own, const std::string& what,
-                               const tiers::update_result& result, success kind) {
+                               const replication::result<>& result, success kind) {
     own.machine.note(what + ": " + to_string(result));
     last_update_ = witness_.now();
     if (result) {
@@ -201,7 +210,8 @@ net::task<unit_ledger::units> tiers_clients::read_units(process* own, tiers::fie
     const auto inspect = [](const T& value) {
         return tiers::units_of(value);
     };
-    const unit_ledger::units present = co_await target->read(inspect, replication::consistency_level::local, own->timeout());
+    const auto answer = co_await target->read(inspect, replication::consistency_level::local, own->timeout());
+    const unit_ledger::units present = answered_value(answer);
     call.end = witness_.now();
     const tiers::field_status after = target->status();
     own->machine.note(ledger->name() + ": read " + std::to_string(present.count()) + " units in epoch " +
@@ -243,9 +253,11 @@ net::task<> tiers_clients::use_units(process* own, tiers::field<T>* target, unit
     };
     // A majority of 3 to 5 nodes has at least two disks.
     const bool asks_for_more = own->random(8) == 0;
-    const replication::consistency_level wanted = asks_for_more ? replication::consistency_level::majority.durable() : replication::consistency_level::local;
+    const replication::consistency_level wanted = asks_for_more
+                                                      ? replication::consistency_level::majority.durable()
+                                                      : replication::consistency_level::local;
     const tiers::field_status before = target->status();
-    const tiers::update_result result = co_await target->update(change, wanted, own->timeout());
+    const replication::result<> result = co_await target->update(change, wanted, own->timeout());
     const std::size_t disks = std::max<std::size_t>(tiers::disks_of(*target, before), asks_for_more ? 2 : 0);
     ledger->end_update(unit, {result.outcome, disks, tiers::was_agreed(before, target->status())});
     const std::string what = ledger->name() + ": update " + std::to_string(unit) +
@@ -262,9 +274,9 @@ net::task<> tiers_clients::move(process* own, tiers::field_base* target, std::st
     if (to == from) {
         co_return;
     }
-    net::task<tiers::update_result> moving =
+    net::task<replication::result<>> moving =
         from < to ? target->promote(to, own->timeout()) : target->demote(to, own->timeout());
-    const tiers::update_result result = co_await std::move(moving);
+    const replication::result<> result = co_await std::move(moving);
     end_update(*own, name + ": move to " + std::string(to_string(to)), result, success::move);
 }
 
@@ -275,7 +287,8 @@ net::task<> tiers_clients::use_value(process* own, number_field* target, value_l
     const bool is_cached = target->declared().consistency() == tiers::tier::cache;
     // Writes are so rare that values often expire.
     if (!is_writing_ || own->random(8) != 0) {
-        const std::uint64_t value = co_await target->read(own->timeout());
+        const auto answer = co_await target->read(own->timeout());
+        const std::uint64_t value = answered_value(answer);
         call.end = witness_.now();
         own->machine.note(ledger->name() + ": read " + std::to_string(value));
         ledger->check_read(call, value, own->cluster_time());
@@ -287,10 +300,10 @@ net::task<> tiers_clients::use_value(process* own, number_field* target, value_l
         present = value;
     };
     const std::uint64_t luck = own->random(is_cached ? 3 : 2);
-    net::task<tiers::update_result> writing = luck == 0   ? target->set(value, own->timeout())
-                                              : luck == 1 ? target->update(assign, own->timeout())
-                                                          : target->invalidate(own->timeout());
-    const tiers::update_result result = co_await std::move(writing);
+    net::task<replication::result<>> writing = luck == 0   ? target->set(value, own->timeout())
+                                               : luck == 1 ? target->update(assign, own->timeout())
+                                                           : target->remove(own->timeout());
+    const replication::result<> result = co_await std::move(writing);
     ledger->end_write(value, result.outcome, own->cluster_time(), own->self.base().is_time_provisional());
     end_update(*own, ledger->name() + (luck == 2 ? ": invalidation " : ": write ") + std::to_string(value),
                result, kind);
@@ -305,7 +318,8 @@ net::task<> tiers_clients::use_register(process* own) {
     const std::uint64_t begin = now();
     const std::uint64_t luck = own->random(5);
     if (!is_writing_ || luck < 2) {
-        const std::uint64_t value = co_await target.read(own->timeout());
+        const auto answer = co_await target.read(own->timeout());
+        const std::uint64_t value = answered_value(answer);
         register_history_.push_back({begin, now(), operation_kind::read, value});
         own->machine.note("setting: read " + std::to_string(value));
         count(success::consensus_read);
@@ -319,13 +333,13 @@ net::task<> tiers_clients::use_register(process* own) {
     const auto exchange = [this, at, value](std::uint64_t& present) {
         register_history_[at].expected = std::exchange(present, value);
     };
-    net::task<tiers::update_result> writing =
+    net::task<replication::result<>> writing =
         is_blind ? target.set(value, own->timeout()) : target.update(exchange, own->timeout());
-    const tiers::update_result result = co_await std::move(writing);
+    const replication::result<> result = co_await std::move(writing);
     if (result) {
         register_history_[at].end = now();
         register_history_[at].has_swapped = true;
-    } else if (result.outcome == tiers::update_outcome::rejected) {
+    } else if (result.outcome == replication::outcome::rejected) {
         // The checker ignores a read without an end, so any read of the rejected value fails the check.
         register_history_[at].kind = operation_kind::read;
         register_history_[at].value = 0;
@@ -334,9 +348,10 @@ net::task<> tiers_clients::use_register(process* own) {
 }
 
 net::task<> tiers_clients::use_local(process* own) {
-    const std::uint64_t found = co_await own->fields.scratch.read();
+    const auto answer = co_await own->fields.scratch.read();
+    const std::uint64_t found = answered_value(answer);
     const std::uint64_t expected = std::exchange(own->local_value, own->machine.here().random());
-    const tiers::update_result result = co_await own->fields.scratch.set(own->local_value);
+    const replication::result<> result = co_await own->fields.scratch.set(own->local_value);
     if (found != expected || !result) {
         witness_.blame("scratch: a local field does not keep the last value of its own process");
     }

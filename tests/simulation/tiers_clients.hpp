@@ -96,8 +96,8 @@ private:
 
     [[nodiscard]] field_call begin_call(const process& own) const noexcept;
     /// Notes the end of an update, and counts it if it is done.
-    void end_update(const process& own, const std::string& what,
-                    const replication::agents::update_result& result, success kind);
+    void end_update(const process& own, const std::string& what, const replication::result<>& result,
+                    success kind);
     void count(success kind) noexcept;
 
     tiers_witness& witness_;

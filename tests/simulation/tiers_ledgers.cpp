@@ -6,7 +6,7 @@
 namespace phoenix::simulation {
 
 using namespace std::chrono_literals;
-using replication::agents::update_outcome;
+using replication::outcome;
 
 namespace {
 
@@ -69,19 +69,19 @@ void unit_ledger::end_update(std::size_t unit, const receipt& result) {
     update& ended = updates_[unit];
     ended.call.end = witness_.now();
     ended.result = result;
-    if (result.outcome == update_outcome::done) {
+    if (result.outcome == outcome::ok) {
         last_done_ = ended.call;
-    } else if (result.outcome == update_outcome::rejected && ever_seen_[unit]) {
+    } else if (result.outcome == outcome::rejected && ever_seen_[unit]) {
         witness_.blame(name_ + ": update " + std::to_string(unit) + " was read, and then rejected");
     }
 }
 
 bool unit_ledger::is_applied(const update& each) const noexcept {
-    return each.result.outcome == update_outcome::done || each.result.outcome == update_outcome::unconfirmed;
+    return each.result.outcome == outcome::ok || each.result.outcome == outcome::unconfirmed;
 }
 
 bool unit_ledger::must_exist(const update& each) const {
-    const bool is_done = each.result.outcome == update_outcome::done;
+    const bool is_done = each.result.outcome == outcome::ok;
     return is_applied(each) && witness_.survives(each.call, is_done ? each.result.disks : 0);
 }
 
@@ -105,7 +105,7 @@ void unit_ledger::check_read(const field_call& call, const units& present, bool 
     }
     for (std::size_t unit = 0; unit < size(); ++unit) {
         const update& each = updates_[unit];
-        if (found.seen[unit] && each.result.outcome == update_outcome::rejected) {
+        if (found.seen[unit] && each.result.outcome == outcome::rejected) {
             blame(call, "has an update that was rejected", unit);
         }
         if (!found.seen[unit] && is_applied(each) && each.call.process == call.process &&
@@ -171,25 +171,24 @@ std::uint64_t value_ledger::begin_write(const field_call& call) {
     return writes_.size();
 }
 
-void value_ledger::end_write(std::uint64_t value, update_outcome outcome, net::nanoseconds cluster_time,
+void value_ledger::end_write(std::uint64_t value, outcome outcome, net::nanoseconds cluster_time,
                              bool is_provisional) {
     write& ended = writes_[value - 1];
     ended.call.end = witness_.now();
     ended.outcome = outcome;
-    if (outcome == update_outcome::done) {
+    if (outcome == outcome::ok) {
         ended.applied_by = std::min(ended.applied_by, ended.call.end);
         // A deadline moves when a provisional time is corrected. Skews and jumps set two clocks up to 28 s apart.
         const net::nanoseconds correction_max = are_clocks_close_ ? 1s : 30s;
         written_at_ = std::max(written_at_, is_provisional ? cluster_time + correction_max : cluster_time);
-    } else if (outcome == update_outcome::rejected && ended.applied_by != field_call::never) {
+    } else if (outcome == outcome::rejected && ended.applied_by != field_call::never) {
         witness_.blame(name_ + ": the value " + std::to_string(value) + " was read, and then rejected");
     }
 }
 
 bool value_ledger::is_replaced(const write& earlier, net::nanoseconds time) const {
     return std::ranges::any_of(writes_, [&](const write& each) {
-        return each.outcome == update_outcome::done && earlier.applied_by < each.call.begin &&
-               each.call.end < time;
+        return each.outcome == outcome::ok && earlier.applied_by < each.call.begin && each.call.end < time;
     });
 }
 
@@ -210,7 +209,7 @@ bool value_ledger::has_expired(const write& found, const field_call& read,
 
 bool value_ledger::may_be_empty(const field_call& read) const {
     const auto was_done = [&](const write& each) {
-        return each.outcome == update_outcome::done && each.call.end < read.begin;
+        return each.outcome == outcome::ok && each.call.end < read.begin;
     };
     switch (rules_) {
     case rules::crdt:
@@ -221,7 +220,7 @@ bool value_ledger::may_be_empty(const field_call& read) const {
     case rules::consensus:
         return std::ranges::none_of(writes_, was_done) ||
                std::ranges::any_of(writes_, [&](const write& each) {
-                   return ttl_ && each.outcome != update_outcome::rejected &&
+                   return ttl_ && each.outcome != outcome::rejected &&
                           each.call.begin + *ttl_ - drift_in(*ttl_) <= read.end &&
                           !is_replaced(each, read.begin);
                });
@@ -244,7 +243,7 @@ void value_ledger::check_read(const field_call& call, std::uint64_t value, net::
         return;
     }
     const std::string returns = "returns the value " + std::to_string(value);
-    if (value > writes_.size() || writes_[value - 1].outcome == update_outcome::rejected) {
+    if (value > writes_.size() || writes_[value - 1].outcome == outcome::rejected) {
         blame(call, returns + ", which was rejected or never written");
         return;
     }

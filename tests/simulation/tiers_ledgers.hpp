@@ -3,7 +3,7 @@
 #pragma once
 
 #include <phoenix/net/sim/world.hpp>
-#include <phoenix/replication/agents/update_result.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <bitset>
 #include <cstddef>
@@ -68,7 +68,7 @@ public:
 
     /// The guarantees of a finished update.
     struct receipt {
-        replication::agents::update_outcome outcome = replication::agents::update_outcome::unknown;
+        replication::outcome outcome = replication::outcome::unknown;
         /// The number of disks that hold the update if it is done.
         std::size_t disks = 0;
         /// True if the field was settled in the tier `consensus` throughout the call.
@@ -147,8 +147,8 @@ public:
     [[nodiscard]] std::uint64_t begin_write(const field_call& call);
 
     /// `cluster_time` is the node's cluster time at the end of the call.
-    void end_write(std::uint64_t value, replication::agents::update_outcome outcome,
-                   net::nanoseconds cluster_time, bool is_provisional);
+    void end_write(std::uint64_t value, replication::outcome outcome, net::nanoseconds cluster_time,
+                   bool is_provisional);
     void check_read(const field_call& call, std::uint64_t value, net::nanoseconds cluster_time);
 
     /// Returns an empty string if all nodes have read the same since `since`. With a TTL, the field must be empty.
@@ -157,7 +157,7 @@ public:
 private:
     struct write {
         field_call call;
-        replication::agents::update_outcome outcome = replication::agents::update_outcome::unknown;
+        replication::outcome outcome = replication::outcome::unknown;
         /// The earliest time at which the write was done or read.
         net::nanoseconds applied_by = field_call::never;
     };

@@ -118,11 +118,11 @@ void reply_conflict(const replication::agents::field_conflict& conflict, reply_w
     const auto ticket = listed_number<std::uint64_t>(request[5], "a ticket");
     const auto write = listed_number<std::uint32_t>(request[6], "the number of a write");
     replication::conflict_client client = co_await visit_host(agents, std::string(request[2]));
-    const replication::agents::update_result result =
+    const replication::result<> result =
         co_await client.resolve(std::string(request[3]), std::string(request[4]), ticket, write);
     switch (result.outcome) {
-        using enum replication::agents::update_outcome;
-    case done:
+        using enum replication::outcome;
+    case ok:
         reply.ok();
         break;
     case unconfirmed:

@@ -39,8 +39,8 @@ void reply_members(const replication::members_status& now, const replication::gc
     number("pinned_bytes", gc.pinned_bytes);
 }
 
-[[nodiscard]] net::task<replication::list_outcome> change_members(replication::member_service& members,
-                                                                  std::span<const std::string_view> request) {
+[[nodiscard]] net::task<replication::result<std::uint64_t>>
+change_members(replication::member_service& members, std::span<const std::string_view> request) {
     const auto is = [&](std::string_view name, std::size_t words) {
         return request.size() == words && equals_nocase(request[1], name);
     };
@@ -92,11 +92,11 @@ net::task<> answer_members(replication::member_service* members, const replicati
     if (request.size() == 2 && equals_nocase(request[1], "leave") && !keys.follows_members()) {
         co_await refuse_if_voter(keys);
     }
-    const replication::list_outcome found = co_await change_members(*members, request);
-    if (found.kind == replication::list_outcome::result::unknown) {
+    const replication::result<std::uint64_t> found = co_await change_members(*members, request);
+    if (found.outcome == replication::outcome::unknown) {
         refuse("UNKNOWN the change may still be made: " + found.reason);
     }
-    if (!found.is_committed()) {
+    if (!found.is_ok()) {
         refuse("ERR " + found.reason);
     }
     reply.ok();

@@ -26,22 +26,24 @@ namespace {
     return fmt::format("{}-{}", id.session, id.number);
 }
 
-void reply_outcome(const raft::outcome& found, reply_writer& reply) {
-    switch (found.kind) {
-    case raft::outcome_kind::committed:
-        reply.raw({reinterpret_cast<const char*>(found.result.data()), found.result.size()});
+void reply_outcome(const replication::result<raft::receipt>& found, reply_writer& reply) {
+    switch (found.outcome) {
+    case replication::outcome::ok:
+    case replication::outcome::unconfirmed:
+        reply.raw({reinterpret_cast<const char*>(found.value.reply.data()), found.value.reply.size()});
         return;
-    case raft::outcome_kind::rejected:
+    case replication::outcome::rejected:
         reply.error(unavailable("the command was not applied: " + found.reason));
         return;
-    case raft::outcome_kind::unknown:
+    case replication::outcome::unknown:
+        if (found.error == replication::errc::outcome_expired) {
+            reply.error("UNKNOWN the command may have been applied, and this can no longer be settled: " +
+                        found.reason);
+            return;
+        }
         reply.error(fmt::format("UNKNOWN the command may have been applied, or may still be: {}. "
                                 "PHOENIX.RAFT RESOLVE {} settles this",
-                                found.reason, token_of(found.id)));
-        return;
-    case raft::outcome_kind::expired:
-        reply.error("UNKNOWN the command may have been applied, and this can no longer be settled: " +
-                    found.reason);
+                                found.reason, token_of(found.value.id)));
         return;
     }
 }
@@ -127,7 +129,7 @@ net::task<> raft_frontend::answer(client_state& client, std::span<const std::str
             } else {
                 wanted.add(request);
             }
-            const raft::outcome found = co_await propose(wanted);
+            const replication::result<raft::receipt> found = co_await propose(wanted);
             reply_outcome(found, reply);
         } else {
             co_await read(request, client.allows_stale_reads, reply);
@@ -159,14 +161,14 @@ net::task<> raft_frontend::read(std::span<const std::string_view> request, bool 
         co_return;
     }
     wanted.add(request);
-    const raft::outcome found = co_await propose(wanted);
-    if (!found.is_committed()) {
+    const replication::result<raft::receipt> found = co_await propose(wanted);
+    if (!found.is_ok()) {
         refuse(unavailable(found.reason));
     }
     reply_outcome(found, reply);
 }
 
-net::task<raft::outcome> raft_frontend::propose(const raft_request& wanted) {
+net::task<replication::result<raft::receipt>> raft_frontend::propose(const raft_request& wanted) {
     std::vector<std::byte> command = wanted.encode();
     // Check the size here. If the group rejected the command, the reply would be CLUSTERDOWN, and clients would retry.
     if (command.size() > raft::command_bytes_max) {
@@ -263,7 +265,7 @@ net::task<> raft_frontend::resolve(std::string_view token, reply_writer& reply) 
         std::from_chars(middle + 1, end, id.number) != std::from_chars_result{end, std::errc()}) {
         refuse("ERR expected a token from an UNKNOWN error, such as 12345-7, found " + std::string(token));
     }
-    const raft::outcome found = co_await group_.resolve(id);
+    const replication::result<raft::receipt> found = co_await group_.resolve(id);
     reply_outcome(found, reply);
 }
 

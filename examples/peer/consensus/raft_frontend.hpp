@@ -40,7 +40,7 @@ public:
 private:
     [[nodiscard]] net::task<> read(std::span<const std::string_view> request, bool may_be_stale,
                                    reply_writer& reply);
-    [[nodiscard]] net::task<raft::outcome> propose(const raft_request& wanted);
+    [[nodiscard]] net::task<replication::result<raft::receipt>> propose(const raft_request& wanted);
     [[nodiscard]] net::task<> watch(client_state& client, std::span<const std::string_view> request,
                                     reply_writer& reply);
     [[nodiscard]] net::task<> administer(std::span<const std::string_view> request, reply_writer& reply);

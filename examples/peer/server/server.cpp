@@ -13,7 +13,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/shard/delta/full_sync.hpp>
+#include <phoenix/replication/result.hpp>
 #include <phoenix/replication/telemetry/registry.hpp>
 
 #include <peer/acl/acl_file.hpp>
@@ -124,10 +124,11 @@ net::task<> abort_connection(const char* why) {
 using timed_wait = std::function<net::task<bool>(net::nanoseconds)>;
 
 /// Awaits acknowledgements, and sets `copies` to the number of those from other nodes.
-net::task<bool> count_copies(net::task<replication::acknowledgements> wait, std::size_t& copies) {
-    const replication::acknowledgements found = co_await std::move(wait);
-    copies = found.others;
-    co_return found.is_met;
+net::task<bool> count_copies(net::task<replication::result<replication::acknowledgements>> wait,
+                             std::size_t& copies) {
+    const replication::result<replication::acknowledgements> found = co_await std::move(wait);
+    copies = found.value.others;
+    co_return found.is_ok();
 }
 
 /// Waits until `wanted` other members can be reached, and sets `reachable` to their number.
@@ -479,11 +480,12 @@ net::task<> connection::agree() {
 }
 
 net::task<> connection::answer_sync(node_id peer) {
-    const replication::full_sync_result result = co_await all_.self.request_full_sync(peer);
+    const replication::result<replication::transfer_status> result =
+        co_await all_.self.request_full_sync(peer);
     if (result) {
-        reply_.integer(static_cast<std::int64_t>(result.transfer.objects));
+        reply_.integer(static_cast<std::int64_t>(result.value.objects));
     } else {
-        reply_.error("ERR " + replication::to_string(result));
+        reply_.error("ERR " + result.reason);
     }
 }
 
@@ -559,7 +561,8 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
         reply_.integer(here);
     }
     if (!counts_peers && !state_.needs_barrier) {
-        copies = self.acknowledged(asked.mark, wanted).others; // more may have arrived during the commit
+        copies =
+            self.acknowledged(asked.mark, wanted).value.others; // more may have arrived during the commit
     }
     reply_.integer(static_cast<std::int64_t>(copies));
     co_return true;

@@ -60,7 +60,7 @@ public:
     void write(net::monotonic_time due) {
         const std::string value =
             write_record{written_++, due.time_since_epoch().count()}.to_value(values_, run_.wanted.bytes);
-        object_.change([&](auto& state, auto& me) { return state.set(me, value, self_.stamp()); });
+        object_.update([&](auto& state, auto& me) { return state.set(me, value, self_.stamp()); });
     }
 
 private:

@@ -48,7 +48,8 @@ net::task<> write_durably(client_run* run, replication::node* self, std::uint64_
         const auto set = [&](auto& state, auto& me) {
             return state.set(me, value, self->stamp());
         };
-        const replication::acknowledgements on_disk = co_await object.change(set, both_disks, patience);
+        const replication::result<replication::acknowledgements> on_disk =
+            co_await object.update(set, both_disks, patience);
         if (!on_disk) {
             throw std::runtime_error("a write did not reach both disks: " + to_string(on_disk));
         }

@@ -56,7 +56,7 @@ void change_objects(const server_run& run, replication::node& self, std::uint64_
     random_values values(run.here.random());
     for_moved(run.wanted, round, [&](const std::string& key) {
         const std::string value = values.next(run.wanted.bytes);
-        self.open<text_register>(key).change(
+        self.open<text_register>(key).update(
             [&](auto& state, auto& me) { return state.set(me, value, self.stamp()); });
     });
 }

@@ -70,7 +70,7 @@ net::task<> create_objects(const server_run* run, replication::node* self) {
     random_values values(run->here.random());
     for (std::uint64_t number = 0; number < run->wanted.objects; ++number) {
         const std::string value = values.next(run->wanted.bytes);
-        self->open<text_register>(std::to_string(number)).change([&](auto& state, auto& me) {
+        self->open<text_register>(std::to_string(number)).update([&](auto& state, auto& me) {
             return state.set(me, value, self->stamp());
         });
         constexpr std::uint64_t objects_a_turn = 256;

@@ -76,8 +76,8 @@ net::task<> propose_all(client_run* run, raft::group* agreed, std::uint64_t numb
         if (run->now() < due) {
             co_await net::sleep_until(due);
         }
-        const raft::outcome found = co_await agreed->propose(command);
-        if (!found.is_committed()) {
+        const replication::result<raft::receipt> found = co_await agreed->propose(command);
+        if (!found.is_ok()) {
             throw std::runtime_error("the nodes did not agree on a command: " + found.reason);
         }
         run->seen.took(run->now() - due);

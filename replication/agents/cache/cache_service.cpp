@@ -76,17 +76,16 @@ net::task<std::optional<cache_entry>> cache_service::get(std::string key, net::n
     co_return fetched;
 }
 
-net::task<update_result> cache_service::put(std::string key, std::vector<std::byte> value,
-                                            net::nanoseconds ttl, net::nanoseconds timeout) {
-    return parts_->client.update_unconditionally(
+net::task<result<>> cache_service::put(std::string key, std::vector<std::byte> value, net::nanoseconds ttl,
+                                       net::nanoseconds timeout) {
+    return parts_->client.update(
         {.action = codec::cache_action::put, .key = std::move(key), .value = std::move(value), .ttl = ttl},
         timeout);
 }
 
-net::task<std::optional<update_result>> cache_service::put_if(std::string key, std::uint64_t version,
-                                                              std::vector<std::byte> value,
-                                                              net::nanoseconds ttl,
-                                                              net::nanoseconds timeout) {
+net::task<result<>> cache_service::put_if(std::string key, std::uint64_t version,
+                                          std::vector<std::byte> value, net::nanoseconds ttl,
+                                          net::nanoseconds timeout) {
     return parts_->client.update({.action = codec::cache_action::put_if,
                                   .key = std::move(key),
                                   .value = std::move(value),
@@ -95,9 +94,8 @@ net::task<std::optional<update_result>> cache_service::put_if(std::string key, s
                                  timeout);
 }
 
-net::task<update_result> cache_service::invalidate(std::string key, net::nanoseconds timeout) {
-    return parts_->client.update_unconditionally(
-        {.action = codec::cache_action::invalidate, .key = std::move(key)}, timeout);
+net::task<result<>> cache_service::remove(std::string key, net::nanoseconds timeout) {
+    return parts_->client.update({.action = codec::cache_action::invalidate, .key = std::move(key)}, timeout);
 }
 
 node_id cache_service::owner_of(std::string_view key) const noexcept {

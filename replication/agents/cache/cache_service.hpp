@@ -2,7 +2,7 @@
 //
 //   cache_service cache(loop, {});
 //   self.add(cache);                                // on every member, before run()
-//   const update_result stored = co_await cache.put("price", bytes, 5min, 2s);
+//   const result<> stored = co_await cache.put("price", bytes, 5min, 2s);
 //   const std::optional<cache_entry> found = co_await cache.get("price", 100ms);
 //
 // A read that begins after an update was done never returns an older value, on any node. A miss is always possible.
@@ -18,9 +18,9 @@
 #include <phoenix/replication/agents/cache/cache_entry.hpp>
 #include <phoenix/replication/agents/cache/cache_options.hpp>
 #include <phoenix/replication/agents/cache/cache_status.hpp>
-#include <phoenix/replication/agents/update_result.hpp>
 #include <phoenix/replication/cluster/membership_client.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/result.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
 #include <cstddef>
@@ -55,21 +55,20 @@ public:
     /// share a request.
     [[nodiscard]] net::task<std::optional<cache_entry>> get(std::string key, net::nanoseconds timeout);
 
-    /// Stores a value at the key's owner. `ttl` counts from that moment; 0 means none. The update is `done` once no
+    /// Stores a value at the key's owner. `ttl` counts from that moment; 0 means none. The update is `ok` once no
     /// node can serve an older value, and `unconfirmed` if a holder still can at the timeout. It is `rejected` if it
     /// exceeds a limit, or if the owner is not linked and ready in time. It is `unknown` if the reply is missing.
-    [[nodiscard]] net::task<update_result> put(std::string key, std::vector<std::byte> value,
-                                               net::nanoseconds ttl, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<>> put(std::string key, std::vector<std::byte> value, net::nanoseconds ttl,
+                                          net::nanoseconds timeout);
 
-    /// Like put(), but only if the owner's entry has this version; 0 means that it has no entry. Otherwise returns
-    /// nothing, and drops this node's copy.
-    [[nodiscard]] net::task<std::optional<update_result>> put_if(std::string key, std::uint64_t version,
-                                                                 std::vector<std::byte> value,
-                                                                 net::nanoseconds ttl,
-                                                                 net::nanoseconds timeout);
+    /// Like put(), but only if the owner's entry has this version; 0 means that it has no entry. Otherwise the
+    /// update is rejected with errc::conflict, and this node drops its copy.
+    [[nodiscard]] net::task<result<>> put_if(std::string key, std::uint64_t version,
+                                             std::vector<std::byte> value, net::nanoseconds ttl,
+                                             net::nanoseconds timeout);
 
     /// Removes the entry and all copies. The outcomes are those of put().
-    [[nodiscard]] net::task<update_result> invalidate(std::string key, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<>> remove(std::string key, net::nanoseconds timeout);
 
     /// Returns the id of the key's owner, according to this node's member list; 0 before the node runs.
     [[nodiscard]] node_id owner_of(std::string_view key) const noexcept;

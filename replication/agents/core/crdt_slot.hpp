@@ -39,14 +39,14 @@ public:
 private:
     class any_operation : public field_operation {
     public:
-        void apply_locally() final {
+        void apply_locally(const crdt::replica_id& writer) final {
             T unused;
-            change(slot_.local_, unused, slot_.local_writer());
+            change(slot_.local_, unused, writer);
         }
 
-        void apply_to_cell(const cell_change& kind) final {
-            kind.store.edit<cell<T>>(slot_.key(), [&](const typename cell<T>::editor& target) {
-                target.change(kind.now, kind.deadline,
+        void apply_to_cell(const cell_change& context) final {
+            context.store.edit<cell<T>>(slot_.key(), [&](const typename cell<T>::editor& target) {
+                target.change(context.now, context.deadline,
                               [&](T& state, T& delta) { change(state, delta, target.here); });
             });
         }
@@ -73,7 +73,10 @@ private:
         crdt_slot& slot_;
     };
 
-    [[nodiscard]] encoded_state export_local() override { return crdt::encode(local_); }
+    [[nodiscard]] encoded_state export_local(const crdt::replica_id& /*writer*/,
+                                             crdt::timestamp /*changed_at*/) override {
+        return crdt::encode(local_);
+    }
 
     void reset_local(const stored_object* object) override {
         local_ = object != nullptr ? cell_type_of<T>::cell_in(*object).state() : T();
@@ -82,11 +85,6 @@ private:
     T local_;
     T decoded_;
     field_source::revision decoded_at_;
-};
-
-template <class T>
-concept has_editor = requires { typename T::editor; } || requires(T& state, const crdt::replica_id& here) {
-    state.edit(here, state, std::identity());
 };
 
 template <crdt::delta_crdt T>

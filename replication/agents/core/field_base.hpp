@@ -1,6 +1,6 @@
 // The functions of a field (field.hpp) that do not depend on its type.
 //
-//   const update_result moved = co_await state.quota.promote(tier::consensus);
+//   const result<> moved = co_await state.quota.promote(tier::consensus);
 //   const field_status status = co_await state.quota.until_settled();
 #pragma once
 
@@ -11,7 +11,7 @@
 #include <phoenix/replication/agents/core/field_slot.hpp>
 #include <phoenix/replication/agents/field_status.hpp>
 #include <phoenix/replication/agents/policy.hpp>
-#include <phoenix/replication/agents/update_result.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -33,35 +33,27 @@ public:
     /// The policy with which the field was declared. status() has its present tier.
     [[nodiscard]] const policy& declared() const noexcept { return declared_; }
 
-    /// Moves this agent's field to a higher tier, on all nodes. Done once the group has committed the new epoch. Until
-    /// the status is settled, other nodes may still update the field in its old tier; no such change is lost. Rejected
-    /// until the previous move has settled, for a field in the cache or with a TTL, and for more than 256 KiB in the tier
-    /// `consensus`. Needs state_node::found().
-    [[nodiscard]] net::task<update_result> promote(tier to, net::nanoseconds timeout = default_timeout) {
-        return any_slot().move(to, move_phase::promoting, timeout);
-    }
+    /// Moves this agent's field to a higher tier, on all nodes. Succeeds once the group has committed the new epoch.
+    /// Until the status is settled, other nodes may still update the field in its old tier; no such change is lost.
+    /// Rejected until the previous move has settled, for a field in the cache or with a TTL, and for more than 256 KiB
+    /// in the tier `consensus`. Needs state_node::found().
+    [[nodiscard]] net::task<result<>> promote(tier to, net::nanoseconds timeout = default_timeout);
 
     /// Like promote(), but to a lower tier. In the tier `local`, each node continues with its own copy of the value.
     /// A promotion to `consensus` can be undone even before it has settled.
-    [[nodiscard]] net::task<update_result> demote(tier to, net::nanoseconds timeout = default_timeout) {
-        return any_slot().move(to, move_phase::demoting, timeout);
-    }
+    [[nodiscard]] net::task<result<>> demote(tier to, net::nanoseconds timeout = default_timeout);
 
-    [[nodiscard]] field_status status() const { return any_slot().status(); }
+    [[nodiscard]] field_status status() const;
 
     /// Returns the ids of the nodes that keep the field in its present tier, ascending, as far as this node knows: this
     /// node (`local`), the owner (`cache`), the group's members (`consensus`), or all members. They may be down or behind.
-    [[nodiscard]] std::vector<node_id> replicas() const { return any_slot().replicas(); }
+    [[nodiscard]] std::vector<node_id> replicas() const;
 
     /// Waits until all members have confirmed the field's tier, or until the timeout. Returns the status.
-    [[nodiscard]] net::task<field_status> until_settled(net::nanoseconds timeout = default_timeout) const {
-        return any_slot().until_settled(timeout);
-    }
+    [[nodiscard]] net::task<field_status> until_settled(net::nanoseconds timeout = default_timeout) const;
 
-    /// Empties a field of the tier `cache`. Done once no node can serve the old value. Rejected in other tiers.
-    [[nodiscard]] net::task<update_result> invalidate(net::nanoseconds timeout = default_timeout) {
-        return any_slot().invalidate(timeout);
-    }
+    /// Empties a field of the tier `cache`. Succeeds once no node can serve the old value. Rejected in other tiers.
+    [[nodiscard]] net::task<result<>> remove(net::nanoseconds timeout = default_timeout);
 
 protected:
     field_base() = default;

@@ -7,10 +7,11 @@
 #include <phoenix/replication/agents/core/raft_fields.hpp>
 #include <phoenix/replication/agents/exchange/commit_exchange.hpp>
 #include <phoenix/replication/agents/exchange/schema_exchange.hpp>
-#include <phoenix/replication/agents/update_result.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/result.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -45,8 +46,12 @@ struct field_context {
     /// The numbers of updates, by tier and by outcome.
     std::array<std::array<std::uint64_t, outcomes>, tiers> updates = {};
 
-    void count(tier where, update_outcome outcome) noexcept {
-        ++updates[static_cast<std::size_t>(where)][static_cast<std::size_t>(outcome)];
+    [[nodiscard]] net::nanoseconds time_left(net::monotonic_time deadline) const noexcept {
+        return std::max(deadline - loop.now(), net::nanoseconds(0));
+    }
+
+    void count(tier where, outcome kind) noexcept {
+        ++updates[static_cast<std::size_t>(where)][static_cast<std::size_t>(kind)];
     }
 };
 

@@ -4,6 +4,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/agents/core/value_register.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <fmt/format.h>
@@ -121,8 +122,9 @@ net::task<> field_service::excuse_former_members() {
         }
     }
     for (std::vector<std::byte>& each : commands) {
-        const raft::outcome sent = co_await group_.propose_if_leading(std::move(each), upkeep_timeout);
-        if (!sent.is_committed()) {
+        const result<raft::receipt> sent =
+            co_await group_.propose_if_leading(std::move(each), upkeep_timeout);
+        if (!sent.is_ok()) {
             break;
         }
     }
@@ -144,7 +146,9 @@ net::task<bool> field_service::hand_over_stranded_changes() {
         const std::shared_ptr<field_slot> slot = open_key(key);
         try {
             if (slot->has_stranded_changes()) {
-                co_await slot->until_held(net::later(context_.loop.now(), upkeep_timeout));
+                const result<> held =
+                    co_await slot->until_held(net::later(context_.loop.now(), upkeep_timeout));
+                held.throw_if_failed();
             }
         } catch (const std::system_error& e) {
             if (net::is_canceled(e.code())) {
@@ -224,7 +228,8 @@ net::task<std::vector<field_conflict>> field_service::conflicts() {
         if (slot == nullptr) {
             continue;
         }
-        co_await slot->until_held(net::later(context_.loop.now(), default_timeout));
+        const result<> held = co_await slot->until_held(net::later(context_.loop.now(), default_timeout));
+        held.throw_if_failed();
         const std::optional<field_source> source = slot->held();
         if (std::optional<field_conflict> found = source ? slot->conflict(*source) : std::nullopt) {
             all.push_back(*std::move(found));
@@ -234,12 +239,12 @@ net::task<std::vector<field_conflict>> field_service::conflicts() {
     co_return all;
 }
 
-net::task<update_result> field_service::resolve(std::string field, std::string agent, std::uint64_t ticket,
-                                                std::size_t write) {
+net::task<result<>> field_service::resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                           std::size_t write) {
     const field_definition* const found = find_field(field);
     if (found == nullptr) {
-        co_return update_result::rejected("expected a field such as kind.member, found \"" + field +
-                                          "\", which this node does not have");
+        co_return result<>::rejected(errc::invalid_request, "expected a field such as kind.member, found \"" +
+                                                                field + "\", which this node does not have");
     }
     const std::shared_ptr<field_slot> slot = open(*found, agent);
     co_return co_await slot->keep(ticket, write, default_timeout);
@@ -248,14 +253,12 @@ net::task<update_result> field_service::resolve(std::string field, std::string a
 // --- Metrics.
 
 void field_service::write_metrics(telemetry::metric_writer& out) const {
-    constexpr std::array<const char*, field_context::outcomes> outcomes{"done", "unconfirmed", "rejected",
-                                                                        "unknown"};
     auto updates = out.counter("phoenix_field_updates_total", "Updates of fields on this node.");
     for (std::size_t where = 0; where < field_context::tiers; ++where) {
-        for (std::size_t outcome = 0; outcome < outcomes.size(); ++outcome) {
-            updates.add(
-                {{"tier", std::string(to_string(static_cast<tier>(where)))}, {"outcome", outcomes[outcome]}},
-                context_.updates[where][outcome]);
+        for (std::size_t kind = 0; kind < field_context::outcomes; ++kind) {
+            updates.add({{"tier", std::string(to_string(static_cast<tier>(where)))},
+                         {"outcome", std::string(to_string(static_cast<outcome>(kind)))}},
+                        context_.updates[where][kind]);
         }
     }
     out.gauge("phoenix_fields_open", "Fields of the agents that are open on this node.")

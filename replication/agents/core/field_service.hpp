@@ -42,8 +42,8 @@ public:
     [[nodiscard]] std::shared_ptr<field_slot> open(const field_definition& field, std::string_view agent);
 
     [[nodiscard]] net::task<std::vector<field_conflict>> conflicts() override;
-    [[nodiscard]] net::task<update_result> resolve(std::string field, std::string agent, std::uint64_t ticket,
-                                                   std::size_t write) override;
+    [[nodiscard]] net::task<result<>> resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                              std::size_t write) override;
 
     void write_metrics(telemetry::metric_writer& out) const;
 

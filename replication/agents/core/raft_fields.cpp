@@ -155,8 +155,8 @@ std::vector<std::byte> raft_fields::encode(const confirm_command& command) {
     return out.take();
 }
 
-verdict raft_fields::verdict_of(const raft::outcome& result) noexcept {
-    return result.result.empty() ? verdict::accepted : static_cast<verdict>(result.result.front());
+verdict raft_fields::verdict_of(const result<raft::receipt>& sent) noexcept {
+    return sent.value.reply.empty() ? verdict::accepted : static_cast<verdict>(sent.value.reply.front());
 }
 
 // --- Commands.

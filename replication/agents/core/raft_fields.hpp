@@ -1,8 +1,8 @@
 // The state of the Raft group of all fields: the values of the tier `consensus`, and the epoch of each field that has
 // moved.
 //
-//   const raft::outcome sent = co_await group.propose(raft_fields::encode(write_command{...}));
-//   if (sent.is_committed() && raft_fields::verdict_of(sent) == verdict::accepted) { ... }
+//   const result<raft::receipt> sent = co_await group.propose(raft_fields::encode(write_command{...}));
+//   if (sent.is_ok() && raft_fields::verdict_of(sent) == verdict::accepted) { ... }
 //
 // The group does not know the types of the fields. A writer computes the new state itself, and the group stores it if
 // the field has not changed meanwhile (compare-and-swap). The leader would win every such race, since its proposals
@@ -12,7 +12,7 @@
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/agents/core/tier_epoch.hpp>
-#include <phoenix/replication/raft/group/outcome.hpp>
+#include <phoenix/replication/raft/group/receipt.hpp>
 #include <phoenix/replication/raft/group/snapshot_map.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
 
@@ -103,7 +103,7 @@ public:
     [[nodiscard]] static std::vector<std::byte> encode(const confirm_command& command);
 
     /// Precondition: the command was committed.
-    [[nodiscard]] static verdict verdict_of(const raft::outcome& result) noexcept;
+    [[nodiscard]] static verdict verdict_of(const result<raft::receipt>& sent) noexcept;
 
     /// Returns null if the field has neither a value nor an epoch here. Valid until the caller is suspended.
     [[nodiscard]] const raft_field* find(std::string_view key) const { return fields_.find(key); }

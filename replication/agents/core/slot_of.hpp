@@ -79,20 +79,24 @@ void refuse_assignment() {
                                          "co_await field.update(function) for a CRDT");
 }
 
-template <class T>
-struct copy_or_default {
-    [[nodiscard]] T operator()(const T* value) const { return value != nullptr ? *value : T(); }
-};
-
-/// Reads a field, and returns the result of `use(value)`. The value is null if the field is empty.
-template <class Slot, class Use>
-[[nodiscard]] auto visit(Slot* slot, Use use, consistency_level wanted, net::nanoseconds timeout)
-    -> net::task<decltype(use(slot->value(field_source())))> {
+/// Reads a field, and returns the result of `use(source)`.
+template <class Use, class Value = std::invoke_result_t<Use&, const field_source&>>
+[[nodiscard]] net::task<result<Value>> visit(field_slot* slot, Use use, consistency_level wanted,
+                                             net::nanoseconds timeout) {
     std::optional<field_source> source = slot->try_locate(wanted);
     if (!source) {
-        source = co_await slot->locate(wanted, timeout);
+        result<field_source> found = co_await slot->locate(wanted, timeout);
+        if (!found) {
+            co_return result<>(std::move(found));
+        }
+        source = found.value;
     }
-    co_return use(slot->value(*source));
+    if constexpr (std::is_void_v<Value>) {
+        use(*source);
+        co_return result<>();
+    } else {
+        co_return result<Value>::ok(use(*source));
+    }
 }
 
 /// Completes a definition whose name, policy and `values.strategy` are set.

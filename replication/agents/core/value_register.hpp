@@ -12,27 +12,21 @@
 // value's writer cannot have replaced it.
 #pragma once
 
-#include <phoenix/crdt/conflict/strategy.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/agents/conflict.hpp>
-#include <phoenix/replication/agents/policy.hpp>
+#include <phoenix/replication/agents/core/field_definition.hpp>
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 namespace phoenix::replication::agents::detail {
-
-/// A value in the form of crdt::write_value().
-using encoded_value = std::string;
 
 struct value_version {
     /// The node that wrote the value; 0 for a combination of concurrent writes.
@@ -77,22 +71,6 @@ struct written_value {
 
 using value_register = crdt::causal_register<written_value>;
 
-/// The type and the strategy of a field, in terms of bytes.
-struct value_rules {
-    std::uint64_t type = 0;
-    conflict_strategy kind = conflict_strategy::last_writer;
-    /// True if the type is crdt::conflict::value.
-    bool has_semantics = false;
-    /// Used for all kinds but `last_writer`, `first_writer` and `manual`.
-    crdt::conflict::strategy<encoded_value> strategy;
-    /// The default value of the type.
-    encoded_value initial;
-    /// Returns a value as readable text.
-    std::function<std::string(const encoded_value&)> show;
-
-    [[nodiscard]] bool needs_ancestor() const noexcept { return static_cast<bool>(strategy.decide); }
-};
-
 struct resolved_value {
     /// Empty if the register is. While a conflict is unresolved, the latest write.
     std::optional<encoded_value> bytes;
@@ -115,47 +93,5 @@ struct resolved_value {
 
 [[nodiscard]] std::vector<field_conflict::write> writes_of(const value_register& stored,
                                                            const value_rules& rules);
-
-/// Writes a value into a buffer that is reused. The result is valid until the buffer changes.
-template <crdt::byte_value T>
-[[nodiscard]] std::string_view to_bytes(const T& value, crdt::byte_writer& buffer) {
-    buffer.clear();
-    crdt::write_value(buffer, value);
-    return {reinterpret_cast<const char*>(buffer.bytes().data()), buffer.size()};
-}
-
-template <crdt::byte_value T>
-[[nodiscard]] encoded_value to_bytes(const T& value) {
-    crdt::byte_writer buffer;
-    return encoded_value(to_bytes(value, buffer));
-}
-
-/// Throws crdt::decode_error.
-template <crdt::byte_value T>
-[[nodiscard]] T from_bytes(std::string_view bytes) {
-    crdt::byte_reader in(std::as_bytes(std::span(bytes)));
-    T value = crdt::read_value<T>(in);
-    in.expect_end();
-    return value;
-}
-
-/// Adapts a strategy for values to their bytes.
-template <crdt::byte_value T>
-[[nodiscard]] crdt::conflict::strategy<encoded_value> on_bytes(crdt::conflict::strategy<T> typed) {
-    namespace conflict = crdt::conflict;
-    std::string name = typed.name;
-    return {std::move(name), [typed = std::move(typed)](const conflict::context<encoded_value>& about) {
-                std::vector<conflict::sibling<T>> siblings;
-                for (const auto& each : about.siblings) {
-                    siblings.push_back({each.by, each.time, each.clock, from_bytes<T>(each.value)});
-                }
-                conflict::context<T> decoded{.object = about.object, .siblings = std::move(siblings)};
-                decoded.ancestor = decoded.current = from_bytes<T>(about.ancestor.value());
-                const conflict::outcome<T> found = conflict::decide(typed, decoded);
-                using result = conflict::outcome<encoded_value>;
-                return found ? result::resolved(to_bytes(found.result()), found.why())
-                             : result::unresolved(found.why());
-            }};
-}
 
 } // namespace phoenix::replication::agents::detail

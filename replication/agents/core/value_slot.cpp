@@ -2,6 +2,7 @@
 
 #include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/conflict/vector_clock.hpp>
+#include <phoenix/replication/agents/core/value_register.hpp>
 
 #include <fmt/format.h>
 
@@ -84,34 +85,43 @@ void any_value_slot::define(field_definition& field) {
 
 // --- Updates.
 
-void any_value_slot::any_operation::check(const value_register& /*stored*/, const resolved_value& before) {
+/// The writes that an update replaces, and their value.
+struct overwritten {
+    const value_register& stored;
+    const resolved_value& before;
+};
+
+void any_value_slot::any_operation::check(const overwritten& old) {
+    const resolved_value& before = old.before;
     if (!before.conflict.empty()) {
-        throw refusal("the field has concurrent values: call resolve() first (" + before.conflict + ")");
+        throw refusal(errc::conflict,
+                      "the field has concurrent values: call resolve() first (" + before.conflict + ")");
     }
     if (!before.has_expected_type && !is_blind()) {
-        throw refusal(std::string(wrong_type_advice) + "; set() replaces the value");
+        throw refusal(errc::unknown_type, std::string(wrong_type_advice) + "; set() replaces the value");
     }
 }
 
-written_value any_value_slot::any_operation::replace(const value_register& stored) {
+template <class Register>
+written_value any_value_slot::any_operation::replace(const Register& stored) {
     const value_rules& rules = slot_.definition().values;
     if (is_blind() && stored.size() <= 1 && !rules.needs_ancestor()) {
         return {rules.type, slot_.node(), encoded_value(rewrite(std::nullopt)), nullptr};
     }
     const resolved_value before = resolve(stored, rules, slot_.key());
-    check(stored, before);
+    check({stored, before});
     return next_write(stored, rules, before, slot_.node(), rewrite(before.bytes));
 }
 
-void any_value_slot::any_operation::apply_to_cell(const cell_change& kind) {
+void any_value_slot::any_operation::apply_to_cell(const cell_change& context) {
     // The user's function runs first, so that an exception leaves the cell as it was.
     const cell<value_register>* const found =
-        kind.before != nullptr ? &value_cells::cell_in(*kind.before) : nullptr;
-    written_value next = found != nullptr && kind.now < found->deadline() ? replace(found->state())
-                                                                          : replace(value_register());
-    const crdt::timestamp time = kind.store.stamp();
-    kind.store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
-        target.change(kind.now, kind.deadline, [&](value_register& state, value_register& delta) {
+        context.before != nullptr ? &value_cells::cell_in(*context.before) : nullptr;
+    written_value next = found != nullptr && context.now < found->deadline() ? replace(found->state())
+                                                                             : replace(value_register());
+    const crdt::timestamp time = context.store.stamp();
+    context.store.edit<cell<value_register>>(slot_.key(), [&](const cell<value_register>::editor& target) {
+        target.change(context.now, context.deadline, [&](value_register& state, value_register& delta) {
             state.edit(target.here, delta, [&](auto stored) { stored.set(std::move(next), time); });
         });
     });
@@ -189,17 +199,22 @@ public:
 private:
     static constexpr const char* no_conflict = "the field has no conflict: it may have been resolved already";
 
-    void apply_locally() override { throw refusal(no_conflict); }
+    void apply_locally(const crdt::replica_id& /*writer*/) override {
+        throw refusal(errc::invalid_request, no_conflict);
+    }
 
-    void check(const value_register& stored, const resolved_value& before) override {
+    void check(const overwritten& old) override {
+        const auto& [stored, before] = old;
         if (before.conflict.empty()) {
-            throw refusal(no_conflict);
+            throw refusal(errc::invalid_request, no_conflict);
         }
         if (ticket_of(stored) != ticket_) {
-            throw refusal("the conflict has changed since the ticket was issued: list it again");
+            throw refusal(errc::conflict,
+                          "the conflict has changed since the ticket was issued: list it again");
         }
         if (write_ >= stored.size()) {
-            throw refusal(fmt::format("expected one of the conflict's {} writes", stored.size()));
+            throw refusal(errc::invalid_request,
+                          fmt::format("expected one of the conflict's {} writes", stored.size()));
         }
         const auto writes = stored.siblings();
         kept_ = chosen_ ? *chosen_
@@ -208,7 +223,7 @@ private:
 
     [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
         if (!kept_) {
-            throw refusal(no_conflict);
+            throw refusal(errc::invalid_request, no_conflict);
         }
         return *kept_;
     }
@@ -220,27 +235,25 @@ private:
     std::optional<encoded_value> kept_;
 };
 
-net::task<update_result> any_value_slot::keep(std::uint64_t ticket, std::size_t write,
-                                              net::nanoseconds timeout) {
+net::task<result<>> any_value_slot::keep(std::uint64_t ticket, std::size_t write, net::nanoseconds timeout) {
     return update(std::make_unique<decision>(*this, ticket, std::nullopt, write), consistency_level::local,
                   timeout);
 }
 
-net::task<update_result> any_value_slot::decide(std::uint64_t ticket, encoded_value chosen,
-                                                net::nanoseconds timeout) {
+net::task<result<>> any_value_slot::decide(std::uint64_t ticket, encoded_value chosen,
+                                           net::nanoseconds timeout) {
     return update(std::make_unique<decision>(*this, ticket, std::move(chosen), 0), consistency_level::local,
                   timeout);
 }
 
 // --- The tier `local`.
 
-encoded_state any_value_slot::export_local() {
+encoded_state any_value_slot::export_local(const crdt::replica_id& writer, crdt::timestamp changed_at) {
     auto stored = decode_state<value_register>(local_origin_);
     if (const std::optional<encoded_value> bytes = local_bytes()) {
         const value_rules& rules = definition().values;
         const resolved_value before = resolve(stored, rules, key());
-        (void)stored.set(local_writer(), next_write(stored, rules, before, node(), *bytes),
-                         last_local_change());
+        (void)stored.set(writer, next_write(stored, rules, before, node(), *bytes), changed_at);
     }
     return crdt::encode(stored);
 }

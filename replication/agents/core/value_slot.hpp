@@ -2,7 +2,6 @@
 #pragma once
 
 #include <phoenix/replication/agents/core/field_slot.hpp>
-#include <phoenix/replication/agents/core/value_register.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -14,6 +13,51 @@
 
 namespace phoenix::replication::agents::detail {
 
+struct overwritten;
+struct written_value;
+
+/// Writes a value into a buffer that is reused. The result is valid until the buffer changes.
+template <crdt::byte_value T>
+[[nodiscard]] std::string_view to_bytes(const T& value, crdt::byte_writer& buffer) {
+    buffer.clear();
+    crdt::write_value(buffer, value);
+    return {reinterpret_cast<const char*>(buffer.bytes().data()), buffer.size()};
+}
+
+template <crdt::byte_value T>
+[[nodiscard]] encoded_value to_bytes(const T& value) {
+    crdt::byte_writer buffer;
+    return encoded_value(to_bytes(value, buffer));
+}
+
+/// Throws crdt::decode_error.
+template <crdt::byte_value T>
+[[nodiscard]] T from_bytes(std::string_view bytes) {
+    crdt::byte_reader in(std::as_bytes(std::span(bytes)));
+    T value = crdt::read_value<T>(in);
+    in.expect_end();
+    return value;
+}
+
+/// Adapts a strategy for values to their bytes.
+template <crdt::byte_value T>
+[[nodiscard]] crdt::conflict::strategy<encoded_value> on_bytes(crdt::conflict::strategy<T> typed) {
+    namespace conflict = crdt::conflict;
+    std::string name = typed.name;
+    return {std::move(name), [typed = std::move(typed)](const conflict::context<encoded_value>& about) {
+                std::vector<conflict::sibling<T>> siblings;
+                for (const auto& each : about.siblings) {
+                    siblings.push_back({each.by, each.time, each.clock, from_bytes<T>(each.value)});
+                }
+                conflict::context<T> decoded{.object = about.object, .siblings = std::move(siblings)};
+                decoded.ancestor = decoded.current = from_bytes<T>(about.ancestor.value());
+                const conflict::outcome<T> found = conflict::decide(typed, decoded);
+                using result = conflict::outcome<encoded_value>;
+                return found ? result::resolved(to_bytes(found.result()), found.why())
+                             : result::unresolved(found.why());
+            }};
+}
+
 /// The part that works on encoded values.
 class any_value_slot : public field_slot {
 public:
@@ -23,17 +67,17 @@ public:
     static void define(field_definition& field);
 
     [[nodiscard]] std::optional<field_conflict> conflict(const field_source& source) override;
-    [[nodiscard]] net::task<update_result> keep(std::uint64_t ticket, std::size_t write,
-                                                net::nanoseconds timeout) override;
+    [[nodiscard]] net::task<result<>> keep(std::uint64_t ticket, std::size_t write,
+                                           net::nanoseconds timeout) override;
 
     /// Resolves a conflict in favour of a new value.
-    [[nodiscard]] net::task<update_result> decide(std::uint64_t ticket, encoded_value chosen,
-                                                  net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<>> decide(std::uint64_t ticket, encoded_value chosen,
+                                             net::nanoseconds timeout);
 
 protected:
     class any_operation : public field_operation {
     public:
-        void apply_to_cell(const cell_change& kind) final;
+        void apply_to_cell(const cell_change& context) final;
         [[nodiscard]] encoded_state apply_to_raft(encoded_view bytes, const crdt::replica_id& writer) final;
         [[nodiscard]] encoded_state apply_to_cached(encoded_view entry) final;
 
@@ -43,13 +87,15 @@ protected:
         /// Returns the new value, which is valid until the next operation. `before` is empty if the field is, or if the operation is blind.
         [[nodiscard]] virtual std::string_view rewrite(std::optional<std::string_view> before) = 0;
 
-        /// Throws `refusal` if the operation may not replace the contents of `stored`.
-        virtual void check(const value_register& stored, const resolved_value& before);
+        /// Throws `refusal` if the operation may not replace these writes.
+        virtual void check(const overwritten& old);
 
         any_value_slot& slot_;
 
     private:
-        [[nodiscard]] written_value replace(const value_register& stored);
+        /// `Register` is value_register, which stays out of this header.
+        template <class Register>
+        [[nodiscard]] written_value replace(const Register& stored);
     };
 
     /// Returns the value of a source of any tier but `local`; nothing if the field is empty.
@@ -64,7 +110,8 @@ protected:
 private:
     class decision;
 
-    [[nodiscard]] encoded_state export_local() final;
+    [[nodiscard]] encoded_state export_local(const crdt::replica_id& writer,
+                                             crdt::timestamp changed_at) final;
     void reset_local(const stored_object* object) final;
 
     /// The register from which the local value was taken at a demotion. A later promotion replaces only these writes.
@@ -84,7 +131,7 @@ public:
             : any_operation(slot), function_(std::move(function)) {}
 
     private:
-        void apply_locally() override {
+        void apply_locally(const crdt::replica_id& /*writer*/) override {
             std::optional<T>& local = static_cast<value_slot&>(slot_).local_;
             function_(local ? *local : local.emplace());
         }
@@ -105,7 +152,9 @@ public:
             : any_operation(slot), value_(std::forward<Value>(value)) {}
 
     private:
-        void apply_locally() override { static_cast<value_slot&>(slot_).local_ = std::move(value_); }
+        void apply_locally(const crdt::replica_id& /*writer*/) override {
+            static_cast<value_slot&>(slot_).local_ = std::move(value_);
+        }
 
         [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
             return to_bytes(value_, slot_.buffer());

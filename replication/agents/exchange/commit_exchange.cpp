@@ -14,22 +14,22 @@ namespace phoenix::replication::agents {
 
 // --- Writers.
 
-net::task<acknowledgements> commit_exchange::until_applied(raft::log_index index, consistency_level wanted,
-                                                           net::nanoseconds timeout) {
+net::task<result<acknowledgements>>
+commit_exchange::until_applied(raft::log_index index, consistency_level wanted, net::nanoseconds timeout) {
     PHOENIX_ASSERT(members_.self() != 0, "a commit_exchange is added to a node before it is used");
     const net::monotonic_time deadline = net::later(loop_.now(), timeout);
     acknowledgements found = count(index, wanted);
-    if (found.is_met) {
-        co_return found;
+    if (wanted.is_met_by(found)) {
+        co_return wanted.check(std::move(found));
     }
     const auto own = awaited_.insert(index);
     const scope_exit leave([this, own] { awaited_.erase(own); });
     request_tick();
-    while (!found.is_met && loop_.now() < deadline) {
+    while (!wanted.is_met_by(found) && loop_.now() < deadline) {
         co_await until_changed(deadline);
         found = count(index, wanted);
     }
-    co_return found;
+    co_return wanted.check(std::move(found));
 }
 
 net::task<> commit_exchange::until_changed(net::monotonic_time deadline) {
@@ -74,8 +74,6 @@ acknowledgements commit_exchange::count(raft::log_index index, consistency_level
     }
     found.others = found.nodes.size() - (has_self ? 1 : 0);
     found.knows_members = members_.is_complete();
-    found.is_met = (found.knows_members || !wanted.depends_on_members()) &&
-                   wanted.is_met_by(has_self, found.others, members_.all().size());
     return found;
 }
 

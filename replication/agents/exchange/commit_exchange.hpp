@@ -2,8 +2,8 @@
 //
 //   commit_exchange commits(loop, group);
 //   self.add(commits);                              // on every member, before run()
-//   const raft::outcome done = co_await group.propose(command);
-//   const acknowledgements applied = co_await commits.until_applied(done.index, consistency_level::all.durable(), 1s);
+//   const result<raft::receipt> done = co_await group.propose(command);
+//   const auto applied = co_await commits.until_applied(done.value.index, consistency_level::all.durable(), 1s);
 //
 // Raft itself only promises that a majority of the voters has stored an entry. Here, the writer asks its linked peers,
 // and each of them answers once it has applied the entry. Nothing is sent while nobody waits, and all waiting writers
@@ -40,8 +40,8 @@ public:
     /// Waits until the members that have applied the entry `index` meet the level, or until the timeout. A peer counts
     /// only while it is linked to this node. For a durable level, a node counts only if it has the entry on disk, so
     /// its raft_service needs a directory. Can be cancelled. Precondition: the exchange was added to a node.
-    [[nodiscard]] net::task<acknowledgements> until_applied(raft::log_index index, consistency_level wanted,
-                                                            net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<acknowledgements>>
+    until_applied(raft::log_index index, consistency_level wanted, net::nanoseconds timeout);
 
 private:
     struct peer_progress {

@@ -56,18 +56,18 @@ namespace {
     return reply;
 }
 
-[[nodiscard]] codec::conflict_reply reply_with_result(const update_result& result) {
+[[nodiscard]] codec::conflict_reply reply_with_result(const result<>& result) {
     const auto reply = [&](codec::conflict_outcome outcome) {
         return codec::conflict_reply{outcome, shortened_text(result.reason)};
     };
     switch (result.outcome) {
-    case update_outcome::done:
+    case outcome::ok:
         return reply(codec::conflict_outcome::done);
-    case update_outcome::unconfirmed:
+    case outcome::unconfirmed:
         return reply(codec::conflict_outcome::unconfirmed);
-    case update_outcome::rejected:
+    case outcome::rejected:
         return reply(codec::conflict_outcome::rejected);
-    case update_outcome::unknown:
+    case outcome::unknown:
         break;
     }
     return reply(codec::conflict_outcome::unknown);
@@ -102,7 +102,7 @@ net::task<codec::conflict_reply> conflict_server::answer(codec::conflict_request
                 co_await net::with_deadline(source_.conflicts(), request_timeout);
             co_return reply_with_list(all, bytes_max);
         }
-        const update_result result = co_await net::with_deadline(
+        const result<> result = co_await net::with_deadline(
             source_.resolve(request.field, request.agent, request.ticket, request.write), request_timeout);
         co_return reply_with_result(result);
     } catch (const std::system_error& e) {
@@ -113,8 +113,8 @@ net::task<codec::conflict_reply> conflict_server::answer(codec::conflict_request
     } catch (const std::exception& e) {
         failure = e.what();
     }
-    co_return reply_with_result(only_reads ? update_result::rejected(failure)
-                                           : update_result::unknown(failure));
+    co_return reply_with_result(
+        {only_reads ? outcome::rejected : outcome::unknown, errc::interrupted, failure});
 }
 
 std::span<const codec::frame_kind> conflict_server::kinds() const noexcept {

@@ -14,8 +14,8 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/agents/conflict.hpp>
-#include <phoenix/replication/agents/update_result.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -39,8 +39,8 @@ public:
 
     /// Keeps the write with the index `write`, and discards the others. The arguments come from a visitor and are not
     /// checked yet: reject an unknown field or agent, a stale ticket and an invalid index, each with a reason.
-    [[nodiscard]] virtual net::task<update_result> resolve(std::string field, std::string agent,
-                                                           std::uint64_t ticket, std::size_t write) = 0;
+    [[nodiscard]] virtual net::task<result<>> resolve(std::string field, std::string agent,
+                                                      std::uint64_t ticket, std::size_t write) = 0;
 };
 
 class conflict_server final : public protocol {

@@ -16,26 +16,30 @@ namespace {
 
 // The tasks of a group take the hosted_group as an argument, so that they do not depend on the lifetime of the handle.
 
-[[nodiscard]] net::task<outcome> propose_at_leader(hosted_group* to, std::vector<std::byte> command,
-                                                   net::nanoseconds timeout) {
+[[nodiscard]] net::task<result<receipt>> propose_at_leader(hosted_group* to, std::vector<std::byte> command,
+                                                           net::nanoseconds timeout) {
     const member_id leader = to->is_running() ? to->core().leader() : member_id();
     if (leader && leader == to->core().self()) {
         co_return co_await to->run(command_entry, std::move(command), timeout);
     }
-    outcome refused{.kind = outcome_kind::rejected, .leader = leader.node};
-    refused.reason = leader ? fmt::format("node {} leads the group", leader.node)
-                            : std::string("the group has no leader at the moment");
+    result<receipt> refused =
+        result<>::rejected(errc::not_leader, leader ? fmt::format("node {} leads the group", leader.node)
+                                                    : "the group has no leader at the moment");
+    refused.value.leader = leader.node;
     co_return refused;
 }
 
-[[nodiscard]] net::task<outcome> settle_operation(hosted_group* in, operation_id which,
-                                                  net::nanoseconds timeout) {
-    outcome fence = co_await in->run(fence_entry, encode_fence(which), timeout);
-    if (fence.is_committed()) {
-        co_return decode_verdict(which, fence.result);
+[[nodiscard]] net::task<result<receipt>> settle_operation(hosted_group* in, operation_id which,
+                                                          net::nanoseconds timeout) {
+    result<receipt> fence = co_await in->run(fence_entry, encode_fence(which), timeout);
+    if (fence.is_ok()) {
+        co_return decode_verdict(which, fence.value.reply);
     }
-    fence.kind = outcome_kind::unknown;
-    fence.id = which;
+    if (fence.error == errc::outcome_expired) {
+        fence.error = errc::unavailable; // only the fence was forgotten, so another call may succeed
+    }
+    fence.outcome = outcome::unknown;
+    fence.value.id = which;
     co_return fence;
 }
 
@@ -48,15 +52,16 @@ namespace {
 
 } // namespace
 
-net::task<outcome> group::propose(std::vector<std::byte> command, net::nanoseconds timeout) {
+net::task<result<receipt>> group::propose(std::vector<std::byte> command, net::nanoseconds timeout) {
     return hosted_->run(command_entry, std::move(command), timeout);
 }
 
-net::task<outcome> group::propose_if_leading(std::vector<std::byte> command, net::nanoseconds timeout) {
+net::task<result<receipt>> group::propose_if_leading(std::vector<std::byte> command,
+                                                     net::nanoseconds timeout) {
     return propose_at_leader(hosted_, std::move(command), timeout);
 }
 
-net::task<outcome> group::resolve(operation_id which, net::nanoseconds timeout) {
+net::task<result<receipt>> group::resolve(operation_id which, net::nanoseconds timeout) {
     return settle_operation(hosted_, which, timeout);
 }
 

@@ -1,7 +1,7 @@
 // A Raft group, as its users see it.
 //
-//   const raft::outcome sold = co_await stock.propose(encode(order));
-//   if (!sold.is_committed()) { ... sold.kind, sold.reason ... }
+//   const result<raft::receipt> sold = co_await stock.propose(encode(order));
+//   if (!sold) { ... sold.outcome, sold.error, sold.reason ... }
 //
 //   co_await stock.catch_up();          // then read the state machine before the next co_await: it is up to date
 //
@@ -17,7 +17,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/raft/group/group_status.hpp>
-#include <phoenix/replication/raft/group/outcome.hpp>
+#include <phoenix/replication/raft/group/receipt.hpp>
 #include <phoenix/replication/raft/group/watch.hpp>
 
 #include <chrono>
@@ -49,18 +49,22 @@ public:
 
     /// Proposes a command, and waits until this node has applied it. The command is applied at most once, even if the
     /// leader fails meanwhile. A cancelled command may still be applied. A command that fails
-    /// state_machine::validate() is rejected.
-    [[nodiscard]] net::task<outcome> propose(std::vector<std::byte> command,
-                                             net::nanoseconds timeout = default_timeout);
+    /// state_machine::validate() is rejected with errc::invalid_request, and one that is too large with
+    /// `limit_exceeded`. An `ok` command is durable on a quorum. Without an answer, the error is errc::unavailable or
+    /// net::errc::timed_out, and the outcome is `rejected` or `unknown`; resolve() settles the latter.
+    [[nodiscard]] net::task<result<receipt>> propose(std::vector<std::byte> command,
+                                                     net::nanoseconds timeout = default_timeout);
 
-    /// Like propose(), but rejects the command if another node leads the group. outcome::leader then names that node,
+    /// Like propose(), but rejects the command if another node leads the group. receipt::leader then names that node,
     /// so that the client can send its commands there.
-    [[nodiscard]] net::task<outcome> propose_if_leading(std::vector<std::byte> command,
-                                                        net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<result<receipt>> propose_if_leading(std::vector<std::byte> command,
+                                                                net::nanoseconds timeout = default_timeout);
 
     /// Settles a proposal whose outcome is unknown, even if another node made it. Afterwards, the proposal either has
-    /// been applied or never will be. The outcome is `unknown` only if the group does not answer in time.
-    [[nodiscard]] net::task<outcome> resolve(operation_id which, net::nanoseconds timeout = default_timeout);
+    /// been applied or never will be. The outcome is `unknown` only if the group does not answer in time, or has
+    /// forgotten the proposal for good (errc::outcome_expired).
+    [[nodiscard]] net::task<result<receipt>> resolve(operation_id which,
+                                                     net::nanoseconds timeout = default_timeout);
 
     // --- Reading. The state machine is incomplete while a snapshot is being restored, so read it only right after one
     // of the next two calls, or after a committed proposal.

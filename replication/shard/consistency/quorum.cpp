@@ -10,7 +10,7 @@
 
 namespace phoenix::replication::detail {
 
-acknowledgements quorum::count(consistency_level wanted, bool has_self,
+acknowledgements quorum::count(bool has_self,
                                const std::function<bool(const known_peer&)>& has_acknowledged) const {
     acknowledgements found;
     for (const node_id node : other_members(acks_.peers(), acks_.members())) {
@@ -25,8 +25,6 @@ acknowledgements quorum::count(consistency_level wanted, bool has_self,
     list.insert(std::ranges::lower_bound(list, self), self);
 
     found.knows_members = acks_.knows_members();
-    found.is_met = (found.knows_members || !wanted.depends_on_members()) &&
-                   wanted.is_met_by(has_self, found.others, found.nodes.size() + found.missing.size());
     return found;
 }
 

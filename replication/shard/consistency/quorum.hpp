@@ -1,6 +1,6 @@
 // Counts acknowledgements over the member list, and waits for them. Writes and reads share this code.
 //
-//   const acknowledgements now = members.count(consistency_level::majority, true, [&](const known_peer& peer) { return ...; });
+//   const acknowledgements now = members.count(true, [&](const known_peer& peer) { return ...; });
 //
 // Use it only on the loop's thread.
 #pragma once
@@ -28,8 +28,7 @@ public:
     /// Counts this node if `has_self` is true. Counts another member if `has_acknowledged` returns true for the
     /// member's latest incarnation.
     [[nodiscard]] acknowledgements
-    count(consistency_level wanted, bool has_self,
-          const std::function<bool(const known_peer&)>& has_acknowledged) const;
+    count(bool has_self, const std::function<bool(const known_peer&)>& has_acknowledged) const;
 
 private:
     /// Returns null unless this node has a report of the latest incarnation of `node`.

@@ -6,7 +6,8 @@
 
 namespace phoenix::replication::detail {
 
-net::task<acknowledgements> read_tracker::read_barrier(consistency_level wanted, net::nanoseconds timeout) {
+net::task<result<acknowledgements>> read_tracker::read_barrier(consistency_level wanted,
+                                                               net::nanoseconds timeout) {
     if (wanted.is_durable()) {
         throw_error(errc::invalid_options,
                     "reading: expected a level without durable(), which is for writes");
@@ -22,12 +23,12 @@ net::task<acknowledgements> read_tracker::read_barrier(consistency_level wanted,
         collect_answers(read);
         const bool is_complete = !delta_.has_skipped_changes();
         acknowledgements found =
-            members_.count(wanted, is_complete && delta_.acks().has_opened(), [&](const known_peer& peer) {
+            members_.count(is_complete && delta_.acks().has_opened(), [&](const known_peer& peer) {
                 return is_complete && has_acknowledged(read, peer);
             });
-        if (found.is_met || !has_time || deadline <= loop_.now()) {
-            waits_.add(found.is_met, loop_.now() - began);
-            co_return found;
+        if (wanted.is_met_by(found) || !has_time || deadline <= loop_.now()) {
+            waits_.add(wanted.is_met_by(found), loop_.now() - began);
+            co_return wanted.check(std::move(found), outcome::rejected);
         }
         ask(read, wanted);
         has_time = co_await ticked_.wait_until(deadline);
@@ -75,8 +76,8 @@ void read_tracker::ask(poll& read, consistency_level wanted) {
     const auto is_present = [](const known_peer& peer) {
         return !peer.is_retired;
     };
-    if (acks.has_opened() && !members_.count(wanted, true, is_asked).is_met &&
-        members_.count(wanted, true, is_present).is_met) {
+    if (acks.has_opened() && !wanted.is_met_by(members_.count(true, is_asked)) &&
+        wanted.is_met_by(members_.count(true, is_present))) {
         read.barrier = barriers_.ask();
     }
 }

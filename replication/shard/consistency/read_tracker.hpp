@@ -1,6 +1,6 @@
 // Brings this node up to date with enough members before a read.
 //
-//   const acknowledgements fresh = co_await reads.read_barrier(consistency_level::majority, seconds(1));
+//   const result<acknowledgements> fresh = co_await reads.read_barrier(consistency_level::majority, seconds(1));
 //
 // A member acknowledges a read once this node has joined everything that the member had at some moment after the read
 // began. Earlier reports prove nothing, so each read asks again. It sends a question (probe_log.hpp) to each linked
@@ -33,8 +33,8 @@ public:
                  net::event& work) noexcept
         : loop_(owner), delta_(sync), barriers_(relayed), members_(members), work_(work) {}
 
-    [[nodiscard]] net::task<acknowledgements> read_barrier(consistency_level wanted,
-                                                           net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<acknowledgements>> read_barrier(consistency_level wanted,
+                                                                   net::nanoseconds timeout);
 
     [[nodiscard]] const wait_totals& waits() const noexcept { return waits_; }
 

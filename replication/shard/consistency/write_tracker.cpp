@@ -30,24 +30,25 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency
     const bool is_joined_here = mark.number == unsendable_batch || batches.leq(delta_.joined());
     batches.merge(received);
     const bool has_self = wanted.is_durable() ? on_disk_.is_durable_here(batches) : is_joined_here;
-    return members_.count(wanted, has_self, [&](const known_peer& peer) {
+    return members_.count(has_self, [&](const known_peer& peer) {
         return (wanted.is_durable() ? on_disk_.is_durable_at(peer.replica, batches)
                                     : batches.leq(peer.has.entries())) &&
                delta_.acks().has_applied_all(peer.replica.node);
     });
 }
 
-net::task<acknowledgements> write_tracker::until_acknowledged(write_mark mark, consistency_level wanted,
-                                                              net::nanoseconds timeout,
-                                                              crdt::version_vector received) {
+net::task<result<acknowledgements>> write_tracker::until_acknowledged(write_mark mark,
+                                                                      consistency_level wanted,
+                                                                      net::nanoseconds timeout,
+                                                                      crdt::version_vector received) {
     const net::monotonic_time began = loop_.now();
     const net::monotonic_time deadline = net::later(began, timeout);
     request_sync(mark, wanted);
     for (bool has_time = true;;) {
         acknowledgements found = acknowledged(mark, wanted, received);
-        if (found.is_met || !has_time || deadline <= loop_.now()) {
-            waits_.add(found.is_met, loop_.now() - began);
-            co_return found;
+        if (wanted.is_met_by(found) || !has_time || deadline <= loop_.now()) {
+            waits_.add(wanted.is_met_by(found), loop_.now() - began);
+            co_return wanted.check(std::move(found));
         }
         has_time = co_await reported_.wait_until(deadline);
     }

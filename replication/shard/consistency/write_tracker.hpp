@@ -1,7 +1,7 @@
 // Marks this node's writes, and finds out which members have acknowledged them.
 //
 //   const write_mark mark = writes.mark();
-//   const acknowledgements written = co_await writes.until_acknowledged(mark, consistency_level::majority, seconds(1));
+//   const auto written = co_await writes.until_acknowledged(mark, consistency_level::majority, seconds(1));
 //
 // Use it only on the loop's thread.
 #pragma once
@@ -34,13 +34,14 @@ public:
     [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, consistency_level wanted,
                                                 const crdt::version_vector& received = {}) const;
 
-    [[nodiscard]] net::task<acknowledgements> until_acknowledged(write_mark mark, consistency_level wanted,
-                                                                 net::nanoseconds timeout,
-                                                                 crdt::version_vector received = {});
+    [[nodiscard]] net::task<result<acknowledgements>> until_acknowledged(write_mark mark,
+                                                                         consistency_level wanted,
+                                                                         net::nanoseconds timeout,
+                                                                         crdt::version_vector received = {});
 
     /// Like until_acknowledged(), but for everything that the node's objects contain. `mark` must be the latest one.
-    [[nodiscard]] net::task<acknowledgements> write_barrier(write_mark mark, consistency_level wanted,
-                                                            net::nanoseconds timeout) {
+    [[nodiscard]] net::task<result<acknowledgements>> write_barrier(write_mark mark, consistency_level wanted,
+                                                                    net::nanoseconds timeout) {
         return until_acknowledged(mark, wanted, timeout, delta_.covered());
     }
 

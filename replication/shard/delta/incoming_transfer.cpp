@@ -13,6 +13,42 @@
 
 namespace phoenix::replication {
 
+namespace {
+
+[[nodiscard]] std::string explain_sync_failure(errc code, node_id peer, std::uint64_t received) {
+    const std::string objects = fmt::format("{} object{}", received, received == 1 ? "" : "s");
+    switch (code) {
+    case errc::not_linked:
+        return fmt::format("expected a link to node {}, found none: choose a linked peer", peer);
+    case errc::busy:
+        return "expected one state transfer at a time, found another one under way: retry when it has ended";
+    case errc::not_ready:
+        return fmt::format(
+            "expected node {} to be open, found it starting or stopping: retry, or choose another peer",
+            peer);
+    case errc::stale:
+        return fmt::format(
+            "this node or node {} lacks removals that were forgotten: retry when both have caught up", peer);
+    case errc::incomplete:
+        return fmt::format("expected all data from node {}, found that it cannot supply some: check the "
+                           "limits and types of both nodes, or choose another peer",
+                           peer);
+    case errc::closed:
+        return fmt::format("the link to node {} ended after {}: retry when it is up again", peer, objects);
+    default:
+        return fmt::format(
+            "the transfer from node {} stalled or was invalid after {}: retry, or choose another peer", peer,
+            objects);
+    }
+}
+
+result<> sync_failure(errc code, node_id peer, std::uint64_t received = 0) {
+    return {received == 0 ? outcome::rejected : outcome::unknown, code,
+            explain_sync_failure(code, peer, received)};
+}
+
+} // namespace
+
 void incoming_transfer::receive(net::monotonic_time now, const peer_link& from,
                                 const codec::received_frame& frame) {
     switch (frame.kind()) {
@@ -65,17 +101,17 @@ void incoming_transfer::request_full_sync(node_id node, sync_callback callback) 
         }
     }
     if (latest == nullptr) {
-        callback({full_sync_outcome::not_linked, node});
+        callback(sync_failure(errc::not_linked, node));
     } else if (target_ || sync_) {
-        callback({full_sync_outcome::busy, node});
+        callback(sync_failure(errc::busy, node));
     } else {
         sync_ = sync_request{latest->id, std::move(callback)};
     }
 }
 
-std::optional<full_sync_outcome> incoming_transfer::find_sync_obstacle(const peer_link& from) const {
+std::optional<errc> incoming_transfer::find_sync_obstacle(const peer_link& from) const {
     if (!from.has_reported) {
-        return full_sync_outcome::not_ready;
+        return errc::not_ready;
     }
     // A peer that lacks a watermark may hold removed data, and this node no longer has the removals. If this node lacks
     // a watermark, it must first load or reload in the usual way.
@@ -87,19 +123,21 @@ std::optional<full_sync_outcome> incoming_transfer::find_sync_obstacle(const pee
     };
     if (std::ranges::any_of(context_.marks.all(), is_missing) ||
         std::ranges::any_of(context_.acks.links(), is_ahead)) {
-        return full_sync_outcome::stale;
+        return errc::stale;
     }
     if (from.phase != codec::node_phase::open) {
-        return full_sync_outcome::not_ready;
+        return errc::not_ready;
     }
     // The vector of an incomplete peer would make this node skip batches whose changes it has not received.
-    return context_.acks.is_complete(from) ? std::nullopt : std::optional(full_sync_outcome::incomplete);
+    return context_.acks.is_complete(from) ? std::nullopt : std::optional(errc::incomplete);
 }
 
 void incoming_transfer::finish_sync(net::monotonic_time now, const peer_link& from,
-                                    full_sync_outcome outcome) {
+                                    std::optional<errc> failure) {
     if (sync_ && sync_->link == from.id) {
-        sync_->callback({outcome, from.peer.node, status(now, from).value_or(transfer_status())});
+        const transfer_status received = status(now, from).value_or(transfer_status());
+        sync_->callback(
+            {failure ? sync_failure(*failure, from.peer.node, received.objects) : result<>(), received});
         sync_.reset();
     }
 }
@@ -107,7 +145,7 @@ void incoming_transfer::finish_sync(net::monotonic_time now, const peer_link& fr
 net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
     if (sync_) {
         const peer_link& from = context_.acks.links().at(sync_->link);
-        const std::optional<full_sync_outcome> obstacle = find_sync_obstacle(from);
+        const std::optional<errc> obstacle = find_sync_obstacle(from);
         if (!obstacle) {
             incomplete_due_ = net::no_deadline;
             return request_from(now, from);
@@ -187,7 +225,7 @@ void incoming_transfer::receive_begin(net::monotonic_time now, const peer_link& 
         context_.acks.guard().check_vector(from.peer, message.has, context_.joined.vector.entries());
         if (incomplete_due_ == net::no_deadline && !context_.acks.is_complete(from)) {
             // The peer was complete when this node requested the transfer, but is incomplete now.
-            finish_sync(now, from, full_sync_outcome::incomplete);
+            finish_sync(now, from, errc::incomplete);
             return cancel(now, from);
         }
         target->begin(message);
@@ -248,8 +286,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
             context_.acks.check_type(from, type, {});
         }
         if (sync_) {
-            const auto obstacle =
-                message.left_out.empty() ? find_sync_obstacle(from) : full_sync_outcome::incomplete;
+            const auto obstacle = message.left_out.empty() ? find_sync_obstacle(from) : errc::incomplete;
             if (obstacle) {
                 finish_sync(now, from, *obstacle);
                 return cancel(now, from);
@@ -258,7 +295,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
         if (!context_.marks.accepts_transfer(from.id)) {
             // Old batches from another peer have made this node stale. Data in these batches may have been removed
             // since, and the transfer may lack those removals.
-            finish_sync(now, from, full_sync_outcome::stale);
+            finish_sync(now, from, errc::stale);
             return cancel(now, from);
         }
         warn_if_stale(from);
@@ -286,7 +323,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
             return other.id == from.id || other.lacks_watermark || !marks.leq(other.has);
         });
         completed_[from.peer.node] = {from.peer, message.since};
-        finish_sync(now, from, full_sync_outcome::done);
+        finish_sync(now, from, std::nullopt);
         end(now, from);
         ++context_.counters.transfers_joined;
         context_.out.log(net::log_level::info, "transfer_received",
@@ -309,7 +346,7 @@ void incoming_transfer::warn_if_stale(const peer_link& from) {
 }
 
 void incoming_transfer::link_down(net::monotonic_time now, const peer_link& gone) {
-    finish_sync(now, gone, full_sync_outcome::link_lost);
+    finish_sync(now, gone, errc::closed);
     if (target_ && target_->from() == gone.id) {
         end(now, gone);
     }
@@ -318,7 +355,7 @@ void incoming_transfer::link_down(net::monotonic_time now, const peer_link& gone
 }
 
 void incoming_transfer::cancel(net::monotonic_time now, const peer_link& from) {
-    finish_sync(now, from, full_sync_outcome::interrupted);
+    finish_sync(now, from, errc::interrupted);
     context_.out.send(from.id, codec::encode(codec::transfer_cancel{target_->id()}, context_.lowest));
     // The peer is asked again only after it has repeated its announcement. Until then, only other peers are asked.
     announced_.erase(from.id);

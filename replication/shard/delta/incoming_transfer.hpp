@@ -17,8 +17,9 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/result.hpp>
 #include <phoenix/replication/shard/delta/delta_context.hpp>
-#include <phoenix/replication/shard/delta/full_sync.hpp>
+#include <phoenix/replication/shard/delta/transfer_status.hpp>
 #include <phoenix/replication/shard/delta/transfer_target.hpp>
 #include <phoenix/replication/shard/delta/uncovered_objects.hpp>
 #include <phoenix/replication/shard/progress/peer_link.hpp>
@@ -32,7 +33,7 @@ namespace phoenix::replication {
 
 class incoming_transfer {
 public:
-    using sync_callback = std::function<void(const full_sync_result&)>;
+    using sync_callback = std::function<void(const result<transfer_status>&)>;
 
     incoming_transfer(delta_context& context, uncovered_objects& uncovered) noexcept
         : context_(context), uncovered_(uncovered) {}
@@ -86,9 +87,9 @@ private:
     };
 
     /// Returns the reason why a full sync from this peer is not safe, if there is one.
-    [[nodiscard]] std::optional<full_sync_outcome> find_sync_obstacle(const peer_link& from) const;
+    [[nodiscard]] std::optional<errc> find_sync_obstacle(const peer_link& from) const;
     /// Reports the outcome of the full sync, if there is one from this peer.
-    void finish_sync(net::monotonic_time now, const peer_link& from, full_sync_outcome outcome);
+    void finish_sync(net::monotonic_time now, const peer_link& from, std::optional<errc> failure);
     /// Joins the objects of a frame by calling join(changed), and acknowledges the frame.
     template <class Join>
     void take(net::monotonic_time now, const peer_link& from, Join join);

@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <functional>
 #include <limits>
 #include <memory>
 #include <span>
@@ -17,6 +18,12 @@
 #include <vector>
 
 namespace phoenix::replication {
+
+/// A type that crdt::edit() accepts.
+template <class T>
+concept has_editor = requires { typename T::editor; } || requires(T& state, const crdt::replica_id& here) {
+    state.edit(here, state, std::identity());
+};
 
 template <crdt::delta_crdt T>
 struct typed_delta final : object_delta {

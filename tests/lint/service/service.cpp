@@ -55,7 +55,7 @@ int main(int, char** argv) {
             loop.stop();
         }
     });
-    asio::post(context, [&] { sum.edit([&](auto counter) { counter.increment(options.id); }); });
+    asio::post(context, [&] { sum.update([&](auto counter) { counter.increment(options.id); }); });
     loop.spawn(node.run());
     context.run();
     std::cout << "Asio " << asio_version / 100'000 << '.' << asio_version / 100 % 1000 << " reads "

@@ -106,11 +106,11 @@ public:
     [[nodiscard]] std::string put_if(std::uint64_t id, const std::string& key, std::uint64_t version,
                                      std::string_view value) {
         const auto result = finish(begin(id, (*this)[id].put_if(key, version, cached_bytes(value), 0s, 5s)));
-        return result ? to_string(*result) : "conflict";
+        return result.error == errc::conflict ? "conflict" : to_string(result);
     }
 
-    [[nodiscard]] std::string invalidate(std::uint64_t id, const std::string& key) {
-        return to_string(finish(begin(id, (*this)[id].invalidate(key, 5s))));
+    [[nodiscard]] std::string remove(std::uint64_t id, const std::string& key) {
+        return to_string(finish(begin(id, (*this)[id].remove(key, 5s))));
     }
 
     [[nodiscard]] std::string get(std::uint64_t id, const std::string& key) {
@@ -126,7 +126,7 @@ public:
     [[nodiscard]] std::string lease_to_third() {
         settle();
         std::string key = key_of(1);
-        BOOST_TEST_REQUIRE(put(1, key, "old") == "done");
+        BOOST_TEST_REQUIRE(put(1, key, "old") == "ok");
         BOOST_TEST_REQUIRE(get(3, key) == "old");
         BOOST_TEST_REQUIRE(find(3, key) == "old");
         return key;
@@ -177,18 +177,18 @@ struct cache_history {
         net::nanoseconds began;
         net::nanoseconds ttl;
         net::nanoseconds ended = net::nanoseconds::max();
-        update_outcome outcome = update_outcome::unknown;
+        replication::outcome outcome = outcome::unknown;
     };
 
     [[nodiscard]] net::task<> write(cache_service& cache, std::string key, net::nanoseconds ttl,
                                     bool is_put) {
         const std::size_t index = updates.size();
         updates.push_back({key, world.elapsed(), ttl});
-        net::task<update_result> work =
-            is_put ? cache.put(key, cached_bytes(std::to_string(index)), ttl, 1s) : cache.invalidate(key, 1s);
-        const update_result result = co_await std::move(work);
+        net::task<result<>> work =
+            is_put ? cache.put(key, cached_bytes(std::to_string(index)), ttl, 1s) : cache.remove(key, 1s);
+        const result<> result = co_await std::move(work);
         updates[index].outcome = result.outcome;
-        if (result.outcome != update_outcome::unknown) {
+        if (result.outcome != outcome::unknown) {
             updates[index].ended = world.elapsed();
         }
         if (result) {
@@ -207,7 +207,7 @@ struct cache_history {
             const bool has_expired = source.ttl > 0s && world.elapsed() - source.ttl > source.ended;
             const bool is_reused = versions.try_emplace(found->version, index).first->second != index;
             violations += source.key != key || source.ended < floor || has_expired || is_reused ||
-                          source.outcome == update_outcome::rejected;
+                          source.outcome == outcome::rejected;
             ++hits;
         }
     }
@@ -257,7 +257,7 @@ BOOST_AUTO_TEST_CASE(concurrent_misses_share_a_request_and_leave_a_copy) {
     lab.settle();
     BOOST_TEST(lab[1].owner_of("price") == 2U); // the example in WIRE.md
     const std::string key = lab.key_of(1);
-    BOOST_TEST(lab.put(2, key, "tea") == "done");
+    BOOST_TEST(lab.put(2, key, "tea") == "ok");
     const auto first = lab.begin(3, lab[3].get(key, 1s));
     const auto second = lab.begin(3, lab[3].get(key, 1s));
     BOOST_TEST(cached_text(lab.finish(first)) == "tea");
@@ -278,7 +278,7 @@ BOOST_AUTO_TEST_CASE(an_update_removes_all_copies_without_waiting_for_their_leas
     const std::string key = lab.lease_to_third();
     BOOST_TEST(lab.get(2, key) == "old");
     const net::nanoseconds began = lab.world.elapsed();
-    BOOST_TEST(lab.invalidate(2, key) == "done");
+    BOOST_TEST(lab.remove(2, key) == "ok");
     BOOST_TEST((lab.world.elapsed() - began < 100ms));
     for (const std::uint64_t id : {2, 3, 1}) {
         BOOST_TEST(lab.find(id, key) == "miss");
@@ -295,7 +295,7 @@ BOOST_AUTO_TEST_CASE(updates_wait_for_the_lease_of_a_disconnected_holder) {
     BOOST_TEST(lab.put(2, key, "new", 0s, 100ms).starts_with("unconfirmed"));
     BOOST_TEST(lab.put(1, key, "newer", 0s, 0s).starts_with("unconfirmed"));
     BOOST_TEST(lab.find(3, key) == "old");
-    BOOST_TEST(lab.put(2, key, "newest") == "done");
+    BOOST_TEST(lab.put(2, key, "newest") == "ok");
     BOOST_TEST(lab.find(3, key) == "miss");
 }
 
@@ -304,11 +304,11 @@ BOOST_AUTO_TEST_CASE(a_late_reply_serves_no_read_that_began_after_an_update) {
     cache_lab lab;
     lab.settle();
     const std::string key = lab.key_of(1);
-    BOOST_TEST(lab.put(1, key, "old") == "done");
+    BOOST_TEST(lab.put(1, key, "old") == "ok");
     lab.world.clog(lab.machine(1), lab.machine(3));
     const auto early = lab.begin(3, lab[3].get(key, 5s));
     lab.run_until([&] { return lab[1].status().leases == 1; });
-    BOOST_TEST(lab.put(2, key, "new") == "done");
+    BOOST_TEST(lab.put(2, key, "new") == "ok");
     const auto late = lab.begin(3, lab[3].get(key, 5s));
     lab.world.run_for(1ms);
     lab.world.unclog(lab.machine(1), lab.machine(3));
@@ -322,7 +322,7 @@ BOOST_AUTO_TEST_CASE(a_ttl_ends_on_all_nodes_and_frees_the_memory) {
     lab.settle();
     BOOST_TEST((lab[1].next_tick() == net::no_deadline));
     const std::string key = lab.key_of(1);
-    BOOST_TEST(lab.put(1, key, "tea", 300ms) == "done");
+    BOOST_TEST(lab.put(1, key, "tea", 300ms) == "ok");
     BOOST_TEST(lab.get(3, key) == "tea");
     lab.world.clog(lab.machine(1), lab.machine(2));
     const auto delayed = lab.begin(2, lab[2].get(key, 5s));
@@ -351,7 +351,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_owner_outwaits_the_leases_that_it_forgot) {
     lab.world.start(lab.machine(1));
     lab.world.start(lab.machine(2));
     lab.world.run_for(1ms);
-    BOOST_TEST(lab.put(1, key, "new", 0s, 10s) == "done");
+    BOOST_TEST(lab.put(1, key, "new", 0s, 10s) == "ok");
     BOOST_TEST(lab.find(3, key) == "miss");
     BOOST_TEST(lab.put_if(3, key, version, "newer") == "conflict");
 }
@@ -363,14 +363,14 @@ BOOST_AUTO_TEST_CASE(a_removed_owner_serves_nothing_and_returns_empty) {
     lab.run_until([&] { return lab.at(2).running->status().links.size() == 1; });
     lab.world.run_for(2s);
     BOOST_TEST_REQUIRE(lab.at(2).running->remove_member(1));
-    BOOST_TEST(lab.put(2, key, "new") == "done");
+    BOOST_TEST(lab.put(2, key, "new") == "ok");
     BOOST_TEST(lab[1].owner_of(key) == 1U);
     BOOST_TEST(lab.find(1, key) == "miss");
     BOOST_TEST(lab.put(1, key, "lost", 0s, 100ms).starts_with("rejected"));
 
     lab.world.rejoin(lab.machine(1));
     lab.run_until([&] { return lab[2].owner_of(key) == 1 && lab[3].owner_of(key) == 1; });
-    BOOST_TEST(lab.put(2, lab.key_of(1, 1), "other", 0s, 20s) == "done");
+    BOOST_TEST(lab.put(2, lab.key_of(1, 1), "other", 0s, 20s) == "ok");
     for (const std::uint64_t id : {1, 2, 3}) {
         BOOST_TEST(lab.get(id, key) == "miss");
     }
@@ -382,7 +382,7 @@ BOOST_AUTO_TEST_CASE(a_stalled_owner_drops_its_entries) {
     lab.world.pause(lab.machine(1), 1500ms);
     lab.world.run_for(1400ms);
     BOOST_TEST(lab.find(1, key) == "miss");
-    BOOST_TEST(lab.put(2, lab.key_of(1, 1), "other") == "done");
+    BOOST_TEST(lab.put(2, lab.key_of(1, 1), "other") == "ok");
     BOOST_TEST(lab.find(1, key) == "miss");
     BOOST_TEST(lab[1].status().flushes == 1U);
 }
@@ -393,16 +393,17 @@ BOOST_AUTO_TEST_CASE(a_new_member_takes_over_a_key_only_after_its_former_owner_h
     lab.world.run_for(25s);
     std::vector<std::string> keys;
     for (int number = 0; number < 12; ++number) {
-        BOOST_TEST(lab.put(1, keys.emplace_back(lab.key_of(1, number)), "old") == "done");
+        BOOST_TEST(lab.put(1, keys.emplace_back(lab.key_of(1, number)), "old") == "ok");
     }
     lab.world.isolate(lab.machine(1));
     lab.add(4, {.lease = 100ms});
     lab.world.cut(lab.machine(1), lab.machine(4));
     lab.world.run_for(1s);
-    const auto moved = std::ranges::find(keys, node_id(4), [&](const auto& key) { return lab[4].owner_of(key); });
+    const auto moved =
+        std::ranges::find(keys, node_id(4), [&](const auto& key) { return lab[4].owner_of(key); });
     BOOST_TEST_REQUIRE((moved != keys.end()));
     BOOST_TEST(lab.find(1, *moved) == "old");
-    BOOST_TEST(lab.put(4, *moved, "new", 0s, 29s) == "done");
+    BOOST_TEST(lab.put(4, *moved, "new", 0s, 29s) == "ok");
     BOOST_TEST(lab.find(1, *moved) == "miss");
 }
 
@@ -416,7 +417,7 @@ BOOST_AUTO_TEST_CASE(an_overtaken_process_stops_serving_before_its_successor_beg
         lab.world.clog(lab.machine(id), lab.machine(1));
     }
     lab.world.run_for(1ms);
-    BOOST_TEST(lab.put(4, key, "new", 0s, 29s) == "done");
+    BOOST_TEST(lab.put(4, key, "new", 0s, 29s) == "ok");
     BOOST_TEST(lab.find(1, key) == "miss");
     BOOST_TEST(lab.find(3, key) == "miss");
 }
@@ -426,11 +427,11 @@ BOOST_AUTO_TEST_CASE(a_lease_outlives_its_evicted_entry) {
     const std::string key = lab.lease_to_third();
     BOOST_TEST(lab.get(2, key) == "old");
     BOOST_TEST(lab.find(2, key) == "miss"); // there is no room for a second lease
-    BOOST_TEST(lab.put(1, lab.key_of(1, 1), "a") == "done");
-    BOOST_TEST(lab.put(1, lab.key_of(1, 2), "b") == "done");
+    BOOST_TEST(lab.put(1, lab.key_of(1, 1), "a") == "ok");
+    BOOST_TEST(lab.put(1, lab.key_of(1, 2), "b") == "ok");
     BOOST_TEST(lab.find(1, key) == "miss");
     BOOST_TEST(lab.find(3, key) == "old");
-    BOOST_TEST(lab.invalidate(1, key) == "done");
+    BOOST_TEST(lab.remove(1, key) == "ok");
     BOOST_TEST(lab.find(3, key) == "miss");
 }
 
@@ -439,10 +440,10 @@ BOOST_AUTO_TEST_CASE(the_least_recently_used_entry_makes_room) {
     lab.settle();
     const std::string large(1024, 'x');
     for (const char* const key : {"a", "b", "c"}) {
-        BOOST_TEST(lab.put(1, key, large) == "done");
+        BOOST_TEST(lab.put(1, key, large) == "ok");
     }
     BOOST_TEST(lab.find(1, "a") == large);
-    BOOST_TEST(lab.put(1, "d", large) == "done");
+    BOOST_TEST(lab.put(1, "d", large) == "ok");
     BOOST_TEST(lab.find(1, "a") == large);
     BOOST_TEST(lab.find(1, "b") == "miss");
     BOOST_TEST(lab[1].status().bytes == 3U * (256 + 1 + 1024));
@@ -455,11 +456,11 @@ BOOST_AUTO_TEST_CASE(a_conflict_drops_the_outdated_copy) {
     const std::uint64_t version = lab[3].find(key)->version;
     BOOST_TEST(lab.put_if(3, key, 0, "new") == "conflict");
     BOOST_TEST(lab.find(3, key) == "miss");
-    BOOST_TEST(lab.put_if(2, key, version, "new") == "done");
+    BOOST_TEST(lab.put_if(2, key, version, "new") == "ok");
     BOOST_TEST(lab.put_if(3, key, version, "newer") == "conflict");
     BOOST_TEST(lab.get(3, key) == "new");
-    BOOST_TEST(lab.invalidate(3, key) == "done");
-    BOOST_TEST(lab.put_if(3, key, 0, "first") == "done");
+    BOOST_TEST(lab.remove(3, key) == "ok");
+    BOOST_TEST(lab.put_if(3, key, 0, "first") == "ok");
 }
 
 BOOST_AUTO_TEST_CASE(an_update_that_fails_says_why) {
@@ -479,9 +480,15 @@ BOOST_AUTO_TEST_CASE(an_update_that_fails_says_why) {
     }
     BOOST_TEST(lab.put(1, orphan, "", 0s, 100ms) ==
                "rejected: the key's owner, node 3, is not linked, or has no cache");
-    BOOST_TEST(lab.put(2, key, "tea") == "done");
+    BOOST_TEST(lab.put(2, key, "tea") == "ok");
     lab.world.cut(lab.machine(1), lab.machine(2));
     BOOST_TEST(lab.put(2, key, "", 0s, 100ms) == "unknown: the key's owner, node 1, did not answer in time");
+    const auto error = [&](std::uint64_t id, const std::string& at, std::string_view value) {
+        return lab.finish(lab.begin(id, lab[id].put(at, cached_bytes(value), 0s, 100ms))).error;
+    };
+    BOOST_TEST((error(2, key, "") == net::errc::timed_out));
+    BOOST_TEST((error(1, key, "a long value") == errc::limit_exceeded));
+    BOOST_TEST((error(1, orphan, "") == errc::not_linked));
     BOOST_CHECK_THROW(cache_options{.bytes_max = 4096}.validate(), std::system_error);
 }
 
@@ -501,10 +508,10 @@ BOOST_AUTO_TEST_CASE(a_stopping_owner_finishes_its_waiting_updates) {
     cache_lab lab(3, {.lease = 500ms});
     const std::string key = lab.lease_to_third();
     lab.world.clog(lab.machine(1), lab.machine(3));
-    const auto update = lab.begin(2, lab[2].invalidate(key, 5s));
+    const auto update = lab.begin(2, lab[2].remove(key, 5s));
     lab.run_until([&] { return lab[1].status().waiting_updates == 1; });
     lab.world.stop(lab.machine(1));
-    BOOST_TEST(to_string(lab.finish(update)) == "done");
+    BOOST_TEST(to_string(lab.finish(update)) == "ok");
     BOOST_TEST(lab.find(3, key) == "miss");
 }
 

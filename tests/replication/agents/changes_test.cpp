@@ -58,7 +58,7 @@ BOOST_AUTO_TEST_CASE(a_consensus_field_keeps_its_value_if_a_release_declares_ano
     replace_release<first_release>(lab);
     lab.apply(2, lab.open<first_release>(2).limit.update(add_one));
     lab.settle();
-    BOOST_TEST(lab.finish(3, lab.open<first_release>(3).limit.read()) == 42);
+    BOOST_TEST(lab.value_of(3, lab.open<first_release>(3).limit.read()) == 42);
 }
 
 struct raft_lease {
@@ -76,14 +76,15 @@ BOOST_AUTO_TEST_CASE(all_nodes_use_the_same_tier_after_a_release_has_moved_a_fie
     replace_release<shared_lease>(lab);
     lab.settle();
     auto& opened_early = lab.open<shared_lease>(1);
-    (void)lab.finish(1, opened_early.holder.read());
+    (void)lab.value_of(1, opened_early.holder.read());
     lab.world.run_for(10s);
     lab.apply(2, lab.open<shared_lease>(2).holder.set("bob", consistency_level::all));
-    BOOST_TEST(lab.finish(1, opened_early.holder.read()) == "bob");
+    BOOST_TEST(lab.value_of(1, opened_early.holder.read()) == "bob");
 }
 
 net::task<> expect_at_least(const field<int>* number, int least) {
-    const int found = co_await number->read();
+    const auto answer = co_await number->read();
+    const int found = answer.value_or_throw();
     BOOST_TEST(found >= least);
 }
 
@@ -112,7 +113,7 @@ BOOST_AUTO_TEST_CASE(a_loading_node_waits_for_the_value_that_a_consensus_field_h
     lab.machine(3).here().spawn(expect_at_least(&last.limit, 41));
     lab.apply(3, last.limit.update(add_one));
     lab.settle();
-    BOOST_TEST(lab.finish(3, last.limit.read()) == 42);
+    BOOST_TEST(lab.value_of(3, last.limit.read()) == 42);
 }
 
 struct without_counter {
@@ -132,7 +133,7 @@ BOOST_AUTO_TEST_CASE(a_release_that_drops_a_type_is_told_how_to_keep_the_other_f
     lab.settle();
     BOOST_TEST(says(lab.machine(1).failure(), {"last field", "policy::local"}));
     replace_release<with_unused_counter>(lab);
-    BOOST_TEST(lab.finish(1, lab.open<with_unused_counter>(1).limit.read()) == 5);
+    BOOST_TEST(lab.value_of(1, lab.open<with_unused_counter>(1).limit.read()) == 5);
 }
 
 struct tuning {
@@ -161,7 +162,7 @@ BOOST_AUTO_TEST_CASE(a_struct_with_another_member_is_another_type) {
     install<history<wider_tuning>>(lab, 3);
     lab.settle();
     auto& newer = lab.open<history<wider_tuning>>(3);
-    BOOST_TEST(says(lab.outcome(3, newer.changes.update([](auto all) { all.append({}); })),
+    BOOST_TEST(says(lab.text_of(3, newer.changes.update([](auto all) { all.append({}); })),
                     {"rejected", "tuning{string,int32,int32}", "tuning{string,int32}"}));
     lab.apply(3, newer.limit.set(1, consistency_level::all));
 }
@@ -238,13 +239,15 @@ struct listed_lab : state_lab<second_release> {
             at(id).more.members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
         }
         settle();
-        BOOST_TEST_REQUIRE(finish(1, node(1).members()->found()).is_committed());
+        BOOST_TEST_REQUIRE(finish(1, node(1).members()->found()).is_ok());
         found();
         settle();
         apply(1, (*this)[1].limit.set(9));
     }
 
-    [[nodiscard]] list_outcome leave(std::uint64_t id) { return finish(id, node(id).members()->leave()); }
+    [[nodiscard]] result<std::uint64_t> leave(std::uint64_t id) {
+        return finish(id, node(id).members()->leave());
+    }
 };
 
 BOOST_AUTO_TEST_CASE(consensus_fields_survive_if_all_voters_leave_and_stop) {
@@ -253,7 +256,7 @@ BOOST_AUTO_TEST_CASE(consensus_fields_survive_if_all_voters_leave_and_stop) {
         BOOST_TEST(lab.leave(id).reason == "");
         lab.world.kill(lab.machine(id));
     }
-    BOOST_TEST(lab.finish(6, lab[6].limit.read()) == 9);
+    BOOST_TEST(lab.value_of(6, lab[6].limit.read()) == 9);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_stays_while_the_fields_need_its_vote) {
@@ -262,8 +265,8 @@ BOOST_AUTO_TEST_CASE(a_node_stays_while_the_fields_need_its_vote) {
     lab.world.cut(lab.machine(1), lab.machine(4));
     lab.world.cut(lab.machine(1), lab.machine(5));
     lab.world.run_for(15s);
-    const list_outcome refused = lab.leave(2);
-    BOOST_TEST((refused.kind == list_outcome::result::rejected));
+    const result<std::uint64_t> refused = lab.leave(2);
+    BOOST_TEST((refused.outcome == outcome::rejected));
     BOOST_TEST(says(refused.reason, {"phoenix.fields still needs"}));
     lab.apply(2, lab[2].name.set("ann"));
     lab.world.start(lab.machine(3));
@@ -279,7 +282,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) 
         lab.at(id).more.members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
     }
     lab.settle();
-    BOOST_TEST_REQUIRE(lab.finish(2, lab.node(2).members()->found()).is_committed());
+    BOOST_TEST_REQUIRE(lab.finish(2, lab.node(2).members()->found()).is_ok());
     lab.found(); // on node 1, which has no disk
     lab.settle();
     lab.apply(1, lab[1].limit.set(9));

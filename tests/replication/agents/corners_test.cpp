@@ -67,8 +67,8 @@ BOOST_AUTO_TEST_CASE(a_full_disk_rejects_only_the_updates_that_need_it) {
     for (int round = 0; round < 20 && !node(1).base().objects().is_disk_full(); ++round) {
         (void)finish(1, on(1).on_disk.set(std::string(50'000, 'x'), 100ms));
     }
-    BOOST_TEST(says(outcome(1, on(1).audit.update(append_entry)), {"rejected", "is full"}));
-    BOOST_TEST(finish(1, on(1).audit.read()).empty());
+    BOOST_TEST(says(text_of(1, on(1).audit.update(append_entry)), {"rejected", "is full"}));
+    BOOST_TEST(value_of(1, on(1).audit.read()).empty());
     apply(1, on(1).name.set("ann"));
 }
 
@@ -76,11 +76,11 @@ BOOST_AUTO_TEST_CASE(an_update_that_may_still_be_committed_is_unknown) {
     apply(1, on(1).sequence.set(1));
     world.clog(machine(2), machine(1));
     world.clog(machine(3), machine(1));
-    BOOST_TEST(says(outcome(1, on(1).sequence.set(2, 50ms)), {"unknown: worker.sequence/7"}));
+    BOOST_TEST(says(text_of(1, on(1).sequence.set(2, 50ms)), {"unknown: worker.sequence/7"}));
     world.unclog(machine(2), machine(1));
     world.unclog(machine(3), machine(1));
     settle();
-    BOOST_TEST(finish(2, on(2).sequence.read()) == 2);
+    BOOST_TEST(value_of(2, on(2).sequence.read()) == 2);
     BOOST_TEST(says(metrics_of(node(1)), {R"({outcome="unknown",tier="consensus"} 1)",
                                           R"({outcome="rejected",tier="consensus"} 0)"}));
 }
@@ -91,23 +91,23 @@ BOOST_AUTO_TEST_CASE(the_last_writer_of_a_key_in_a_map_wins) {
     world.run_for(500ms);
     apply(1, on(1).scores.update([](auto scores, crdt::timestamp now) { scores.put("ann", 3, now); }));
     world.rejoin(machine(1));
-    BOOST_TEST(*finish(2, on(2).scores.read(consistency_level::all, 20s)).find("ann") == 3);
+    BOOST_TEST(*value_of(2, on(2).scores.read(consistency_level::all, 20s)).find("ann") == 3);
 }
 
 BOOST_AUTO_TEST_CASE(copies_of_fields_and_agents_are_handles) {
     field<int> copy = on(1).scratch;
     apply(1, copy.set(7));
     agent<worker> other = open<worker>(1, "8");
-    BOOST_TEST(finish(1, other.scratch.read()) == 0);
+    BOOST_TEST(value_of(1, other.scratch.read()) == 0);
     other = on(1);
-    BOOST_TEST(finish(1, other.scratch.read()) == 7);
+    BOOST_TEST(value_of(1, other.scratch.read()) == 7);
 }
 
 BOOST_AUTO_TEST_CASE(a_computed_value_follows_a_local_field) {
     auto size = on(1).last_result.computed([](const std::string& text) { return text.size(); });
     for (const std::string text : {"ann", "carol"}) {
         apply(1, on(1).last_result.set(text));
-        BOOST_TEST(finish(1, size.read()) == text.size());
+        BOOST_TEST(value_of(1, size.read()) == text.size());
     }
 }
 
@@ -116,7 +116,7 @@ BOOST_AUTO_TEST_CASE(a_moved_field_has_the_durability_of_its_new_tier) {
     apply(1, on(1).audit.demote(tier::crdt));
     settle();
     world.stall_disk(machine(1), 10s);
-    BOOST_TEST(says(outcome(1, on(1).name.set("ann", 1s)), {"unconfirmed", "1 disk"}));
+    BOOST_TEST(says(text_of(1, on(1).name.set("ann", 1s)), {"unconfirmed", "1 disk"}));
     apply(1, on(1).audit.update(append_entry, 1ms));
 }
 
@@ -124,7 +124,7 @@ BOOST_AUTO_TEST_CASE(a_snapshot_includes_the_changes_that_a_promotion_has_not_co
     apply(1, on(1).request_count.update(increment));
     apply(1, on(1).request_count.promote(tier::consensus));
     world.isolate(machine(1));
-    BOOST_TEST(finish(1, on(1).snapshot())[&worker::request_count].value() == 1);
+    BOOST_TEST(value_of(1, on(1).snapshot())[&worker::request_count].value() == 1);
 }
 
 BOOST_AUTO_TEST_CASE(a_local_copy_does_not_bring_back_an_element_that_was_removed_during_its_demotion) {
@@ -135,10 +135,10 @@ BOOST_AUTO_TEST_CASE(a_local_copy_does_not_bring_back_an_element_that_was_remove
     apply(1, on(1).tags.update([](auto tags) { tags.add("new"); }));
     world.rejoin(machine(3));
     world.run_for(60s);
-    BOOST_TEST(finish(1, on(1).tags.read()).contains("old"));
+    BOOST_TEST(value_of(1, on(1).tags.read()).contains("old"));
     apply(1, on(1).tags.promote(tier::crdt));
     settle();
-    const set<std::string> tags = finish(2, on(2).tags.read());
+    const set<std::string> tags = value_of(2, on(2).tags.read());
     BOOST_TEST(tags.contains("new"));
     BOOST_TEST(!tags.contains("old"));
 }
@@ -146,7 +146,7 @@ BOOST_AUTO_TEST_CASE(a_local_copy_does_not_bring_back_an_element_that_was_remove
 BOOST_AUTO_TEST_CASE(a_member_of_the_group_does_not_found_it_again) {
     apply(1, on(1).sequence.set(1));
     BOOST_TEST(error_of([&] { finish(2, found_again(&node(2))); }) == "no error");
-    BOOST_TEST(finish(2, on(2).sequence.read()) == 1);
+    BOOST_TEST(value_of(2, on(2).sequence.read()) == 1);
 }
 
 BOOST_AUTO_TEST_CASE(commands_that_would_leave_a_field_unusable_are_invalid) {
@@ -183,10 +183,10 @@ BOOST_AUTO_TEST_CASE(a_snapshot_of_the_group_keeps_deadlines_and_unconfirmed_mov
     }
     lab.restart(1);
     lab.settle();
-    BOOST_TEST(lab.finish(1, lab[1].lease.read()) == "ann");
+    BOOST_TEST(lab.value_of(1, lab[1].lease.read()) == "ann");
     BOOST_TEST(says(metrics_of(lab.node(1)), {"phoenix_fields_moving 1"}));
     lab.world.run_for(15s);
-    BOOST_TEST(!lab.finish(1, lab[1].lease.find()));
+    BOOST_TEST(!lab.value_of(1, lab[1].lease.find()));
 }
 
 BOOST_AUTO_TEST_CASE(a_former_member_leaves_the_group_and_holds_up_no_move) {
@@ -210,7 +210,7 @@ BOOST_AUTO_TEST_CASE(a_field_cannot_become_persistent_while_a_member_has_no_disk
     lab.at(3).options.directory = {};
     lab.found();
     BOOST_TEST(
-        says(lab.outcome(1, lab[1].name.promote(tier::persistent)), {"rejected", "directory on node 3"}));
+        says(lab.text_of(1, lab[1].name.promote(tier::persistent)), {"rejected", "directory on node 3"}));
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_is_not_running_or_lacks_its_directory_says_so) {

@@ -52,8 +52,8 @@ struct scripted_source final : conflict_source {
         co_return listed;
     }
 
-    net::task<update_result> resolve(std::string field, std::string agent, std::uint64_t ticket,
-                                     std::size_t write) override {
+    net::task<replication::result<>> resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                             std::size_t write) override {
         co_await work();
         decisions.push_back(field + " " + agent + " " + std::to_string(ticket) + " " + std::to_string(write));
         co_return result;
@@ -69,7 +69,7 @@ struct scripted_source final : conflict_source {
     }
 
     std::vector<field_conflict> listed;
-    update_result result;
+    replication::result<> result;
     net::nanoseconds delay = 1ms;
     bool is_broken = false;
     std::vector<std::string> decisions;
@@ -372,9 +372,9 @@ struct commit_lab : exchange_lab {
     }
 
     raft::log_index write() {
-        const raft::outcome done = await(one, one->group.propose({std::byte{1}}));
-        BOOST_TEST_REQUIRE(done.is_committed());
-        return done.index;
+        const result<raft::receipt> done = await(one, one->group.propose({std::byte{1}}));
+        BOOST_TEST_REQUIRE(done.is_ok());
+        return done.value.index;
     }
 
     double frames_sent(agent_host& host) {
@@ -403,8 +403,8 @@ BOOST_AUTO_TEST_CASE(a_writer_is_woken_as_soon_as_the_members_have_applied_its_e
     BOOST_TEST_REQUIRE(here.write().value == next.value);
     here.all.run_for(20ms);
     BOOST_TEST_REQUIRE((everywhere->has_value() && locally->has_value()));
-    BOOST_TEST(to_string(**everywhere) == "level met: acknowledged by 1, 2, 3; missing none");
-    BOOST_TEST(((*everywhere)->others == 2U && (*locally)->is_met));
+    BOOST_TEST(to_string((*everywhere)->value_or_throw()) == " acknowledged by 1, 2, 3; missing none");
+    BOOST_TEST(((*everywhere)->value.others == 2U && (*locally)->is_ok()));
 }
 
 BOOST_AUTO_TEST_CASE(an_unreachable_member_is_missing_and_is_asked_again_when_it_returns) {
@@ -414,17 +414,17 @@ BOOST_AUTO_TEST_CASE(an_unreachable_member_is_missing_and_is_asked_again_when_it
     const raft::log_index index = here.write();
     const auto patient =
         here.begin(here.one, here.one->commits.until_applied(index, consistency_level::all, 50s));
-    BOOST_TEST(
-        here.await(here.one, here.one->commits.until_applied(index, consistency_level::majority, 1s)).is_met);
+    BOOST_TEST(here.await(here.one, here.one->commits.until_applied(index, consistency_level::majority, 1s))
+                   .is_ok());
 
     const net::nanoseconds began = here.all.elapsed();
-    const acknowledgements late =
+    const result<acknowledgements> late =
         here.await(here.one, here.one->commits.until_applied(index, consistency_level::all, 10s));
-    BOOST_TEST(to_string(late) == "level not met: acknowledged by 1, 2; missing 3");
+    BOOST_TEST(to_string(late) == "unconfirmed: level not met: acknowledged by 1, 2; missing 3");
     BOOST_TEST((here.all.elapsed() - began >= 10s && here.all.elapsed() - began < 10100ms));
 
     here.all.rejoin(*here.three.machine);
-    BOOST_TEST(here.finish(patient).is_met);
+    BOOST_TEST(here.finish(patient).is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(a_durable_level_counts_only_nodes_with_a_directory) {
@@ -434,10 +434,10 @@ BOOST_AUTO_TEST_CASE(a_durable_level_counts_only_nodes_with_a_directory) {
     const raft::log_index index = here.write();
     for (agent_host* const host : {&here.one, &here.three}) {
         commit_exchange& commits = (*host)->commits;
-        BOOST_TEST(here.await(*host, commits.until_applied(index, consistency_level::all, 1s)).is_met);
+        BOOST_TEST(here.await(*host, commits.until_applied(index, consistency_level::all, 1s)).is_ok());
         BOOST_TEST(to_string(here.await(
                        *host, commits.until_applied(index, consistency_level::all.durable(), 1s))) ==
-                   "level not met: acknowledged by 1, 2; missing 3");
+                   "unconfirmed: level not met: acknowledged by 1, 2; missing 3");
     }
 }
 
@@ -449,7 +449,7 @@ BOOST_AUTO_TEST_CASE(a_node_without_the_group_never_counts) {
     for (agent_host* const host : {&here.one, &here.three}) {
         BOOST_TEST(
             to_string(here.await(*host, (*host)->commits.until_applied(index, consistency_level::all, 1s))) ==
-            "level not met: acknowledged by 1, 2; missing 3");
+            "unconfirmed: level not met: acknowledged by 1, 2; missing 3");
     }
 }
 
@@ -467,7 +467,7 @@ BOOST_AUTO_TEST_CASE(writers_share_their_questions_and_none_waits_for_a_later_en
     here.all.run_for(1s);
     BOOST_TEST(here.frames_sent(here.one) == 2);
     BOOST_TEST(
-        here.await(here.one, here.one->commits.until_applied(index, consistency_level::all, 20ms)).is_met);
+        here.await(here.one, here.one->commits.until_applied(index, consistency_level::all, 20ms)).is_ok());
 
     here.all.run_for(10s);
     const double sent = here.frames_sent(here.one) + here.frames_sent(here.two);
@@ -496,7 +496,7 @@ struct conflict_lab : exchange_lab {
 
     net::task<std::string> resolve() {
         conflict_client client = co_await visit();
-        const update_result result = co_await client.resolve("worker.owner", "w1", 77, 1);
+        const result<> result = co_await client.resolve("worker.owner", "w1", 77, 1);
         co_return to_string(result);
     }
 
@@ -546,11 +546,11 @@ BOOST_AUTO_TEST_CASE(a_visitor_lists_and_resolves_conflicts_without_becoming_a_m
     BOOST_TEST((first.writes[0].time == crdt::timestamp{10, 2}));
     BOOST_TEST((first.writes[1].node == 2U && first.writes[1].value == "bob"));
 
-    for (const update_result& result :
-         {update_result{}, update_result::unconfirmed("few copies"), update_result::rejected("stale"),
-          update_result::unknown("no leader")}) {
-        here.one.source.result = result;
-        BOOST_TEST(here.await(here.one, here.resolve()) == to_string(result));
+    for (const result<>& each :
+         {result<>{}, result<>::unconfirmed(errc::level_not_met, "few copies"),
+          result<>::rejected(errc::conflict, "stale"), result<>::unknown(errc::unavailable, "no leader")}) {
+        here.one.source.result = each;
+        BOOST_TEST(here.await(here.one, here.resolve()) == to_string(each));
     }
     BOOST_TEST(here.one.source.decisions.at(0) == "worker.owner w1 77 1");
     BOOST_TEST(here.one->schema.members() == ids{1});
@@ -578,7 +578,7 @@ BOOST_AUTO_TEST_CASE(requests_are_served_one_at_a_time) {
     here.one.source.delay = 6s;
     const auto first = here.begin(here.one, here.resolve());
     const auto second = here.begin(here.one, here.resolve());
-    BOOST_TEST((here.finish(first) == "done" && here.finish(second) == "done"));
+    BOOST_TEST((here.finish(first) == "ok" && here.finish(second) == "ok"));
     BOOST_TEST(here.one.source.most_at_once == 1);
 }
 
@@ -600,7 +600,7 @@ BOOST_AUTO_TEST_CASE(the_server_outlasts_a_failing_source_and_visitors_that_leav
 
     here.one.source.delay = 1ms;
     here.options.deadline = 20s;
-    BOOST_TEST(here.await(here.one, here.resolve()) == "done");
+    BOOST_TEST(here.await(here.one, here.resolve()) == "ok");
     BOOST_TEST(here.one.source.decisions.size() == 1U);
 }
 

@@ -166,9 +166,9 @@ struct conflict_lab : state_lab<contested> {
         apply(2, (on(2).*member).set(two));
         world.rejoin(machine(1));
         world.run_for(10s);
-        const T found = finish(1, (on(1).*member).read());
-        BOOST_TEST((finish(2, (on(2).*member).read()) == found));
-        BOOST_TEST((finish(3, (on(3).*member).read()) == found));
+        const T found = value_of(1, (on(1).*member).read());
+        BOOST_TEST((value_of(2, (on(2).*member).read()) == found));
+        BOOST_TEST((value_of(3, (on(3).*member).read()) == found));
         return found;
     }
 };
@@ -189,15 +189,15 @@ BOOST_AUTO_TEST_CASE(request_count) {
     }
     world.rejoin(machine(3));
     settle();
-    BOOST_TEST(finish(3, on(3).request_count.read(total)) == 3);
+    BOOST_TEST(value_of(3, on(3).request_count.read(total)) == 3);
 }
 
 BOOST_AUTO_TEST_CASE(configuration) {
     BOOST_TEST(to_string(policy::configuration) == "consensus, factor 3, last_writer, replicated, no TTL");
-    BOOST_TEST(finish(1, on(1).settings.read()).workers == 4);
+    BOOST_TEST(value_of(1, on(1).settings.read()).workers == 4);
     apply(2, on(2).settings.update([](tuning& next) { next.region = "north"; }));
     restart_all();
-    BOOST_TEST(finish(3, on(3).settings.read()).region == "north");
+    BOOST_TEST(value_of(3, on(3).settings.read()).region == "north");
 }
 
 BOOST_AUTO_TEST_CASE(cache_data) {
@@ -206,10 +206,10 @@ BOOST_AUTO_TEST_CASE(cache_data) {
     world.run_for(10s);
     apply(1, on(1).last_result.set("42"));
     world.run_for(299s);
-    BOOST_TEST(finish(1, on(1).last_result.read()) == "42");
-    BOOST_TEST(!finish(2, on(2).last_result.find()));
+    BOOST_TEST(value_of(1, on(1).last_result.read()) == "42");
+    BOOST_TEST(!value_of(2, on(2).last_result.find()));
     world.run_for(2s);
-    BOOST_TEST(!finish(1, on(1).last_result.find()));
+    BOOST_TEST(!value_of(1, on(1).last_result.find()));
 }
 
 BOOST_AUTO_TEST_CASE(audit_log) {
@@ -218,7 +218,7 @@ BOOST_AUTO_TEST_CASE(audit_log) {
     apply(1, on(1).audit.update(append("started")));
     apply(1, on(1).audit.update(append("paid")));
     restart(1);
-    BOOST_TEST(finish(1, on(1).audit.read(entries, consistency_level::local, 20s)) ==
+    BOOST_TEST(value_of(1, on(1).audit.read(entries, consistency_level::local, 20s)) ==
                (texts{"started", "paid"}));
 }
 
@@ -231,21 +231,21 @@ BOOST_AUTO_TEST_CASE(disk) {
     world.isolate(machine(1));
     world.stall_disk(machine(1), 2s);
     BOOST_TEST(
-        says(outcome(1, on(1).on_disk.set("early", 1s)), {"unconfirmed", "worker.on_disk/7", "1 disk"}));
+        says(text_of(1, on(1).on_disk.set("early", 1s)), {"unconfirmed", "worker.on_disk/7", "1 disk"}));
     apply(1, on(1).on_disk.set("kept"));
     restart(1);
-    BOOST_TEST(finish(1, on(1).on_disk.read(20s)) == "kept");
+    BOOST_TEST(value_of(1, on(1).on_disk.read(20s)) == "kept");
 }
 
 BOOST_AUTO_TEST_CASE(replicated) {
     world.isolate(machine(3));
-    BOOST_TEST(says(outcome(3, on(3).payment.set("alone", 1s)), {"unconfirmed", "2 disks", "missing 1, 2"}));
+    BOOST_TEST(says(text_of(3, on(3).payment.set("alone", 1s)), {"unconfirmed", "2 disks", "missing 1, 2"}));
     world.stall_disk(machine(2), 2s);
-    BOOST_TEST(says(outcome(1, on(1).payment.set("early", 1s)), {"unconfirmed", "missing 2, 3"}));
+    BOOST_TEST(says(text_of(1, on(1).payment.set("early", 1s)), {"unconfirmed", "missing 2, 3"}));
     apply(1, on(1).payment.set("paid"));
     lose_all_power();
     world.start(machine(2));
-    BOOST_TEST(finish(2, on(2).payment.read(20s)) == "paid");
+    BOOST_TEST(value_of(2, on(2).payment.read(20s)) == "paid");
 }
 
 BOOST_AUTO_TEST_CASE(ttl) {
@@ -254,11 +254,11 @@ BOOST_AUTO_TEST_CASE(ttl) {
         world.run_for(8s);
         apply(2, (on(2).*member).update([](std::string& names) { names += ", bob"; }));
         world.run_for(8s);
-        BOOST_TEST(finish(3, (on(3).*member).read()) == "ann, bob");
+        BOOST_TEST(value_of(3, (on(3).*member).read()) == "ann, bob");
         world.run_for(3s);
-        BOOST_TEST(!finish(3, (on(3).*member).find()));
+        BOOST_TEST(!value_of(3, (on(3).*member).find()));
         apply(3, (on(3).*member).update([](std::string& names) { names += "carol"; }));
-        BOOST_TEST(finish(1, (on(1).*member).read(consistency_level::all)) == "carol");
+        BOOST_TEST(value_of(1, (on(1).*member).read(consistency_level::all)) == "carol");
     }
     world.run_for(60s);
     BOOST_TEST(node(1).base().objects().size() == 0U);
@@ -270,7 +270,7 @@ BOOST_AUTO_TEST_CASE(a_field_that_a_provisional_time_hides_is_not_started_anew) 
     world.isolate(machine(3));
     world.run_for(11s);
     node(1).base().objects().deadlines().set_trust(time_trust::provisional);
-    BOOST_TEST((finish(1, on(1).session.set("bob")).outcome == update_outcome::rejected));
+    BOOST_TEST((finish(1, on(1).session.set("bob")).outcome == outcome::rejected));
     // The node confirms its time again within a second.
     world.run_for(2s);
     apply(1, on(1).session.set("bob"));
@@ -289,7 +289,7 @@ BOOST_AUTO_TEST_CASE(counters_sets_registers_maps_and_flags) {
     apply(2, on(2).is_active.update([](auto active) { active.enable(); }));
     apply(3, on(3).is_active.update([](auto active) { active.disable(); }));
     settle();
-    const snapshot<worker> seen = finish(3, on(3).snapshot());
+    const snapshot<worker> seen = value_of(3, on(3).snapshot());
     BOOST_TEST(seen[&worker::request_count].value() == -2);
     BOOST_TEST(seen[&worker::tags].contains("blue"));
     BOOST_TEST(seen[&worker::name] == "ann");
@@ -305,10 +305,10 @@ BOOST_AUTO_TEST_CASE(local_state) {
     apply(1, on(1).scratch.update(add_one));
     apply(1, on(1).local_count.update(increment));
     settle();
-    BOOST_TEST(finish(1, on(1).scratch.read()) == 1);
-    BOOST_TEST(finish(1, on(1).local_count.read(total)) == 1);
-    BOOST_TEST(finish(1, open<worker>(1, "8").scratch.read()) == 0);
-    BOOST_TEST(finish(2, on(2).scratch.read()) == 0);
+    BOOST_TEST(value_of(1, on(1).scratch.read()) == 1);
+    BOOST_TEST(value_of(1, on(1).local_count.read(total)) == 1);
+    BOOST_TEST(value_of(1, open<worker>(1, "8").scratch.read()) == 0);
+    BOOST_TEST(value_of(2, on(2).scratch.read()) == 0);
     BOOST_TEST(node(1).base().objects().size() == 0U);
 }
 
@@ -316,10 +316,10 @@ BOOST_AUTO_TEST_CASE(crdt_state) {
     world.isolate(machine(1));
     apply(1, on(1).tags.update([](auto tags) { tags.add("blue"); }));
     apply(2, on(2).tags.update([](auto tags) { tags.add("red"); }));
-    BOOST_TEST(finish(1, on(1).tags.read()).size() == 1U);
+    BOOST_TEST(value_of(1, on(1).tags.read()).size() == 1U);
     world.rejoin(machine(1));
     settle();
-    BOOST_TEST(finish(1, on(1).tags.read()).size() == 2U);
+    BOOST_TEST(value_of(1, on(1).tags.read()).size() == 2U);
 }
 
 BOOST_AUTO_TEST_CASE(consensus_state) {
@@ -328,11 +328,11 @@ BOOST_AUTO_TEST_CASE(consensus_state) {
     apply(2, on(2).sequence.update(add_one));
     apply(2, on(2).raft_count.update(increment));
     BOOST_TEST(!finish(3, on(3).sequence.set(9)));
-    BOOST_TEST(says(error_of([&] { finish(3, on(3).sequence.read()); }), {"reading worker.sequence/7"}));
+    BOOST_TEST(says(error_of([&] { value_of(3, on(3).sequence.read()); }), {"reading worker.sequence/7"}));
     world.rejoin(machine(3));
     settle();
-    BOOST_TEST(finish(3, on(3).sequence.read()) == 2);
-    BOOST_TEST(finish(3, on(3).raft_count.read(total)) == 1);
+    BOOST_TEST(value_of(3, on(3).sequence.read()) == 2);
+    BOOST_TEST(value_of(3, on(3).raft_count.read(total)) == 1);
 }
 
 BOOST_AUTO_TEST_CASE(persistent_state) {
@@ -340,24 +340,24 @@ BOOST_AUTO_TEST_CASE(persistent_state) {
         apply(id, on(id).audit.update(append("entry")));
     }
     restart_all();
-    BOOST_TEST(finish(2, on(2).audit.read()).size() == 3U);
+    BOOST_TEST(value_of(2, on(2).audit.read()).size() == 3U);
 }
 
 BOOST_AUTO_TEST_CASE(cache_state) {
     apply(1, on(1).page.set("old"));
     for (const std::uint64_t id : {1, 2, 3}) {
-        BOOST_TEST(finish(id, on(id).page.read()) == "old");
-        BOOST_TEST(is_immediate([&] { finish(id, on(id).page.read()); }));
+        BOOST_TEST(value_of(id, on(id).page.read()) == "old");
+        BOOST_TEST(is_immediate([&] { value_of(id, on(id).page.read()); }));
     }
-    apply(2, on(2).page.invalidate());
+    apply(2, on(2).page.remove());
     for (const std::uint64_t id : {1, 2, 3}) {
-        BOOST_TEST(!finish(id, on(id).page.find()));
+        BOOST_TEST(!value_of(id, on(id).page.find()));
     }
     apply(3, on(3).page.set("new"));
     world.run_for(29s);
-    BOOST_TEST(finish(1, on(1).page.read()) == "new");
+    BOOST_TEST(value_of(1, on(1).page.read()) == "new");
     world.run_for(1100ms);
-    BOOST_TEST(!finish(1, on(1).page.find()));
+    BOOST_TEST(!value_of(1, on(1).page.find()));
 }
 
 BOOST_AUTO_TEST_SUITE_END()
@@ -405,41 +405,41 @@ BOOST_AUTO_TEST_CASE(semantic_finds_the_ancestor_after_many_writes_on_both_sides
     }
     world.rejoin(machine(1));
     world.run_for(10s);
-    BOOST_TEST((finish(3, on(3).merged.read()) == conflict::value(112)));
+    BOOST_TEST((value_of(3, on(3).merged.read()) == conflict::value(112)));
 }
 
 BOOST_AUTO_TEST_CASE(manual) {
     BOOST_TEST(race(&contested::owner, "ann", "bob") == "bob");
-    BOOST_TEST(says(outcome(3, on(3).owner.set("carol")), {"rejected", "resolve()"}));
+    BOOST_TEST(says(text_of(3, on(3).owner.set("carol")), {"rejected", "resolve()"}));
     const std::vector<field_conflict> listed = finish(3, node(3).conflicts());
     BOOST_TEST_REQUIRE(listed.size() == 1U);
     BOOST_TEST(listed[0].field + " " + listed[0].agent == "worker.owner 7");
     BOOST_TEST(says(listed[0].writes.at(0).value, {"ann"}));
-    BOOST_TEST(says(outcome(2, node(2).resolve(listed[0], 2)), {"rejected", "2 writes"}));
+    BOOST_TEST(says(text_of(2, node(2).resolve(listed[0], 2)), {"rejected", "2 writes"}));
     apply(2, node(2).resolve(listed[0], 0));
     settle();
-    BOOST_TEST(finish(1, on(1).owner.read()) == "ann");
+    BOOST_TEST(value_of(1, on(1).owner.read()) == "ann");
     BOOST_TEST(finish(1, node(1).conflicts()).empty());
-    BOOST_TEST(says(outcome(1, node(1).resolve(listed[0], 1)), {"rejected", "no conflict"}));
+    BOOST_TEST(says(text_of(1, node(1).resolve(listed[0], 1)), {"rejected", "no conflict"}));
 
     race(&contested::owner, "bea", "cem");
     apply(3, node(3).resolve(finish(3, node(3).conflicts()).at(0), 1));
-    BOOST_TEST(finish(3, on(3).owner.read()) == "cem");
+    BOOST_TEST(value_of(3, on(3).owner.read()) == "cem");
 
     race(&contested::owner, "dan", "eve");
-    BOOST_TEST(says(outcome(1, on(1).owner.resolve(listed[0], "ann")), {"rejected", "has changed"}));
-    const auto found = finish(1, on(1).owner.conflict());
+    BOOST_TEST(says(text_of(1, on(1).owner.resolve(listed[0], "ann")), {"rejected", "has changed"}));
+    const auto found = value_of(1, on(1).owner.conflict());
     BOOST_TEST(found.value().values == (texts{"dan", "eve"}));
     apply(1, on(1).owner.resolve(*found, "both"));
-    BOOST_TEST(finish(1, on(1).owner.read()) == "both");
+    BOOST_TEST(value_of(1, on(1).owner.read()) == "both");
     BOOST_TEST(race(&contested::owner, "same", "same") == "same");
-    BOOST_TEST(!finish(1, on(1).owner.conflict()));
+    BOOST_TEST(!value_of(1, on(1).owner.conflict()));
 }
 
 BOOST_AUTO_TEST_CASE(custom) {
     BOOST_TEST(race(&contested::bid, 9, 3) == 9);
     race(&contested::bid, 1000, 3);
-    BOOST_TEST(finish(2, on(2).bid.conflict()).value().reason == "a bid of 1000 needs approval");
+    BOOST_TEST(value_of(2, on(2).bid.conflict()).value().reason == "a bid of 1000 needs approval");
 }
 
 BOOST_AUTO_TEST_CASE(configuration_conflict) {
@@ -471,16 +471,16 @@ BOOST_AUTO_TEST_CASE(a_call_can_ask_for_more_but_not_for_less) {
     world.isolate(machine(3));
     apply(1, on(1).name.set("ann", consistency_level::majority));
     BOOST_TEST(
-        says(outcome(1, on(1).name.set("bob", consistency_level::all, 1s)), {"unconfirmed", "missing 3"}));
-    BOOST_TEST(says(outcome(1, on(1).sequence.set(1, consistency_level::all.durable(), 2s)),
+        says(text_of(1, on(1).name.set("bob", consistency_level::all, 1s)), {"unconfirmed", "missing 3"}));
+    BOOST_TEST(says(text_of(1, on(1).sequence.set(1, consistency_level::all.durable(), 2s)),
                     {"unconfirmed", "missing 3"}));
-    BOOST_TEST(says(outcome(3, on(3).payment.set("x", consistency_level::nodes(1), 1s)),
+    BOOST_TEST(says(text_of(3, on(3).payment.set("x", consistency_level::nodes(1), 1s)),
                     {"unconfirmed", "2 disks"}));
-    BOOST_TEST(
-        says(error_of([&] { finish(3, on(3).name.read(consistency_level::majority)); }), {"level not met"}));
-    BOOST_TEST(says(outcome(1, on(1).scratch.set(1, consistency_level::majority)),
+    BOOST_TEST(says(error_of([&] { value_of(3, on(3).name.read(consistency_level::majority)); }),
+                    {"level not met"}));
+    BOOST_TEST(says(text_of(1, on(1).scratch.set(1, consistency_level::majority)),
                     {"rejected", "no consistency levels"}));
-    BOOST_TEST(finish(1, on(1).scratch.read()) == 0);
+    BOOST_TEST(value_of(1, on(1).scratch.read()) == 0);
     world.rejoin(machine(3));
     apply(1, on(1).sequence.set(2, consistency_level::all.durable(), 20s));
 }
@@ -488,8 +488,8 @@ BOOST_AUTO_TEST_CASE(a_call_can_ask_for_more_but_not_for_less) {
 net::task<> count_for_a_second(field<int>* number, int* done) {
     net::loop& here = co_await net::this_loop();
     for (const net::monotonic_time end = here.now() + 1s; here.now() < end;) {
-        const update_result result = co_await number->update(add_one);
-        BOOST_TEST_REQUIRE(to_string(result) == "done");
+        const result<> result = co_await number->update(add_one);
+        BOOST_TEST_REQUIRE(to_string(result) == "ok");
         ++*done;
         co_await net::sleep_for(100us);
     }
@@ -502,7 +502,7 @@ BOOST_AUTO_TEST_CASE(concurrent_updates_are_atomic_and_no_node_starves) {
             machine(id).here().spawn(count_for_a_second(&(on(id).*member), &done[id - 1]));
         }
         world.run_for(7s);
-        BOOST_TEST(finish(2, (on(2).*member).read()) == done[0] + done[1] + done[2]);
+        BOOST_TEST(value_of(2, (on(2).*member).read()) == done[0] + done[1] + done[2]);
         if (member == &worker::sequence) {
             BOOST_TEST(std::ranges::min(done) * 4 > std::ranges::max(done));
         }
@@ -520,7 +520,7 @@ BOOST_AUTO_TEST_CASE(a_function_is_not_blamed_for_an_outdated_value) {
     world.after(50ms, [&] { world.unclog(machine(1), machine(3)); });
     apply(3, on(3).sequence.update(take_one));
     BOOST_TEST(error_of([&] { (void)finish(3, on(3).sequence.update(take_one)); }) == "sold out");
-    BOOST_TEST(finish(1, on(1).sequence.read()) == 0);
+    BOOST_TEST(value_of(1, on(1).sequence.read()) == 0);
 }
 
 BOOST_AUTO_TEST_CASE(the_changes_before_an_exception_expire_too) {
@@ -529,9 +529,9 @@ BOOST_AUTO_TEST_CASE(the_changes_before_an_exception_expire_too) {
         throw std::runtime_error("failed");
     };
     BOOST_TEST(error_of([&] { (void)finish(1, on(1).visitors.update(add_and_fail)); }) == "failed");
-    BOOST_TEST(finish(1, on(1).visitors.read()).size() == 1U);
+    BOOST_TEST(value_of(1, on(1).visitors.read()).size() == 1U);
     world.run_for(11s);
-    BOOST_TEST(finish(1, on(1).visitors.read()).size() == 0U);
+    BOOST_TEST(value_of(1, on(1).visitors.read()).size() == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(the_later_commit_wins_in_a_consensus_map_even_if_the_clocks_were_set_back) {
@@ -542,11 +542,11 @@ BOOST_AUTO_TEST_CASE(the_later_commit_wins_in_a_consensus_map_even_if_the_clocks
     }
     restart_all();
     apply(2, on(2).jobs.update(put(job, 2)));
-    BOOST_TEST(*finish(2, on(2).jobs.read()).find(job) == 2);
+    BOOST_TEST(*value_of(2, on(2).jobs.read()).find(job) == 2);
     apply(2, on(2).jobs.demote(tier::crdt));
     settle();
     apply(3, on(3).jobs.update(put(job, 3)));
-    BOOST_TEST(*finish(3, on(3).jobs.read()).find(job) == 3);
+    BOOST_TEST(*value_of(3, on(3).jobs.read()).find(job) == 3);
 }
 
 BOOST_AUTO_TEST_CASE(removed_keys_do_not_fill_a_consensus_map) {
@@ -555,7 +555,7 @@ BOOST_AUTO_TEST_CASE(removed_keys_do_not_fill_a_consensus_map) {
         apply(1, on(1).jobs.update(put(job, 1)));
         apply(2, on(2).jobs.update(erase(job)));
     }
-    BOOST_TEST(finish(3, on(3).jobs.read()).empty());
+    BOOST_TEST(value_of(3, on(3).jobs.read()).empty());
 }
 
 BOOST_AUTO_TEST_CASE(a_key_that_is_removed_after_a_promotion_does_not_return_from_the_old_tier) {
@@ -564,17 +564,17 @@ BOOST_AUTO_TEST_CASE(a_key_that_is_removed_after_a_promotion_does_not_return_fro
     apply(1, on(1).scores.promote(tier::consensus));
     apply(1, on(1).scores.update(erase(player)));
     restart_all();
-    BOOST_TEST(finish(2, on(2).scores.read()).empty());
+    BOOST_TEST(value_of(2, on(2).scores.read()).empty());
 }
 
 BOOST_AUTO_TEST_CASE(a_snapshot_covers_all_tiers_and_does_not_change) {
     apply(1, on(1).scratch.set(1));
     apply(1, on(1).sequence.set(2));
     apply(1, on(1).page.set("page"));
-    BOOST_TEST(finish(1, on(1).page.read()) == "page");
+    BOOST_TEST(value_of(1, on(1).page.read()) == "page");
     apply(1, on(1).name.set("ann"));
     world.isolate(machine(1));
-    const snapshot<worker> seen = finish(1, on(1).snapshot());
+    const snapshot<worker> seen = value_of(1, on(1).snapshot());
     apply(1, on(1).name.set("bob"));
     BOOST_TEST(seen[&worker::scratch] == 1);
     BOOST_TEST(seen[&worker::sequence] == 2);
@@ -589,15 +589,15 @@ BOOST_AUTO_TEST_CASE(a_computed_value_is_cached_until_its_source_changes) {
         auto size = (on(1).*member).computed([&](const std::string& text) { return ++calls, text.size(); });
         apply(2, (on(2).*member).set("ann"));
         settle();
-        BOOST_TEST(finish(1, size.read()) == 3U);
+        BOOST_TEST(value_of(1, size.read()) == 3U);
         apply(1, on(1).tags.update([](auto tags) { tags.add("other"); }));
-        BOOST_TEST(finish(1, size.read()) == 3U);
+        BOOST_TEST(value_of(1, size.read()) == 3U);
         BOOST_TEST(calls == 1);
         apply(2, (on(2).*member).set("carol"));
         settle();
-        BOOST_TEST(finish(1, size.read()) == 5U);
+        BOOST_TEST(value_of(1, size.read()) == 5U);
         world.run_for(30s);
-        BOOST_TEST(finish(1, size.read()) == (member == &worker::name ? 5U : 0U));
+        BOOST_TEST(value_of(1, size.read()) == (member == &worker::name ? 5U : 0U));
     }
 }
 
@@ -614,7 +614,7 @@ BOOST_AUTO_TEST_CASE(a_full_cache_evicts_the_least_recently_read_result) {
             values.push_back(on(1).name.computed(compute, cache));
         }
         for (const char name : std::string("abacab")) {
-            BOOST_TEST(finish(1, values.at(static_cast<std::size_t>(name - 'a')).read()) ==
+            BOOST_TEST(value_of(1, values.at(static_cast<std::size_t>(name - 'a')).read()) ==
                        std::string(1000, name));
         }
         BOOST_TEST(calls == "abcb");
@@ -628,8 +628,8 @@ BOOST_AUTO_TEST_CASE(a_result_that_exceeds_the_cache_is_returned_and_evicts_noth
     computed_cache cache(machine(1).here(), computed_cache_options::size_based(100));
     auto small = on(1).scratch.computed([](int) { return std::size_t{100}; }, cache, std::identity());
     auto large = on(1).scratch.computed([](int) { return std::size_t{101}; }, cache, std::identity());
-    BOOST_TEST(finish(1, small.read()) == 100U);
-    BOOST_TEST(finish(1, large.read()) == 101U);
+    BOOST_TEST(value_of(1, small.read()) == 100U);
+    BOOST_TEST(value_of(1, large.read()) == 101U);
     BOOST_TEST(cache.bytes() == 100U);
     const std::map<int, std::optional<texts>> nested{
         {1, texts{std::string(500, 'x'), std::string(500, 'y')}}};
@@ -645,15 +645,15 @@ BOOST_AUTO_TEST_CASE(a_timed_cache_frees_results_without_a_read) {
     };
     auto early = on(1).scratch.computed(count, cache);
     auto late = on(1).scratch.computed(count, cache);
-    BOOST_TEST(finish(1, early.read()) == 1);
+    BOOST_TEST(value_of(1, early.read()) == 1);
     world.run_for(3s);
-    BOOST_TEST(finish(1, late.read()) == 2);
-    BOOST_TEST(finish(1, early.read()) == 1);
+    BOOST_TEST(value_of(1, late.read()) == 2);
+    BOOST_TEST(value_of(1, early.read()) == 1);
     world.run_for(3s);
     BOOST_TEST(cache.size() == 1U);
     world.run_for(3s);
     BOOST_TEST(cache.size() == 0U);
-    BOOST_TEST(finish(1, early.read()) == 3);
+    BOOST_TEST(value_of(1, early.read()) == 3);
 }
 
 BOOST_AUTO_TEST_CASE(no_strategy_returns_a_stale_result) {
@@ -665,7 +665,7 @@ BOOST_AUTO_TEST_CASE(no_strategy_returns_a_stale_result) {
             for (const char* const text : {"ann", "bob"}) {
                 apply(2, (on(2).*member).set(text));
                 world.run_for(100ms);
-                BOOST_TEST(finish(1, copy.read()) == text);
+                BOOST_TEST(value_of(1, copy.read()) == text);
                 BOOST_TEST(cache.size() == 1U);
             }
         }
@@ -695,10 +695,10 @@ BOOST_AUTO_TEST_CASE(a_promotion_takes_over_the_changes_of_a_node_that_was_cut_o
     apply(2, on(2).request_count.update(increment));
     settle();
     BOOST_TEST(to_string(on(1).request_count.status()) == "promoting to consensus, waiting for 3");
-    BOOST_TEST(finish(1, on(1).request_count.read(total)) == 2);
+    BOOST_TEST(value_of(1, on(1).request_count.read(total)) == 2);
     world.rejoin(machine(3));
     BOOST_TEST(to_string(finish(1, on(1).request_count.until_settled(20s))) == "consensus");
-    BOOST_TEST(finish(1, on(1).request_count.read(total)) == 3);
+    BOOST_TEST(value_of(1, on(1).request_count.read(total)) == 3);
     BOOST_TEST(to_string(open<worker>(1, "8").request_count.status()) == "crdt");
 }
 
@@ -709,9 +709,9 @@ BOOST_AUTO_TEST_CASE(only_a_promotion_to_consensus_can_be_undone_before_it_has_s
     apply(1, on(1).request_count.update(increment));
     apply(1, on(1).request_count.demote(tier::crdt));
     settle();
-    BOOST_TEST(says(outcome(1, on(1).request_count.promote(tier::consensus)), {"rejected", "waiting for 3"}));
+    BOOST_TEST(says(text_of(1, on(1).request_count.promote(tier::consensus)), {"rejected", "waiting for 3"}));
     world.rejoin(machine(3));
-    BOOST_TEST(finish(2, on(2).request_count.read(total, consistency_level::all, 20s)) == 2);
+    BOOST_TEST(value_of(2, on(2).request_count.read(total, consistency_level::all, 20s)) == 2);
 }
 
 BOOST_AUTO_TEST_CASE(a_local_write_before_a_node_learns_of_a_promotion_is_handed_over_with_its_own_time) {
@@ -727,16 +727,16 @@ BOOST_AUTO_TEST_CASE(a_local_write_before_a_node_learns_of_a_promotion_is_handed
     apply(1, on(1).scratch.set(2));
     world.rejoin(machine(3));
     world.run_for(10s);
-    BOOST_TEST(finish(1, on(1).local_count.read(total)) == 1);
-    BOOST_TEST(finish(3, on(3).scratch.read()) == 2);
+    BOOST_TEST(value_of(1, on(1).local_count.read(total)) == 1);
+    BOOST_TEST(value_of(3, on(3).scratch.read()) == 2);
 }
 
 /// The node is still confirming one move when the next one is committed.
 net::task<> promote_and_close(state_node* self, int agents) {
     for (int id = 0; id < agents; ++id) {
         agent<worker> state = self->open<worker>(std::to_string(id));
-        const update_result written = co_await state.scratch.set(5);
-        const update_result moved = co_await state.scratch.promote(tier::persistent);
+        const result<> written = co_await state.scratch.set(5);
+        const result<> moved = co_await state.scratch.promote(tier::persistent);
         BOOST_TEST((written && moved));
     }
 }
@@ -746,7 +746,7 @@ BOOST_AUTO_TEST_CASE(a_local_value_survives_if_its_agent_is_closed_right_after_a
     machine(1).here().spawn(promote_and_close(&node(1), agents));
     settle();
     for (int id = 0; id < agents; ++id) {
-        BOOST_TEST(finish(2, open<worker>(2, std::to_string(id)).scratch.read()) == 5);
+        BOOST_TEST(value_of(2, open<worker>(2, std::to_string(id)).scratch.read()) == 5);
     }
 }
 
@@ -755,7 +755,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_does_not_fall_back_to_the_declared_tier) {
     BOOST_TEST(finish(1, on(1).name.until_settled()).is_settled());
     world.isolate(machine(3));
     restart(3);
-    BOOST_TEST(says(outcome(3, on(3).name.set("alone", 20s)), {"rejected"}));
+    BOOST_TEST(says(text_of(3, on(3).name.set("alone", 20s)), {"rejected"}));
 }
 
 BOOST_AUTO_TEST_CASE(a_value_survives_every_move) {
@@ -773,8 +773,8 @@ BOOST_AUTO_TEST_CASE(a_value_survives_every_move) {
         apply(1, (on(1).scratch.*move)(next, 5s));
         settle();
         BOOST_TEST(to_string(on(3).local_count.status()) == to_string(next));
-        BOOST_TEST(finish(3, on(3).local_count.read(total)) == expected);
-        BOOST_TEST(finish(3, on(3).scratch.read()) == expected / 3);
+        BOOST_TEST(value_of(3, on(3).local_count.read(total)) == expected);
+        BOOST_TEST(value_of(3, on(3).scratch.read()) == expected / 3);
     }
 }
 
@@ -784,29 +784,29 @@ BOOST_AUTO_TEST_CASE(a_removal_made_during_a_promotion_is_not_forgotten) {
     apply(1, on(1).tags.promote(tier::consensus));
     apply(3, on(3).tags.update([](auto tags) { tags.remove("old"); }));
     settle();
-    BOOST_TEST(finish(1, on(1).tags.read()).contains("old"));
+    BOOST_TEST(value_of(1, on(1).tags.read()).contains("old"));
     world.rejoin(machine(3));
     world.run_for(60s);
     apply(2, on(2).tags.demote(tier::crdt));
     world.run_for(60s);
     restart_all();
-    BOOST_TEST(finish(1, on(1).tags.read()).size() == 0U);
+    BOOST_TEST(value_of(1, on(1).tags.read()).size() == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(impossible_moves_are_rejected_with_advice) {
-    BOOST_TEST(says(outcome(1, on(1).name.promote(tier::local)), {"rejected", "use demote()"}));
-    BOOST_TEST(says(outcome(1, on(1).name.demote(tier::consensus)), {"rejected", "use promote()"}));
-    BOOST_TEST(says(outcome(1, on(1).name.promote(tier::cache)), {"rejected", "cache"}));
-    BOOST_TEST(says(outcome(1, on(1).session.promote(tier::consensus)), {"rejected", "TTL"}));
+    BOOST_TEST(says(text_of(1, on(1).name.promote(tier::local)), {"rejected", "use demote()"}));
+    BOOST_TEST(says(text_of(1, on(1).name.demote(tier::consensus)), {"rejected", "use promote()"}));
+    BOOST_TEST(says(text_of(1, on(1).name.promote(tier::cache)), {"rejected", "cache"}));
+    BOOST_TEST(says(text_of(1, on(1).session.promote(tier::consensus)), {"rejected", "TTL"}));
     apply(1, on(1).name.set(std::string(300'000, 'x')));
-    BOOST_TEST(says(outcome(1, on(1).name.promote(tier::consensus)), {"rejected", "262144 bytes"}));
-    BOOST_TEST(says(outcome(1, on(1).name.invalidate()), {"rejected", "policy::cache"}));
+    BOOST_TEST(says(text_of(1, on(1).name.promote(tier::consensus)), {"rejected", "262144 bytes"}));
+    BOOST_TEST(says(text_of(1, on(1).name.remove()), {"rejected", "policy::cache"}));
 }
 
 BOOST_AUTO_TEST_CASE(a_local_value_that_is_too_large_for_consensus_stays_local) {
     apply(1, on(1).draft.set(std::string(600'000, 'x')));
-    BOOST_TEST(says(outcome(1, on(1).draft.promote(tier::consensus)), {"rejected", "262144 bytes"}));
-    BOOST_TEST(finish(1, on(1).draft.read()).size() == 600'000U);
+    BOOST_TEST(says(text_of(1, on(1).draft.promote(tier::consensus)), {"rejected", "262144 bytes"}));
+    BOOST_TEST(value_of(1, on(1).draft.read()).size() == 600'000U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()
@@ -853,30 +853,31 @@ BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no
     lab.apply(1, lab[1].errors.update(increment));
     upgrade(lab, 3);
     auto& newer = lab.open<second_release>(3);
-    BOOST_TEST(says(lab.outcome(1, lab[1].limit.set(1)), {"rejected", "node 3", "crdt", "consensus"}));
-    BOOST_TEST(says(lab.outcome(3, newer.limit.set(1)), {"rejected", "node 1", "crdt", "consensus"}));
-    BOOST_TEST(says(lab.outcome(1, lab[1].size.set(1)), {"rejected", "int32", "string"}));
-    BOOST_TEST(says(error_of([&] { lab.finish(3, newer.size.read()); }), {"worker.size/7", "another type"}));
+    BOOST_TEST(says(lab.text_of(1, lab[1].limit.set(1)), {"rejected", "node 3", "crdt", "consensus"}));
+    BOOST_TEST(says(lab.text_of(3, newer.limit.set(1)), {"rejected", "node 1", "crdt", "consensus"}));
+    BOOST_TEST(says(lab.text_of(1, lab[1].size.set(1)), {"rejected", "int32", "string"}));
     BOOST_TEST(
-        says(error_of([&] { lab.finish(3, newer.errors.read()); }), {"worker.errors/7", "another type"}));
-    BOOST_TEST(says(lab.outcome(1, lab[1].bid.set(1)), {"rejected", "strategy highest", "same declaration"}));
+        says(error_of([&] { lab.value_of(3, newer.size.read()); }), {"worker.size/7", "another type"}));
     BOOST_TEST(
-        says(lab.outcome(3, newer.is_new.update([](auto on) { on.enable(); })), {"rejected", "node 1"}));
+        says(error_of([&] { lab.value_of(3, newer.errors.read()); }), {"worker.errors/7", "another type"}));
+    BOOST_TEST(says(lab.text_of(1, lab[1].bid.set(1)), {"rejected", "strategy highest", "same declaration"}));
+    BOOST_TEST(
+        says(lab.text_of(3, newer.is_new.update([](auto on) { on.enable(); })), {"rejected", "node 1"}));
     for (const std::uint64_t id : {1, 3}) {
         BOOST_TEST(lab.at(id).has_said("worker.is_new"));
         BOOST_TEST(lab.node(id).disputes().size() == (id == 3 ? 10U : 5U));
     }
     lab.apply(3, newer.private_note.set(1));
     BOOST_TEST(
-        says(lab.outcome(3, newer.private_note.promote(tier::crdt)), {"rejected", "does not declare"}));
+        says(lab.text_of(3, newer.private_note.promote(tier::crdt)), {"rejected", "does not declare"}));
     lab.apply(3, newer.name.set("ann", consistency_level::all));
     lab.apply(1, lab[1].hits.update(increment, consistency_level::all));
-    BOOST_TEST(lab.finish(1, lab[1].name.read()) == "ann");
+    BOOST_TEST(lab.value_of(1, lab[1].name.read()) == "ann");
 
     upgrade(lab, 1);
     upgrade(lab, 2);
-    BOOST_TEST(lab.finish(3, newer.limit.read()) == 5);
-    BOOST_TEST(says(lab.outcome(3, newer.size.update([](std::string& text) { text += "!"; })),
+    BOOST_TEST(lab.value_of(3, newer.limit.read()) == 5);
+    BOOST_TEST(says(lab.text_of(3, newer.size.update([](std::string& text) { text += "!"; })),
                     {"rejected", "set() replaces"}));
     lab.apply(3, newer.size.set("six"));
     lab.apply(3, newer.is_new.update([](auto on) { on.enable(); }));
@@ -906,20 +907,20 @@ BOOST_AUTO_TEST_CASE(errors_at_the_start_name_the_field) {
 
 BOOST_AUTO_TEST_CASE(a_missing_group_answers_nothing_and_all_nodes_may_found_it_at_once) {
     state_lab<worker> lab;
-    BOOST_TEST(says(lab.outcome(1, lab[1].sequence.set(1)), {"rejected", "found()"}));
-    BOOST_TEST(lab.finish(1, lab[1].snapshot())[&worker::sequence] == 0);
+    BOOST_TEST(says(lab.text_of(1, lab[1].sequence.set(1)), {"rejected", "found()"}));
+    BOOST_TEST(lab.value_of(1, lab[1].snapshot())[&worker::sequence] == 0);
     for (const std::uint64_t id : {1, 2, 3}) {
         lab.machine(id).here().spawn(lab.node(id).found());
     }
     lab.settle();
     lab.apply(2, lab[2].sequence.set(1));
-    BOOST_TEST(lab.finish(3, lab[3].sequence.read()) == 1);
+    BOOST_TEST(lab.value_of(3, lab[3].sequence.read()) == 1);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_without_links_is_not_advised_to_found_a_second_group) {
     state_lab<worker> lab;
     lab.at(3).options.secret = "another secret of some length";
-    BOOST_TEST(says(lab.outcome(3, lab[3].sequence.set(1)), {"rejected", "no link to a peer"}));
+    BOOST_TEST(says(lab.text_of(3, lab[3].sequence.set(1)), {"rejected", "no link to a peer"}));
 }
 
 BOOST_AUTO_TEST_CASE(nodes_beyond_the_replication_factor_use_the_group_without_voting) {
@@ -927,7 +928,7 @@ BOOST_AUTO_TEST_CASE(nodes_beyond_the_replication_factor_use_the_group_without_v
     lab.found();
     BOOST_TEST(lab.node(5).group().status().members.voters.size() == 3U);
     lab.apply(5, lab[5].sequence.set(1));
-    BOOST_TEST(lab.finish(4, lab[4].sequence.read()) == 1);
+    BOOST_TEST(lab.value_of(4, lab[4].sequence.read()) == 1);
 }
 
 struct tree {

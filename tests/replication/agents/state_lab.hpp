@@ -2,8 +2,8 @@
 //
 //   state_lab<worker_state> lab(3);
 //   lab.found();
-//   BOOST_TEST(lab.outcome(1, lab[1].region.set("north")) == "done");
-//   BOOST_TEST(lab.finish(2, lab[2].region.read()) == "north");
+//   BOOST_TEST(lab.text_of(1, lab[1].region.set("north")) == "ok");
+//   BOOST_TEST(lab.value_of(2, lab[2].region.read()) == "north");
 #pragma once
 
 #include <phoenix/net/sim/world.hpp>
@@ -161,14 +161,20 @@ public:
         return *std::move(result);
     }
 
+    /// Runs a read, and returns its value or throws its error.
+    template <class Value>
+    Value value_of(std::uint64_t id, net::task<result<Value>> work) {
+        return finish(id, std::move(work)).value_or_throw();
+    }
+
     /// Runs an update, and returns its result as text.
-    [[nodiscard]] std::string outcome(std::uint64_t id, net::task<agents::update_result> work) {
+    [[nodiscard]] std::string text_of(std::uint64_t id, net::task<result<>> work) {
         return to_string(finish(id, std::move(work)));
     }
 
-    /// Runs an update that must be done.
-    void apply(std::uint64_t id, net::task<agents::update_result> work) {
-        BOOST_TEST_REQUIRE(outcome(id, std::move(work)) == "done");
+    /// Runs an update that must succeed.
+    void apply(std::uint64_t id, net::task<result<>> work) {
+        BOOST_TEST_REQUIRE(text_of(id, std::move(work)) == "ok");
     }
 
     template <class Result>

@@ -27,9 +27,9 @@ lab_process::lab_process(const crdt::replica_id& self, const std::vector<node_id
     static_cast<membership_client&>(service).attach(this->self, *this);
 }
 
-causal::publish_result lab_process::say(std::string_view word, const crdt::version_vector& after) {
+std::error_code lab_process::say(std::string_view word, const crdt::version_vector& after) {
     const auto bytes = key_bytes_of(word);
-    return service.publish({bytes.begin(), bytes.end()}, after);
+    return service.publish({bytes.begin(), bytes.end()}, after).error;
 }
 
 void lab_process::deliver(const causal::operation& delivered) {

@@ -29,7 +29,7 @@ public:
     lab_process(const crdt::replica_id& self, const std::vector<node_id>& configured,
                 const causal::causal_options& options, causal::causal_service* other_service);
 
-    causal::publish_result say(std::string_view word, const crdt::version_vector& after = {});
+    std::error_code say(std::string_view word, const crdt::version_vector& after = {});
 
     [[nodiscard]] causal::causal_counters counted() const { return service.status().counters; }
 

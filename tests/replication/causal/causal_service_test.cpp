@@ -16,7 +16,6 @@ namespace phoenix::replication::testing {
 BOOST_AUTO_TEST_SUITE(causal_service_test)
 
 using namespace std::chrono_literals;
-using causal::publish_result;
 
 namespace {
 
@@ -54,7 +53,7 @@ struct trio : causal_lab {
 
 BOOST_FIXTURE_TEST_CASE(an_answer_waits_for_its_question, trio) {
     between(ann, cat).is_held = true;
-    BOOST_TEST((ann.say("tea?") == publish_result::delivered));
+    BOOST_TEST((ann.say("tea?") == std::error_code()));
     run_for(1ms);
     bob.say("yes");
     run_for(1ms);
@@ -81,8 +80,8 @@ BOOST_FIXTURE_TEST_CASE(an_operation_that_is_fetched_and_then_pushed_is_delivere
 
 BOOST_FIXTURE_TEST_CASE(an_operation_with_a_token_is_queued_and_holds_up_no_other, trio) {
     ann.say("tea?");
-    BOOST_TEST((cat.say("yes", ann.service.delivered()) == publish_result::queued));
-    BOOST_TEST((cat.say("hello") == publish_result::delivered));
+    BOOST_TEST((cat.say("yes", ann.service.delivered()) == errc::queued));
+    BOOST_TEST((cat.say("hello") == std::error_code()));
     run_for(1s);
     BOOST_TEST(cat.heard == "hello tea? yes ");
     BOOST_TEST(bob.heard == "tea? hello yes ");
@@ -91,7 +90,7 @@ BOOST_FIXTURE_TEST_CASE(an_operation_with_a_token_is_queued_and_holds_up_no_othe
 BOOST_FIXTURE_TEST_CASE(a_handler_may_publish, trio) {
     bob.on_word = [&](const std::string& word) {
         if (word == "ping") {
-            BOOST_TEST((bob.say("pong") == publish_result::queued));
+            BOOST_TEST((bob.say("pong") == errc::queued));
         }
     };
     bob.say("ping");
@@ -168,7 +167,7 @@ BOOST_FIXTURE_TEST_CASE(nothing_waits_for_ever_for_an_operation_whose_only_holde
     isolate(ann);
     isolate(bob);
     BOOST_TEST(cat.service.status().pending.operations == 0U);
-    BOOST_TEST((cat.say("anyone?") == publish_result::delivered));
+    BOOST_TEST((cat.say("anyone?") == std::error_code()));
     run_for(31s);
     BOOST_TEST(cat.heard == "anyone? ");
     BOOST_TEST((cat.lost["rumour"] == std::errc::timed_out));
@@ -325,7 +324,7 @@ BOOST_FIXTURE_TEST_CASE(a_restarted_node_gets_the_state_in_parts_before_it_publi
     isolate(cat);
     frame_bytes_max = 1024;
     lab_process& new_cat = start(3);
-    BOOST_TEST((new_cat.say("back") == publish_result::queued));
+    BOOST_TEST((new_cat.say("back") == errc::queued));
     link(ann, new_cat);
     BOOST_TEST(new_cat.heard == "[" + long_word + "] back ");
     BOOST_TEST(new_cat.counted().fetches == 4U);

@@ -48,11 +48,11 @@ struct two_shops {
 BOOST_FIXTURE_TEST_CASE(a_removal_takes_what_it_has_seen_and_stability_drops_the_timestamps, two_shops) {
     auto mine = anns.open<names>("shelf");
     auto theirs = bobs.open<names>("shelf");
-    mine.publish(stock::add{"tea"});
-    mine.publish(stock::add{"milk"});
+    (void)mine.publish(stock::add{"tea"});
+    (void)mine.publish(stock::add{"milk"});
     here.run_for(1s);
-    theirs.publish(stock::clear{});
-    mine.publish(stock::add{"tea"});
+    (void)theirs.publish(stock::clear{});
+    (void)mine.publish(stock::add{"tea"});
     BOOST_TEST(mine.log().operations().rbegin()->second.timestamp.has_value());
 
     here.run_for(1s);
@@ -63,16 +63,16 @@ BOOST_FIXTURE_TEST_CASE(a_removal_takes_what_it_has_seen_and_stability_drops_the
 
 BOOST_FIXTURE_TEST_CASE(a_restarted_node_gets_folded_counters_with_the_state, two_shops) {
     for (int round = 0; round < 3; ++round) {
-        anns.open<crdt::pure_counter>("sales").publish(till::increment{2});
-        anns.open<names>("sales").publish(stock::add{"tea"});
-        bobs.open<crdt::pure_counter>("sales").publish(till::decrement{1});
+        (void)anns.open<crdt::pure_counter>("sales").publish(till::increment{2});
+        (void)anns.open<names>("sales").publish(stock::add{"tea"});
+        (void)bobs.open<crdt::pure_counter>("sales").publish(till::decrement{1});
     }
     here.run_for(1s);
     BOOST_TEST(anns.open<crdt::pure_counter>("sales").log().operations().empty());
 
     here.isolate(bob);
     auto sales = later.open<crdt::pure_counter>("sales");
-    BOOST_TEST((sales.publish(till::increment{10}) == causal::publish_result::queued));
+    BOOST_TEST((sales.publish(till::increment{10}).error == errc::queued));
     here.link(ann, here.start(2, &later.service()));
     BOOST_TEST(sales.value() == 13);
     BOOST_TEST(anns.open<crdt::pure_counter>("sales").value() == 13);
@@ -85,7 +85,7 @@ BOOST_FIXTURE_TEST_CASE(a_batch_is_published_except_for_the_refused_operations, 
     order.add<crdt::pure_counter>("sales", till::increment{-1});
     order.add<crdt::pure_counter>("sales", till::increment{5});
     std::vector<shop::batch::refusal> refused;
-    BOOST_TEST((bobs.publish(order, refused) == causal::publish_result::delivered));
+    BOOST_TEST((bobs.publish(order, refused).is_ok()));
     BOOST_TEST(order.empty());
     BOOST_TEST_REQUIRE(refused.size() == 1U);
     BOOST_TEST((refused[0].code == crdt::errc::negative_amount));
@@ -97,9 +97,9 @@ BOOST_FIXTURE_TEST_CASE(a_batch_is_published_except_for_the_refused_operations, 
 
 BOOST_FIXTURE_TEST_CASE(a_queued_operation_is_checked_when_its_turn_comes, two_shops) {
     auto sales = anns.open<crdt::pure_counter>("sales");
-    bobs.open<names>("shelf").publish(stock::add{"tea"});
-    sales.publish(till::increment{1}, bobs.service().delivered());
-    sales.publish(till::increment{std::numeric_limits<std::int64_t>::max()});
+    (void)bobs.open<names>("shelf").publish(stock::add{"tea"});
+    (void)sales.publish(till::increment{1}, bobs.service().delivered());
+    (void)sales.publish(till::increment{std::numeric_limits<std::int64_t>::max()});
     here.run_for(1s);
     BOOST_TEST(events == "changed sales, changed shelf, dropped sales, ");
 }
@@ -107,7 +107,7 @@ BOOST_FIXTURE_TEST_CASE(a_queued_operation_is_checked_when_its_turn_comes, two_s
 BOOST_FIXTURE_TEST_CASE(operations_and_states_of_other_types_are_errors, two_shops) {
     here.isolate(bob);
     lab_process& talker = here.start(2);
-    anns.open<names>("shelf").publish(stock::add{"tea"});
+    (void)anns.open<names>("shelf").publish(stock::add{"tea"});
     here.link(ann, talker);
     talker.say("no operation");
     here.run_for(1s);
@@ -144,7 +144,7 @@ BOOST_AUTO_TEST_CASE(a_later_release_may_append_a_type) {
 
 BOOST_FIXTURE_TEST_CASE(the_metrics_show_the_counters_and_the_buffers, two_shops) {
     here.isolate(bob);
-    anns.open<names>("shelf").publish(stock::add{"tea"});
+    (void)anns.open<names>("shelf").publish(stock::add{"tea"});
     here.run_for(1s);
     telemetry::metric_writer out;
     static_cast<const telemetry::metric_source&>(anns.service()).write_metrics(out);

@@ -92,17 +92,17 @@ BOOST_AUTO_TEST_CASE(a_transfer_begins_with_a_request_and_ends_with_the_version_
 
 BOOST_AUTO_TEST_CASE(a_full_sync_needs_an_open_peer_and_ends_if_it_stalls) {
     transfer_lab nodes;
-    std::vector<full_sync_outcome> outcomes;
+    std::vector<std::error_code> errors;
     nodes.from.has_reported = true;
     for (const codec::node_phase phase : {codec::node_phase::loading, codec::node_phase::open}) {
         nodes.from.phase = phase;
         nodes.incoming.request_full_sync(
-            1, [&](const full_sync_result& result) { outcomes.push_back(result.outcome); });
+            1, [&](const result<transfer_status>& result) { errors.push_back(result.error); });
         nodes.incoming.serve(nodes.target.now);
     }
     BOOST_TEST(nodes.target.take(frame_kind::transfer_request).size() == 1U);
     nodes.incoming.serve(nodes.target.now + nodes.target.options.stall_max);
-    BOOST_TEST((outcomes == std::vector{full_sync_outcome::not_ready, full_sync_outcome::interrupted}));
+    BOOST_TEST((errors == std::vector<std::error_code>{errc::not_ready, errc::interrupted}));
 }
 
 BOOST_AUTO_TEST_CASE(objects_wait_for_acknowledgements_of_earlier_ones) {

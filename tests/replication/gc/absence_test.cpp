@@ -36,16 +36,16 @@ constexpr std::size_t bound = 100'000;
 }
 
 void add(const sim_peer& peer, const std::string& key, const std::string& name) {
-    peer->open<names>(key).edit([&](auto set) { set.add(name); });
+    peer->open<names>(key).update([&](auto set) { set.add(name); });
 }
 
 void count(const sim_peer& peer, std::int64_t amount) {
-    peer->open<tally>("hits").edit([&](auto counter) { counter.increment(amount); });
+    peer->open<tally>("hits").update([&](auto counter) { counter.increment(amount); });
 }
 
 void store(const sim_peer& peer, const std::string& key, std::size_t bytes, std::chrono::seconds lifetime) {
     object<page> stored = peer->open<page>(key);
-    stored.edit([&](auto set) { set.add(std::string(bytes, 'x')); });
+    stored.update([&](auto set) { set.add(std::string(bytes, 'x')); });
     stored.expire_after(lifetime);
 }
 
@@ -119,7 +119,7 @@ void with_small_log(node_options& options) {
 void overflow_log_while_excluded(cluster& here) {
     add(here[3], "basket", "old");
     count(here[3], 1000);
-    here[3]->open<price_list>("prices").change(
+    here[3]->open<price_list>("prices").update(
         [&](auto& map, auto& self) { return map.put(self, "old", 1, here[3]->stamp()); });
     here.all.run_for(1s);
     // This write arrives, but node 3 never learns that.
@@ -134,13 +134,13 @@ void overflow_log_while_excluded(cluster& here) {
     for (int index = 0; index < 300; ++index) {
         add(here[3], "basket", std::to_string(index) + std::string(300, 'x'));
         count(here[3], 1);
-        here[3]->open<price_list>("prices").change(
+        here[3]->open<price_list>("prices").update(
             [&](auto& map, auto& self) { return map.put(self, "new", index, here[3]->stamp()); });
         here.all.run_for(10ms);
     }
     here[1]->open<names>("basket").remove();
     here[1]->open<tally>("hits").remove();
-    here[1]->open<price_list>("prices").change(
+    here[1]->open<price_list>("prices").update(
         [&](auto& map, auto& self) { return map.remove(self, "old", here[1]->stamp()); });
     here.exceed_bound(1);
     here.all.run_for(100s);
@@ -361,7 +361,7 @@ BOOST_AUTO_TEST_CASE(removal_records_inside_an_object_count_as_pinned) {
     cluster here(3);
     here.all.kill(here.machine(3));
     for (int index = 0; index < 200; ++index) {
-        here[1]->open<price_list>("prices").change([&](auto& map, auto& self) {
+        here[1]->open<price_list>("prices").update([&](auto& map, auto& self) {
             return map.remove(self, std::to_string(index) + std::string(1000, 'x'), here[1]->stamp());
         });
     }

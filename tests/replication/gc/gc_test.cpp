@@ -28,11 +28,11 @@ using timed_tally = crdt::expiring<tally>;
 using price_list = crdt::lww_map<std::string, int>;
 
 void add(const sim_peer& peer, const std::string& key, const std::string& name = "tea") {
-    peer->open<names>(key).edit([&](auto set) { set.add(name); });
+    peer->open<names>(key).update([&](auto set) { set.add(name); });
 }
 
 void count(const sim_peer& peer, std::int64_t amount = 1) {
-    peer->open<tally>("hits").edit([&](auto counter) { counter.increment(amount); });
+    peer->open<tally>("hits").update([&](auto counter) { counter.increment(amount); });
 }
 
 [[nodiscard]] std::int64_t counted(const sim_peer& peer) {
@@ -539,7 +539,7 @@ BOOST_AUTO_TEST_CASE(an_object_is_hidden_at_its_deadline_and_forgotten_later) {
     std::vector<std::int64_t> seen;
     const subscription watching = visits.on_change([&](const tally& all) { seen.push_back(all.value()); });
     BOOST_TEST(!visits.expire_after(1s));
-    visits.edit([](auto counter) { counter.increment(3); });
+    visits.update([](auto counter) { counter.increment(3); });
     BOOST_TEST(visits.expire_after(1s));
     here.all.run_for(990ms);
     BOOST_TEST(here[3]->open<timed_tally>("visits")->value() == 3);
@@ -551,13 +551,13 @@ BOOST_AUTO_TEST_CASE(an_object_is_hidden_at_its_deadline_and_forgotten_later) {
     BOOST_TEST(here.all_have(0));
     seen.erase(std::ranges::unique(seen).begin(), seen.end());
     BOOST_TEST(seen == (std::vector<std::int64_t>{3, 0}), boost::test_tools::per_element());
-    visits.edit([](auto counter) { counter.increment(); });
+    visits.update([](auto counter) { counter.increment(); });
     BOOST_TEST(visits->value() == 1);
 }
 
 BOOST_AUTO_TEST_CASE(a_deadline_that_was_extended_on_an_absent_member_still_holds) {
     trio here;
-    here[1]->open<timed_tally>("visits").edit([](auto counter) { counter.increment(3); });
+    here[1]->open<timed_tally>("visits").update([](auto counter) { counter.increment(3); });
     here[1]->open<timed_tally>("visits").expire_after(2s);
     here.all.run_for(1s);
     here.all.isolate(here[3].machine());
@@ -570,10 +570,10 @@ BOOST_AUTO_TEST_CASE(a_deadline_that_was_extended_on_an_absent_member_still_hold
 BOOST_AUTO_TEST_CASE(a_map_whose_last_key_was_removed_is_forgotten) {
     trio here;
     auto prices = here[1]->open<price_list>("prices");
-    prices.change([&](price_list& all, const auto& self) {
+    prices.update([&](price_list& all, const auto& self) {
         return all.put(self, "tea", 3, here[1]->objects().stamp());
     });
-    prices.change([&](price_list& all, const auto& self) {
+    prices.update([&](price_list& all, const auto& self) {
         return all.remove(self, "tea", here[1]->objects().stamp());
     });
     here.all.run_for(70s);
@@ -585,7 +585,7 @@ BOOST_AUTO_TEST_CASE(forgetting_metadata_inside_an_object_increments_the_rebuild
     add(here[1], "basket", "tea");
     add(here[2], "basket", "rum");
     here.all.run_for(1s);
-    here[1]->open<names>("basket").edit([](auto set) { set.remove("rum"); });
+    here[1]->open<names>("basket").update([](auto set) { set.remove("rum"); });
     const std::uint64_t before = here[1]->objects().table().rebuilds();
     here.all.run_for(70s);
     BOOST_TEST(here[1]->open<names>("basket")->context().count() == 1U);

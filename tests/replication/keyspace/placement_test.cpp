@@ -112,16 +112,16 @@ public:
         return error ? (std::rethrow_exception(error), Result()) : *std::move(result);
     }
 
-    write_result increment(std::uint64_t id, const std::string& key,
-                           consistency_level wanted = consistency_level::majority) {
-        return finish(id, (*this)[id].space.write((*this)[id].increment, key, 1, wanted, 1s));
+    result<acknowledgements> increment(std::uint64_t id, const std::string& key,
+                                       consistency_level wanted = consistency_level::majority) {
+        return finish(id, (*this)[id].space.update((*this)[id].increment, key, 1, wanted, 1s));
     }
 
     /// Returns -1 if the read fails.
     [[nodiscard]] std::int64_t read(std::uint64_t id, const std::string& key,
                                     consistency_level wanted = consistency_level::majority) {
         const auto found = finish(id, (*this)[id].space.read<hit_counter>(key, wanted, 1s));
-        return found ? static_cast<std::int64_t>(found.value->value()) : -1;
+        return found ? static_cast<std::int64_t>(found.value.value()) : -1;
     }
 
     /// Increments each of `keys()` once.
@@ -200,7 +200,8 @@ private:
     testing::sim_lab lab_;
 };
 
-[[nodiscard]] net::task<write_result> cancel_after(net::task<write_result> work, net::nanoseconds time) {
+[[nodiscard]] net::task<result<acknowledgements>> cancel_after(net::task<result<acknowledgements>> work,
+                                                               net::nanoseconds time) {
     co_return co_await net::with_deadline(std::move(work), time);
 }
 
@@ -248,9 +249,9 @@ BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_holders_keep
     const ids holders = here.holders("hits", members);
     BOOST_TEST(here.read(1, "hits") == 0);
     for (const std::uint64_t id : members) {
-        const write_result written = here.increment(id, "hits", consistency_level::all);
-        BOOST_TEST((written && written.outcome == write_outcome::applied && written.reason.empty()));
-        BOOST_TEST(written.acknowledged.nodes == holders);
+        const result<acknowledgements> written = here.increment(id, "hits", consistency_level::all);
+        BOOST_TEST((written && written.outcome == outcome::ok && written.reason.empty()));
+        BOOST_TEST(written.value.nodes == holders);
         BOOST_TEST(here.read(6 - id, "hits", consistency_level::local) == static_cast<std::int64_t>(id));
     }
     BOOST_TEST(here.nodes_with("hits", 5) == holders);
@@ -273,19 +274,20 @@ BOOST_AUTO_TEST_CASE(key_spaces_with_different_factors_share_a_node) {
     }
     here.settle();
     BOOST_TEST(static_cast<bool>(
-        here.finish(1, single[1]->write(here[1].add, "key", "tea", consistency_level::all, 1s))));
+        here.finish(1, single[1]->update(here[1].add, "key", "tea", consistency_level::all, 1s))));
     BOOST_TEST(static_cast<bool>(
-        here.finish(1, here[1].space.write(here[1].add, "key", "rum", consistency_level::all, 1s))));
+        here.finish(1, here[1].space.update(here[1].add, "key", "rum", consistency_level::all, 1s))));
     BOOST_TEST(single[1]->status().objects + single[2]->status().objects + single[3]->status().objects == 1U);
     for (const auto& [id, space] : single) {
         const auto found = here.finish(id, space->read<word_set>("key", consistency_level::local, 1s));
-        BOOST_TEST((found && found.value->contains("tea") && !found.value->contains("rum")));
+        BOOST_TEST((found && found.value.contains("tea") && !found.value.contains("rum")));
     }
 
     BOOST_TEST(
         static_cast<bool>(here.finish(2, single[2]->remove<word_set>("key", consistency_level::all, 1s))));
-    BOOST_TEST(
-        here.finish(3, single[3]->read<word_set>("key", consistency_level::local, 1s)).value.value().empty());
+    BOOST_TEST(here.finish(3, single[3]->read<word_set>("key", consistency_level::local, 1s))
+                   .value_or_throw()
+                   .empty());
     BOOST_TEST(here[3].space.find_here<word_set>("key")->contains("rum"));
 }
 
@@ -294,8 +296,8 @@ BOOST_AUTO_TEST_CASE(a_write_stays_if_its_level_is_not_met_and_the_result_names_
     here.settle();
     here.world().isolate(here.machine(3));
     BOOST_TEST(static_cast<bool>(here.increment(1, "hits", consistency_level::majority)));
-    const write_result written = here.increment(1, "hits", consistency_level::all);
-    BOOST_TEST((!written && written.outcome == write_outcome::applied));
+    const result<acknowledgements> written = here.increment(1, "hits", consistency_level::all);
+    BOOST_TEST((written.outcome == outcome::unconfirmed && written.error == errc::level_not_met));
     BOOST_TEST(written.reason == "level not met: acknowledged by 1, 2; missing 3");
     BOOST_TEST(here.read(3, "hits", consistency_level::local) == 0);
     BOOST_TEST(here.read(3, "hits", consistency_level::majority) == -1);
@@ -310,19 +312,17 @@ BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_re
         "erase", [](auto set, const std::string& word) { set.remove(word); });
     here.settle();
     BOOST_TEST(static_cast<bool>(
-        here.finish(1, here[1].space.write(here[1].add, "key", "tea", consistency_level::all, 1s))));
+        here.finish(1, here[1].space.update(here[1].add, "key", "tea", consistency_level::all, 1s))));
     here.world().isolate(here.machine(3));
     BOOST_TEST(static_cast<bool>(
         here.finish(1, here[1].space.remove<word_set>("key", consistency_level::majority, 1s))));
     keyspace& space = here[2].space;
-    BOOST_TEST(
-        here.finish(2, space.remove<word_set>("key", consistency_level::all, 1s)).acknowledged.missing ==
-        ids{3});
-    BOOST_TEST(
-        here.finish(2, space.write(erase, "key", "tea", consistency_level::all, 1s)).acknowledged.missing ==
-        ids{3});
-    BOOST_TEST(
-        static_cast<bool>(here.finish(2, space.write(erase, "key", "tea", consistency_level::majority, 1s))));
+    BOOST_TEST(here.finish(2, space.remove<word_set>("key", consistency_level::all, 1s)).value.missing ==
+               ids{3});
+    BOOST_TEST(here.finish(2, space.update(erase, "key", "tea", consistency_level::all, 1s)).value.missing ==
+               ids{3});
+    BOOST_TEST(static_cast<bool>(
+        here.finish(2, space.update(erase, "key", "tea", consistency_level::majority, 1s))));
 }
 
 BOOST_AUTO_TEST_CASE(a_write_with_a_partial_effect_waits_for_the_write_that_did_the_rest) {
@@ -334,12 +334,12 @@ BOOST_AUTO_TEST_CASE(a_write_with_a_partial_effect_waits_for_the_write_that_did_
         });
     here.settle();
     BOOST_TEST(static_cast<bool>(
-        here.finish(1, here[1].space.write(here[1].add, "key", "tea", consistency_level::all, 1s))));
+        here.finish(1, here[1].space.update(here[1].add, "key", "tea", consistency_level::all, 1s))));
     here.world().clog(here.machine(1), here.machine(3));
     BOOST_TEST(static_cast<bool>(
         here.finish(1, here[1].space.remove<word_set>("key", consistency_level::majority, 1s))));
     BOOST_TEST(static_cast<bool>(
-        here.finish(2, here[2].space.write(replace, "key", "rum", consistency_level::all, 1s))));
+        here.finish(2, here[2].space.update(replace, "key", "rum", consistency_level::all, 1s))));
     BOOST_TEST(!here[3].space.find_here<word_set>("key")->contains("tea"));
 }
 
@@ -347,8 +347,8 @@ BOOST_AUTO_TEST_CASE(a_cancelled_request_does_not_stay_until_its_deadline) {
     placement_lab here(2, 2, 1);
     here.settle();
     here.world().isolate(here.machine(2));
-    net::task<write_result> write =
-        here[1].space.write(here[1].increment, "hits", 1, consistency_level::all, 1h);
+    net::task<result<acknowledgements>> write =
+        here[1].space.update(here[1].increment, "hits", 1, consistency_level::all, 1h);
     BOOST_CHECK_THROW((void)here.finish(1, cancel_after(std::move(write), 100ms)), std::system_error);
     const protocol& service = here[1].service;
     BOOST_TEST(!service.delays_stop());
@@ -367,7 +367,7 @@ BOOST_AUTO_TEST_CASE(a_read_that_throws_fails_without_stopping_its_group) {
         });
     here.settle();
     BOOST_TEST(static_cast<bool>(
-        here.finish(1, here[1].space.write(set, "flag", true, consistency_level::local, 1s))));
+        here.finish(1, here[1].space.update(set, "flag", true, consistency_level::local, 1s))));
     BOOST_TEST(
         here.finish(1, here[1].space.read<brittle_flag>("flag", consistency_level::local, 1s)).reason ==
         "the flag is broken");
@@ -398,7 +398,7 @@ BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_pr
     keyspace& space = here[asking].space;
     const std::string large(500'000, 'x');
     BOOST_TEST(static_cast<bool>(
-        here.finish(asking, space.write(here[asking].add, "w", large, consistency_level::all, 1s))));
+        here.finish(asking, space.update(here[asking].add, "w", large, consistency_level::all, 1s))));
     // The replies to these reads exceed the windows of all channels and of the node's own objects.
     here.world().clog(here.machine(3 - asking), here.machine(asking));
     for (int reads = 0; reads < 40; ++reads) {
@@ -416,8 +416,8 @@ BOOST_AUTO_TEST_CASE(a_write_whose_reply_is_lost_is_unknown_and_later_requests_g
     const std::uint64_t preferred =
         holders_of(space_id("lab"), here[1].space.group_of(key), ids{2, 3, 4}, 1).front();
     here.world().clog(here.machine(preferred), here.machine(1));
-    const write_result lost = here.increment(1, key);
-    BOOST_TEST((lost.outcome == write_outcome::unknown));
+    const result<acknowledgements> lost = here.increment(1, key);
+    BOOST_TEST((lost.outcome == outcome::unknown && lost.error == errc::interrupted));
     BOOST_TEST(lost.reason == "node " + std::to_string(preferred) + " did not answer in time");
     BOOST_TEST(here.nodes_with(key, 1).size() == 3U);
     BOOST_TEST(static_cast<bool>(here.increment(1, key)));
@@ -432,7 +432,8 @@ BOOST_AUTO_TEST_CASE(a_write_whose_reply_is_lost_is_unknown_and_later_requests_g
         here.world().kill(here.machine(id));
     }
     here.run_until([&] { return here.peer(1).links() == 0; });
-    BOOST_TEST((here.increment(1, key).outcome == write_outcome::rejected));
+    const auto unserved = here.increment(1, key);
+    BOOST_TEST((unserved.outcome == outcome::rejected && unserved.error == errc::unavailable));
 }
 
 BOOST_AUTO_TEST_CASE(a_moving_group_is_sent_once_and_the_former_holder_frees_it) {
@@ -443,7 +444,7 @@ BOOST_AUTO_TEST_CASE(a_moving_group_is_sent_once_and_the_former_holder_frees_it)
     for (const std::uint64_t id : {1, 2, 3}) {
         const std::string word = large + std::to_string(id);
         BOOST_TEST(static_cast<bool>(
-            here.finish(id, here[id].space.write(here[id].add, "w", word, consistency_level::all, 1s))));
+            here.finish(id, here[id].space.update(here[id].add, "w", word, consistency_level::all, 1s))));
     }
     here.fill();
     here.add();
@@ -530,7 +531,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_group_over) {
     here.settle();
     const std::string key = here.key_held_by({2}, {1, 2});
     BOOST_TEST(
-        static_cast<bool>(here.finish(1, here[1].space.write(add, key, 7, consistency_level::all, 1s))));
+        static_cast<bool>(here.finish(1, here[1].space.update(add, key, 7, consistency_level::all, 1s))));
     here.add();
     here.world().run_for(10s);
     BOOST_TEST(here.peer(2).has_said("cannot hold the group"));
@@ -603,7 +604,7 @@ BOOST_AUTO_TEST_CASE(trap_stop_loses_writes) {
     const std::string large(900'000, 'x');
     for (const char* const key : {"a", "b", "c"}) {
         BOOST_TEST(static_cast<bool>(
-            here.finish(1, here[1].space.write(here[1].add, key, large, consistency_level::local, 1s))));
+            here.finish(1, here[1].space.update(here[1].add, key, large, consistency_level::local, 1s))));
     }
     here.world().after(500ms, [&] { here.world().unclog(here.machine(2), here.machine(1)); });
     here.world().stop(here.machine(1));
@@ -645,7 +646,7 @@ BOOST_AUTO_TEST_CASE(a_request_that_no_holder_accepts_names_the_awaited_members)
     placement_lab here(2, 1);
     here.peer(2).own_protocol = nullptr;
     here.world().run_for(5s);
-    const write_result refused = here.increment(1, here.key_held_by({1}, {1, 2}));
+    const result<acknowledgements> refused = here.increment(1, here.key_held_by({1}, {1, 2}));
     BOOST_TEST(mentions(refused.reason, "holders: 1; members that are unreachable"), refused.reason);
     BOOST_TEST(refused.reason.ends_with(": 2"), refused.reason);
 
@@ -674,19 +675,23 @@ BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
     keyspace& space = here[1].space;
     const std::string near = here.key_held_by({1}, {1, 2});
     const std::string far = here.key_held_by({2}, {1, 2});
-    const write_result thrown = here.finish(1, space.write(fail, near, true, consistency_level::local, 1s));
-    BOOST_TEST((thrown.outcome == write_outcome::unknown && thrown.reason == "no more tea"));
-    const write_result undefined = here.finish(1, space.write(fail, far, true, consistency_level::local, 1s));
-    BOOST_TEST((undefined.outcome == write_outcome::rejected && mentions(undefined.reason, "define()")));
+    const result<acknowledgements> thrown =
+        here.finish(1, space.update(fail, near, true, consistency_level::local, 1s));
+    BOOST_TEST((thrown.outcome == outcome::unknown && thrown.reason == "no more tea"));
+    const result<acknowledgements> undefined =
+        here.finish(1, space.update(fail, far, true, consistency_level::local, 1s));
+    BOOST_TEST((undefined.error == errc::invalid_request));
+    BOOST_TEST((undefined.outcome == outcome::rejected && mentions(undefined.reason, "define()")));
 
     const std::string large(1'100'000, 'x');
-    const write_result unsent =
-        here.finish(1, space.write(here[1].add, far, large, consistency_level::local, 1s));
-    BOOST_TEST((unsent.outcome == write_outcome::rejected && mentions(unsent.reason, "at most 1048576")));
+    const result<acknowledgements> unsent =
+        here.finish(1, space.update(here[1].add, far, large, consistency_level::local, 1s));
+    BOOST_TEST((unsent.outcome == outcome::rejected && mentions(unsent.reason, "at most 1048576")));
     BOOST_TEST(static_cast<bool>(
-        here.finish(1, space.write(here[1].add, near, large, consistency_level::local, 1s))));
+        here.finish(1, space.update(here[1].add, near, large, consistency_level::local, 1s))));
     const auto unread = here.finish(2, here[2].space.read<word_set>(near, consistency_level::local, 1s));
-    BOOST_TEST((!unread && mentions(unread.reason, "frame_bytes_max")));
+    BOOST_TEST((unread.outcome == outcome::rejected && unread.error == errc::invalid_request &&
+                mentions(unread.reason, "frame_bytes_max")));
     BOOST_TEST(here.peer(1).links() == 1U);
 }
 

@@ -32,11 +32,11 @@ void add_second_tally(type_registry& types) {
 }
 
 void add_to_tally(const sim_peer& peer) {
-    peer->open<tally>("hits").change([](auto& state, auto& here) { return state.add(here, 4); });
+    peer->open<tally>("hits").update([](auto& state, auto& here) { return state.add(here, 4); });
 }
 
 void add_text(const sim_peer& peer, const std::string& text) {
-    peer->open<text_set>("texts").edit([&](auto set) { set.add(text); });
+    peer->open<text_set>("texts").update([&](auto set) { set.add(text); });
 }
 
 [[nodiscard]] bool has_default_limit(const sim_peer& peer) {
@@ -91,7 +91,7 @@ struct admission_lab : sim_lab {
     [[nodiscard]] bool is_replicated(const sim_peer& peer) {
         const write_mark mark = peer->mark();
         all.run_for(2s);
-        return peer->acknowledged(mark, consistency_level::others(1)).is_met;
+        return peer->acknowledged(mark, consistency_level::others(1)).is_ok();
     }
 };
 
@@ -214,7 +214,7 @@ BOOST_FIXTURE_TEST_CASE(a_write_to_a_new_field_is_confirmed_only_after_the_upgra
     two.add_types = add_second_tally;
     two.options.directory = "/";
     settle();
-    two->open<tally>("plain").change([](tally& state, auto& here) {
+    two->open<tally>("plain").update([](tally& state, auto& here) {
         tally delta(crdt::grow_counter().increment(here, 1));
         state.join(delta);
         return delta;

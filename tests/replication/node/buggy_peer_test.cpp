@@ -77,7 +77,7 @@ struct buggy_trio {
     }
 
     void write(const sim_peer& peer, const std::string& word) {
-        peer->open<words>("words").edit([&](auto set) { set.add(word); });
+        peer->open<words>("words").update([&](auto set) { set.add(word); });
         lab.all.run_for(100ms);
     }
 
@@ -120,9 +120,9 @@ struct buggy_trio {
     void expect_service() {
         for (const auto& [writer, other] : {std::pair(&one, 2U), std::pair(&two, 1U)}) {
             write(*writer, "more");
-            BOOST_TEST(
-                std::ranges::count((*writer)->acknowledged((*writer)->mark(), consistency_level::all).nodes,
-                                   node_id(other)) == 1);
+            BOOST_TEST(std::ranges::count(
+                           (*writer)->acknowledged((*writer)->mark(), consistency_level::all).value.nodes,
+                           node_id(other)) == 1);
         }
     }
 
@@ -144,7 +144,7 @@ BOOST_FIXTURE_TEST_CASE(wire_ack_one_too_high, buggy_trio) {
     send(2, high_acknowledgement());
     two->cut(3);
     write(one, "second");
-    BOOST_TEST(one->acknowledged(one->mark(), consistency_level::all).missing ==
+    BOOST_TEST(one->acknowledged(one->mark(), consistency_level::all).value.missing ==
                std::vector<node_id>{3});
     BOOST_TEST((one->self() == before));
     BOOST_TEST(!two.has_said("reported batch"));
@@ -166,7 +166,7 @@ BOOST_FIXTURE_TEST_CASE(an_unmade_batch_cannot_be_confirmed_as_durable, buggy_tr
     send(1, codec::encode(codec::durable_batches{{{to_wire(one->self()), 2}}}));
     write(one, "second");
     lab.all.run_for(2s);
-    BOOST_TEST(!one->acknowledged(one->mark(), consistency_level::all.durable()).is_met);
+    BOOST_TEST(!one->acknowledged(one->mark(), consistency_level::all.durable()).is_ok());
 }
 
 BOOST_FIXTURE_TEST_CASE(wire_stamp_returns_from_journal, buggy_trio) {

@@ -34,7 +34,6 @@ using visits = crdt::expiring<crdt::folding_counter>;
 using prices = crdt::or_map<std::string, crdt::causal_register_store<std::string>>;
 using add_word = words::operations::add;
 using increment = crdt::counter_operations::increment;
-using outcome = client_write_outcome;
 
 void add_client_types(type_registry& types) {
     types.add<words>("set");
@@ -76,7 +75,7 @@ struct client_lab : sim_lab {
     [[nodiscard]] net::sim::node& machine(std::size_t id) const { return members[id - 1]->machine(); }
 
     void put(std::size_t id, const std::string& key, const std::string& word = "tea") const {
-        member(id).open<words>(key).edit([&](auto set) { set.add(word); });
+        member(id).open<words>(key).update([&](auto set) { set.add(word); });
     }
 
     void fill(const std::string& key, int count) const {
@@ -89,7 +88,7 @@ struct client_lab : sim_lab {
     std::vector<sim_peer*> members;
 };
 
-[[nodiscard]] bool is_rejected(const client_write_result& result, errc code, std::string_view reason) {
+[[nodiscard]] bool is_rejected(const result<>& result, errc code, std::string_view reason) {
     BOOST_TEST_INFO(result.reason);
     return result.outcome == outcome::rejected && result.error == code &&
            result.reason.find(reason) != std::string::npos;
@@ -143,12 +142,12 @@ struct stream_lab {
 };
 
 /// Counts two visits, one after the other. The second write waits for five seconds.
-net::task<client_write_result> visit_twice(const sim_client* guest) {
+net::task<result<>> visit_twice(const sim_client* guest) {
     const auto hits = (*guest)->open<visits>("hits");
     const increment one;
-    client_write_result result = co_await hits.apply(one);
+    result<> result = co_await hits.update(one);
     const client_write_options unreachable{consistency_level::others(3), 5s};
-    result = co_await hits.apply(one, unreachable);
+    result = co_await hits.update(one, unreachable);
     co_return result;
 }
 
@@ -235,7 +234,7 @@ BOOST_AUTO_TEST_CASE(a_stalled_stream_fills_only_its_window_and_fails_once_it_ha
 BOOST_AUTO_TEST_CASE(a_client_follows_its_types_and_reads_its_writes) {
     client_lab lab([](node_options& options) { options.members = {1, 2, 3}; });
     lab.put(2, "shelf");
-    lab.member(1).open<tally>("other").change([](tally& state, auto& here) { return state.add(here, 1); });
+    lab.member(1).open<tally>("other").update([](tally& state, auto& here) { return state.add(here, 1); });
     lab.all.run_for(100ms);
     sim_client guest(lab.all, client_types());
     guest.catch_up();
@@ -247,7 +246,7 @@ BOOST_AUTO_TEST_CASE(a_client_follows_its_types_and_reads_its_writes) {
     // This state needs more than one window.
     const std::string large(900'000, 'x');
     lab.put(1, "shelf", large + "y");
-    BOOST_TEST(guest.succeeds(shelf.apply(add_word{large})));
+    BOOST_TEST(guest.succeeds(shelf.update(add_word{large})));
     BOOST_TEST(shelf->contains(large));
     BOOST_TEST(guest.succeeds(shelf.remove({.wanted = consistency_level::all})));
     BOOST_TEST(lab.member(3).open<words>("shelf")->size() == 0U);
@@ -282,20 +281,20 @@ BOOST_AUTO_TEST_CASE(the_clock_of_a_client_decides_nothing) {
     };
     const std::uint64_t began = lab.member(1).cluster_time();
     const auto menu = guest->open<prices>("menu");
-    BOOST_TEST(guest.succeeds(menu.apply(set_price({2 * began, 0}))));
+    BOOST_TEST(guest.succeeds(menu.update(set_price({2 * began, 0}))));
     BOOST_TEST((*menu->find("tea")->siblings().begin()).time.wall_us - began < 1'000'000U);
 
     const auto brief = guest->open<visits>("brief");
     const auto lasting = guest->open<visits>("lasting");
     for (const auto& each : {brief, lasting}) {
-        BOOST_TEST(guest.succeeds(each.apply(increment{5})));
+        BOOST_TEST(guest.succeeds(each.update(increment{5})));
         BOOST_TEST(guest.succeeds(each.expire_after(1s)));
     }
     BOOST_TEST(guest.succeeds(lasting.persist()));
     BOOST_TEST(brief->value() == 5);
     lab.all.run_for(1010ms);
     BOOST_TEST((brief->value() == 0 && lasting->value() == 5));
-    BOOST_TEST(guest.succeeds(brief.apply(increment{1})));
+    BOOST_TEST(guest.succeeds(brief.update(increment{1})));
     BOOST_TEST(brief->value() == 1);
 }
 
@@ -304,17 +303,17 @@ BOOST_AUTO_TEST_CASE(a_rejected_write_changes_nothing_and_names_the_reason) {
     type_registry types = client_types();
     types.add<crdt::pn_counter>("unknown");
     sim_client guest(lab.all, types);
-    const auto rejects = [&](net::task<client_write_result> write, std::string_view reason) {
+    const auto rejects = [&](net::task<result<>> write, std::string_view reason) {
         return is_rejected(guest.finish(std::move(write)), errc::invalid_request, reason);
     };
     const auto shelf = guest->open<words>("shelf");
-    BOOST_TEST(rejects(guest->open<visits>("hits").apply(increment{-1}), "-1"));
-    BOOST_TEST(rejects(guest->open<visits>("hits").apply<words>(add_word{"tea"}), "expected"));
-    BOOST_TEST(rejects(guest->open<crdt::pn_counter>("hits").apply(increment{}), "upgrade members"));
+    BOOST_TEST(rejects(guest->open<visits>("hits").update(increment{-1}), "-1"));
+    BOOST_TEST(rejects(guest->open<visits>("hits").update<words>(add_word{"tea"}), "expected"));
+    BOOST_TEST(rejects(guest->open<crdt::pn_counter>("hits").update(increment{}), "upgrade members"));
     BOOST_TEST(rejects(shelf.expire_after(1s), "crdt::expiring"));
-    BOOST_TEST(rejects(shelf.apply(add_word{std::string(2'000'000, 'x')}), "at most"));
+    BOOST_TEST(rejects(shelf.update(add_word{std::string(2'000'000, 'x')}), "at most"));
     lab.member(1).objects().set_disk_full(true);
-    BOOST_TEST(is_rejected(guest.finish(shelf.apply(add_word{"tea"})), errc::unavailable, "disk"));
+    BOOST_TEST(is_rejected(guest.finish(shelf.update(add_word{"tea"})), errc::unavailable, "disk"));
     lab.member(1).set_client_handler(lab.member(1).objects().types().at<words>(), {});
     BOOST_TEST(rejects(shelf.remove(), "accept_client_writes"));
     BOOST_TEST(lab.member(1).objects().changes() == 0U);
@@ -330,14 +329,14 @@ BOOST_AUTO_TEST_CASE(a_result_waits_for_the_level_and_for_the_disk_of_a_strict_t
     sim_client guest(lab.all, client_types());
     const auto hits = guest->open<visits>("hits");
     lab.all.kill(lab.machine(3));
-    BOOST_TEST(guest.succeeds(hits.apply(increment{}, {consistency_level::majority.durable(), 500ms})));
-    const client_write_result late =
-        guest.finish(hits.apply(increment{}, {consistency_level::others(2), 100ms}));
+    BOOST_TEST(guest.succeeds(hits.update(increment{}, {consistency_level::majority.durable(), 500ms})));
+    const result<> late = guest.finish(hits.update(increment{}, {consistency_level::others(2), 100ms}));
     BOOST_TEST((late.outcome == outcome::unconfirmed && late.reason.ends_with("missing 3")), late.reason);
+    BOOST_TEST((late.error == errc::level_not_met));
     BOOST_TEST(hits->value() == 2);
 
     lab.all.stall_disk(lab.machine(1), 1s);
-    const auto strict = guest.begin(guest->open<prices>("menu").apply(
+    const auto strict = guest.begin(guest->open<prices>("menu").update(
         prices::operations::update{"tea", crdt::timed_register_operations<std::string>::set{"3", {}}}));
     lab.all.run_for(500ms);
     BOOST_TEST(!strict->has_value());
@@ -359,7 +358,7 @@ BOOST_AUTO_TEST_CASE(after_a_broken_link_the_copy_is_replaced_and_writes_are_unk
     lab.member(1).open<words>("gone").remove();
 
     const auto hits = guest->open<visits>("hits");
-    BOOST_TEST((guest.finish(hits.apply(increment{})).outcome == outcome::unknown));
+    BOOST_TEST((guest.finish(hits.update(increment{})).outcome == outcome::unknown));
     BOOST_TEST(guest->open<words>("gone")->size() == 1U, "the old copy stays readable");
     BOOST_TEST(lab.member(first).status().gc.collected_objects == 1U);
     guest.catch_up();
@@ -383,7 +382,7 @@ BOOST_AUTO_TEST_CASE(a_loading_member_serves_no_copy) {
 BOOST_AUTO_TEST_CASE(a_repair_changes_only_the_client) {
     for (const repair_method method : {repair_method::tree_and_sketches, repair_method::tree}) {
         client_lab lab([&](node_options& options) { options.repair.method = method; });
-        lab.member(1).open<tally>("other").change(
+        lab.member(1).open<tally>("other").update(
             [](tally& state, auto& here) { return state.add(here, 1); });
         lab.fill("large", 500);
         for (int index = 0; index < 200; ++index) {
@@ -439,13 +438,13 @@ BOOST_AUTO_TEST_CASE(a_waiting_write_is_not_overtaken_by_later_ones) {
     guest.catch_up();
     const auto hits = guest->open<visits>("hits");
     for (std::size_t slot = 1; slot < codec::client_write::in_flight_max; ++slot) {
-        guest.begin(hits.apply(increment{}, {consistency_level::others(3), 5s}));
+        guest.begin(hits.update(increment{}, {consistency_level::others(3), 5s}));
     }
     guest.begin(visit_twice(&guest));
-    BOOST_TEST(guest.succeeds(hits.apply(increment{}, {consistency_level::local, 1s})));
+    BOOST_TEST(guest.succeeds(hits.update(increment{}, {consistency_level::local, 1s})));
 
     // Now all slots are taken. A write that gives up is never sent.
-    const client_write_result late = guest.finish(hits.apply(increment{}, {consistency_level::local, 100ms}));
+    const result<> late = guest.finish(hits.update(increment{}, {consistency_level::local, 100ms}));
     BOOST_TEST(is_rejected(late, errc::unavailable, "too many writes"));
     lab.all.run_for(7s);
     BOOST_TEST(hits->value() == std::int64_t{codec::client_write::in_flight_max + 2});
@@ -453,7 +452,7 @@ BOOST_AUTO_TEST_CASE(a_waiting_write_is_not_overtaken_by_later_ones) {
 
 BOOST_AUTO_TEST_CASE(a_client_may_have_an_earlier_or_later_version_of_a_type) {
     client_lab lab;
-    lab.member(1).open<tally>("hits").change([](tally& state, auto& here) { return state.add(here, 7); });
+    lab.member(1).open<tally>("hits").update([](tally& state, auto& here) { return state.add(here, 7); });
     type_registry earlier;
     earlier.add<crdt::grow_counter>("tally");
     type_registry later;
@@ -467,9 +466,9 @@ BOOST_AUTO_TEST_CASE(a_client_may_have_an_earlier_or_later_version_of_a_type) {
     const auto hits = behind->open<crdt::grow_counter>("hits");
     accept_client_writes<tally>(lab.member(1));
     BOOST_TEST(
-        is_rejected(behind.finish(hits.apply(increment{})), errc::invalid_request, "upgrade the client"));
+        is_rejected(behind.finish(hits.update(increment{})), errc::invalid_request, "upgrade the client"));
     accept_client_writes<tally, crdt::grow_counter::operation>(lab.member(1));
-    BOOST_TEST(behind.succeeds(hits.apply(increment{})));
+    BOOST_TEST(behind.succeeds(hits.update(increment{})));
     BOOST_TEST(hits->value() == 8U);
 }
 
@@ -499,9 +498,9 @@ BOOST_AUTO_TEST_CASE(a_client_stays_outside_an_agreed_list_and_leaves_a_former_m
     options.cluster = "tea";
     sim_client guest(lab.all, types, options);
     BOOST_TEST(guest.succeeds(
-        guest->open<words>("shelf").apply(add_word{"tea"}, {.wanted = consistency_level::all})));
+        guest->open<words>("shelf").update(add_word{"tea"}, {.wanted = consistency_level::all})));
     BOOST_TEST((lab[1].holds("shelf") && lab[1].listed() == listed::ids{1, 2, 3}));
-    BOOST_TEST(lab.finish(lab[3], lab[3].members->leave()).is_committed());
+    BOOST_TEST(lab.finish(lab[3], lab[3].members->leave()).is_ok());
     lab.all.run_for(1s);
     BOOST_TEST(!guest->status().is_current);
 }
@@ -531,8 +530,8 @@ BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behi
         for (sim_client& guest : guests) {
             guest.await_start();
             writes.push_back(
-                guest.begin(guest->open<words>(key).apply(add_word{std::to_string(writes.size())})));
-            writes.push_back(guest.begin(guest->open<visits>("hits").apply(increment{})));
+                guest.begin(guest->open<words>(key).update(add_word{std::to_string(writes.size())})));
+            writes.push_back(guest.begin(guest->open<visits>("hits").update(increment{})));
         }
         lab.all.run_for(100ms);
         BOOST_REQUIRE(std::ranges::all_of(writes, [](const auto& each) { return *each && **each; }));
@@ -569,7 +568,7 @@ BOOST_AUTO_TEST_CASE(a_thousand_clients_come_write_and_go_and_leave_nothing_behi
         const node_status status = (*each)->status();
         BOOST_TEST((*each)->open<visits>("hits")->value() == 1000);
         BOOST_TEST((status.objects == 1 && status.clients.linked == 0));
-        BOOST_TEST((*each)->acknowledged({}, consistency_level::all).nodes.size() == 3U);
+        BOOST_TEST((*each)->acknowledged({}, consistency_level::all).value.nodes.size() == 3U);
     }
 }
 

@@ -31,7 +31,7 @@ void add_timed_types(type_registry& types) {
 
 void fill(const sim_peer& peer, const std::string& key, std::chrono::seconds life) {
     object<basket> handle = peer->open<basket>(key);
-    handle.edit([](auto set) { set.add("tea"); });
+    handle.update([](auto set) { set.add("tea"); });
     handle.expire_after(life);
 }
 
@@ -207,7 +207,7 @@ BOOST_AUTO_TEST_CASE(the_offset_survives_snapshots_that_are_written_with_a_provi
     fleet here(1h);
     const sim_peer& alone = here.restart_alone(0s);
     for (char letter = 'a'; letter < 'm'; ++letter) {
-        alone->open<basket>("large").edit([&](auto set) { set.add(std::string(60'000, letter)); });
+        alone->open<basket>("large").update([&](auto set) { set.add(std::string(60'000, letter)); });
         here.all.run_for(500ms);
     }
     BOOST_TEST_REQUIRE(alone->status().durability.value_or(durability_status()).snapshots > 0U);
@@ -247,7 +247,7 @@ BOOST_AUTO_TEST_CASE(deadlines_that_were_set_with_a_wrong_time_are_corrected) {
 
 BOOST_AUTO_TEST_CASE(a_stamp_of_a_fast_clock_does_not_win_against_later_writes) {
     const auto write = [](const sim_peer& peer, const std::string& text) {
-        peer->open<title>("title").change([&](title& state, const crdt::replica_id& self) {
+        peer->open<title>("title").update([&](title& state, const crdt::replica_id& self) {
             return state.set(self, text, peer->objects().stamp());
         });
     };

@@ -61,7 +61,7 @@ net::task<> run_compressing_node(net::sim::node& self, course& its) {
     }
     node peer(self.here(), std::move(types), options);
     for (std::size_t at = 0; options.id == 1 && at < objects; ++at) {
-        peer.open<texts>(std::to_string(at)).edit([at](auto set) { set.add(some_json(at)); });
+        peer.open<texts>(std::to_string(at)).update([at](auto set) { set.add(some_json(at)); });
     }
     its.nodes.at(options.id - 1) = &peer;
     const net::monotonic_time begun = self.here().now();
@@ -128,10 +128,10 @@ BOOST_AUTO_TEST_CASE(without_compression_the_size_of_a_batch_does_not_reveal_sim
         testing::sim_peer& one = lab.add(options);
         lab.add(testing::sim_lab::options(2, {"10.0.0.1:7000"}));
         lab.all.run_for(2500ms);
-        one->open<texts>("a").edit([](auto set) { set.add(std::string(32, 's')); });
+        one->open<texts>("a").update([](auto set) { set.add(std::string(32, 's')); });
         lab.all.run_for(1ms);
         const std::uint64_t before = one->status().links.at(0).sent_bytes;
-        one->open<texts>("b").edit([&](auto set) { set.add(guess); });
+        one->open<texts>("b").update([&](auto set) { set.add(guess); });
         lab.all.run_for(1ms);
         return one->status().links.at(0).sent_bytes - before;
     };

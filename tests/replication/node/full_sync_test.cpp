@@ -1,6 +1,6 @@
 // Full syncs on request, and the ratio of converged members.
 #include <phoenix/net/deadline.hpp>
-#include <phoenix/replication/shard/delta/full_sync.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include "../telemetry/scrape.hpp"
 #include "sim_lab.hpp"
@@ -19,11 +19,12 @@ namespace {
 
 using namespace std::chrono_literals;
 using basket = crdt::or_set<std::string>;
-using pending_sync = std::shared_ptr<std::optional<full_sync_result>>;
+using pending_sync = std::shared_ptr<std::optional<result<transfer_status>>>;
 
-net::task<> keep_result(net::task<full_sync_result> work, net::nanoseconds timeout, pending_sync pending) {
+net::task<> keep_result(net::task<result<transfer_status>> work, net::nanoseconds timeout,
+                        pending_sync pending) {
     try {
-        const full_sync_result result = co_await net::with_deadline(std::move(work), timeout);
+        const result<transfer_status> result = co_await net::with_deadline(std::move(work), timeout);
         *pending = result;
     } catch (const std::system_error& e) {
         BOOST_TEST((e.code() == net::errc::timed_out), e.what());
@@ -51,7 +52,7 @@ struct sync_lab : sim_lab {
     [[nodiscard]] sim_peer& at(std::uint64_t id) const { return *peers[id - 1]; }
 
     void put(std::uint64_t id, const std::string& key, const std::string& element) const {
-        at(id)->open<basket>(key).edit([&](auto set) { set.add(element); });
+        at(id)->open<basket>(key).update([&](auto set) { set.add(element); });
     }
 
     [[nodiscard]] bool has(std::uint64_t id, const std::string& key) const {
@@ -66,7 +67,7 @@ struct sync_lab : sim_lab {
 
     /// Makes node 1 request a full sync.
     pending_sync start(node_id peer, net::nanoseconds timeout = 10min) const {
-        auto pending = std::make_shared<std::optional<full_sync_result>>();
+        auto pending = std::make_shared<std::optional<result<transfer_status>>>();
         at(1).machine().here().spawn(keep_result(at(1)->request_full_sync(peer), timeout, pending));
         return pending;
     }
@@ -82,9 +83,14 @@ struct sync_lab : sim_lab {
         return pending;
     }
 
+    /// The result of the last finish().
+    result<> last;
+
     [[nodiscard]] std::string finish(const pending_sync& pending) {
         BOOST_TEST_REQUIRE(all.run_until([&] { return pending->has_value(); }, 60s));
-        return to_string(pending->value());
+        const result<transfer_status>& synced = pending->value();
+        last = synced;
+        return synced ? "received " + std::to_string(synced.value.objects) + " objects" : synced.reason;
     }
 
     [[nodiscard]] std::string sync(node_id peer) { return finish(start(peer)); }
@@ -101,7 +107,7 @@ BOOST_AUTO_TEST_CASE(a_full_sync_brings_all_objects_although_the_vectors_are_equ
         nodes.all.run_for(3s);
         BOOST_TEST((nodes.at(1)->status().has == nodes.at(2)->status().has));
         BOOST_TEST(!nodes.has(1, key));
-        BOOST_TEST(nodes.sync(2) == "received 10 objects from node 2");
+        BOOST_TEST(nodes.sync(2) == "received 10 objects");
         BOOST_TEST(nodes.has(1, key));
     }
 }
@@ -109,6 +115,7 @@ BOOST_AUTO_TEST_CASE(a_full_sync_brings_all_objects_although_the_vectors_are_equ
 BOOST_AUTO_TEST_CASE(a_full_sync_needs_a_link) {
     sync_lab nodes;
     BOOST_TEST(nodes.sync(9).starts_with("expected a link to node 9"));
+    BOOST_TEST((nodes.last.error == errc::not_linked && nodes.last.outcome == outcome::rejected));
     BOOST_TEST(nodes.sync(1).starts_with("expected a link to node 1"));
 }
 
@@ -116,7 +123,8 @@ BOOST_AUTO_TEST_CASE(a_second_request_is_refused_while_the_first_goes_on) {
     sync_lab nodes;
     const pending_sync first = nodes.start_and_reach_middle();
     BOOST_TEST(nodes.sync(3).starts_with("expected one state transfer at a time"));
-    BOOST_TEST(nodes.finish(first) == "received 10 objects from node 2");
+    BOOST_TEST((nodes.last.error == errc::busy && nodes.last.outcome == outcome::rejected));
+    BOOST_TEST(nodes.finish(first) == "received 10 objects");
 }
 
 BOOST_AUTO_TEST_CASE(a_broken_link_is_reported_and_the_next_full_sync_starts_anew) {
@@ -124,9 +132,10 @@ BOOST_AUTO_TEST_CASE(a_broken_link_is_reported_and_the_next_full_sync_starts_ane
     const pending_sync first = nodes.start_and_reach_middle();
     nodes.at(2)->cut(1);
     BOOST_TEST(nodes.finish(first).starts_with("the link to node 2 ended"));
+    BOOST_TEST((nodes.last.error == errc::closed && nodes.last.outcome == outcome::unknown));
     nodes.at(2)->heal(1);
     nodes.all.run_for(15s);
-    BOOST_TEST(nodes.sync(2) == "received 10 objects from node 2");
+    BOOST_TEST(nodes.sync(2) == "received 10 objects");
 }
 
 BOOST_AUTO_TEST_CASE(the_transfer_outlives_a_cancelled_wait) {
@@ -168,7 +177,7 @@ BOOST_AUTO_TEST_CASE(removals_that_only_the_peer_remembers_are_not_published_aga
     BOOST_TEST(nodes.at(2)->open<basket>("0").remove());
     nodes.all.run_for(5s);
     BOOST_TEST(nodes.at(1)->status().objects == 9U);
-    BOOST_TEST(nodes.sync(2) == "received 10 objects from node 2");
+    BOOST_TEST(nodes.sync(2) == "received 10 objects");
     nodes.all.run_for(5s);
     BOOST_TEST(nodes.at(1)->status().objects == 9U);
     BOOST_TEST(nodes.at(1)->status().delta.objects_published == 0U);
@@ -191,7 +200,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_has_missed_a_forgotten_removal_is_not_asked) {
         nodes.all.run_for(attempt * attempt * 5us);
     }
     BOOST_TEST(results.find("lacks removals") != std::string::npos);
-    BOOST_TEST(results.ends_with("received 9 objects from node 3"));
+    BOOST_TEST(results.ends_with("received 9 objects"));
 }
 
 BOOST_AUTO_TEST_CASE(an_object_that_is_too_large_fails_the_sync_but_leaves_the_node_complete) {
@@ -204,6 +213,7 @@ BOOST_AUTO_TEST_CASE(an_object_that_is_too_large_fails_the_sync_but_leaves_the_n
         nodes.all.run_for(1s);
     }
     BOOST_TEST(nodes.sync(2).starts_with("expected all data from node 2"));
+    BOOST_TEST((nodes.last.error == errc::incomplete));
     BOOST_TEST(nodes.at(1)->objects().skipped_types().empty());
 }
 

@@ -61,13 +61,13 @@ struct placed_load {
     net::task<> run(placed_counters* through) {
         for (int next = 0; !is_stopping; ++next) {
             const std::string key = std::to_string(next % keys);
-            const placement::write_result written =
-                co_await through->space.write(through->increment, key, 1, consistency_level::majority, 1s);
+            const result<acknowledgements> written =
+                co_await through->space.update(through->increment, key, 1, consistency_level::majority, 1s);
             ++(written ? acknowledged : unacknowledged);
             least[key] += written ? 1 : 0;
             const auto found =
                 co_await through->space.read<crdt::folding_counter>(key, consistency_level::majority, 1s);
-            stale_reads += found && (found.value ? found.value->value() : 0) < least[key] ? 1 : 0;
+            stale_reads += found && found.value.value() < least[key] ? 1 : 0;
             co_await net::sleep_for(2ms);
         }
     }
@@ -78,7 +78,7 @@ struct placed_load {
             const std::string key = std::to_string(next);
             const auto found =
                 co_await through->space.read<crdt::folding_counter>(key, consistency_level::majority, 1s);
-            total += found && found.value ? found.value->value() : 0;
+            total += found ? found.value.value() : 0;
         }
     }
 
@@ -106,7 +106,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
     BOOST_CHECK_THROW(first.write("late"), std::system_error);
 
     first.self->heal(2);
-    BOOST_TEST(here.finish(first, first.members->leave()).is_committed());
+    BOOST_TEST(here.finish(first, first.members->leave()).is_ok());
     BOOST_TEST(here[3].holds("last"));
     here.all.stop(*first.machine);
     here.all.run_for(1500ms);
@@ -126,31 +126,31 @@ BOOST_AUTO_TEST_CASE(a_second_request_to_leave_does_not_set_back_the_first) {
     leaving.before_leaving = &take_a_tenth_of;
     here.restart(leaving);
     here.all.run_for(4s);
-    std::optional<list_outcome> first;
+    std::optional<result<std::uint64_t>> first;
     leaving.machine->here().spawn(store_outcome(leaving.members->leave(5s), &first));
-    BOOST_TEST(here.finish(leaving, leaving.members->leave(30s)).is_committed());
-    BOOST_TEST(first.value().is_committed());
+    BOOST_TEST(here.finish(leaving, leaving.members->leave(30s)).is_ok());
+    BOOST_TEST(first.value().is_ok());
     BOOST_TEST((recorder.steps == std::vector{leaving_step::handing_over, leaving_step::done}));
 }
 
 BOOST_AUTO_TEST_CASE(if_the_last_two_voters_leave_at_once_one_stays_and_writes_again) {
     lab here;
     here.found({disk, memory});
-    std::optional<list_outcome> first;
+    std::optional<result<std::uint64_t>> first;
     here[1].machine->here().spawn(store_outcome(here[1].members->leave(), &first));
-    const list_outcome second = here.finish(here[2], here[2].members->leave());
+    const result<std::uint64_t> second = here.finish(here[2], here[2].members->leave());
     here.all.run_for(10s);
-    const list_outcome other = first.value_or(list_outcome());
-    BOOST_TEST_REQUIRE(other.is_committed() != second.is_committed());
-    BOOST_TEST(is_outcome(second.is_committed() ? other : second, rejected, "no other member can vote"));
+    const result<std::uint64_t> other = first.value();
+    BOOST_TEST_REQUIRE(other.is_ok() != second.is_ok());
+    BOOST_TEST(is_outcome(second.is_ok() ? other : second, rejected, "no other member can vote"));
 
-    const host& staying = here[second.is_committed() ? 1 : 2];
+    const host& staying = here[second.is_ok() ? 1 : 2];
     staying.write("again");
     const host& newcomer = here.add(disk, &staying);
     here.all.run_for(4s);
     BOOST_TEST(newcomer.holds("again"));
     BOOST_TEST(staying.members->status().voters == (ids{staying.id, 4}));
-    BOOST_TEST(here.finish(staying, staying.members->leave()).is_committed());
+    BOOST_TEST(here.finish(staying, staying.members->leave()).is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_waits_for_every_linked_member_since_a_majority_may_be_leaving_too) {
@@ -164,7 +164,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_waits_for_every_linked_member_since_a_majori
     BOOST_TEST((here[2].holds("last") && here[3].holds("last")));
 
     here.all.unclog(*here[4].machine, *here[1].machine);
-    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_ok());
     BOOST_TEST(here[1].holds("last"));
 }
 
@@ -181,10 +181,10 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_also_hands_over_the_writes_that_it_has_ackno
     here.all.run_for(7s);
 
     // Nodes 1 and 2 become a majority of the other members. Both have the early write, but node 2 lacks the late one.
-    BOOST_TEST(here.finish(here[1], here[1].members->remove(4)).is_committed());
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(4)).is_ok());
     BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(2s)), unknown, "too few members have"));
     here.all.rejoin(*here[2].machine);
-    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_committed());
+    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_ok());
     BOOST_TEST(here[2].holds("late"));
 }
 
@@ -198,7 +198,7 @@ BOOST_AUTO_TEST_CASE(a_durable_write_survives_a_power_failure_right_after_its_no
     BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(2s)), unknown,
                           "node 2 has not confirmed that the data is on its disk"));
 
-    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_committed());
+    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_ok());
     for (const host& each : here.hosts) {
         here.all.lose_power(*each.machine);
     }
@@ -217,7 +217,7 @@ BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_can_return_with_the_only_co
     for (int run = 0; run < 2; ++run) {
         here.restart(counting);
         here.all.run_for(4s);
-        counting.hits().edit([](auto hits) { hits.increment(); });
+        counting.hits().update([](auto hits) { hits.increment(); });
         here.all.run_for(1s);
     }
     // A fourth node keeps the counts, and misses the reset.
@@ -225,8 +225,8 @@ BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_can_return_with_the_only_co
     here.all.run_for(4s);
     here.all.isolate(*keeping.machine);
     here.all.run_for(7s);
-    leaving.hits().edit([](auto hits) { hits.reset(); });
-    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave()), committed, "keep the directory"));
+    leaving.hits().update([](auto hits) { hits.reset(); });
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave()), ok, "keep the directory"));
     BOOST_TEST(leaving.has_logged("left_for_now"));
     here.all.stop(*leaving.machine);
     here.all.run_for(2s);
@@ -247,11 +247,11 @@ BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_can_return_with_the_only_co
 BOOST_AUTO_TEST_CASE(if_the_last_two_nodes_with_data_on_disk_leave_at_once_one_is_expected_back) {
     lab here;
     here.found({disk_with_data, disk_with_data});
-    std::optional<list_outcome> other;
+    std::optional<result<std::uint64_t>> other;
     here[2].machine->here().spawn(store_outcome(here[2].members->leave(), &other));
-    BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_ok());
     here.all.run_for(10s);
-    BOOST_TEST(other.value_or(list_outcome()).is_committed());
+    BOOST_TEST(other.value().is_ok());
     BOOST_TEST(here[2].has_logged("left_for_now") != here[3].has_logged("left_for_now"));
 }
 
@@ -259,7 +259,7 @@ BOOST_AUTO_TEST_CASE(the_last_two_nodes_with_data_on_disk_do_not_rely_on_a_newco
     lab here;
     here.found({disk, disk, disk_with_data, disk_with_data, disk_with_data});
     const host& newcomer = here[4];
-    BOOST_TEST(here.finish(newcomer, newcomer.members->leave()).is_committed());
+    BOOST_TEST(here.finish(newcomer, newcomer.members->leave()).is_ok());
     here.all.kill(*newcomer.machine);
     here[5].write("last");
     here.all.run_for(1s);
@@ -270,15 +270,15 @@ BOOST_AUTO_TEST_CASE(the_last_two_nodes_with_data_on_disk_do_not_rely_on_a_newco
     here.all.start(*newcomer.machine);
     here.all.run_for(500ms);
     here.all.stall_disk(*newcomer.machine, 8s);
-    std::optional<list_outcome> other;
+    std::optional<result<std::uint64_t>> other;
     here[5].machine->here().spawn(store_outcome(here[5].members->leave(30s), &other));
     BOOST_TEST(
         is_outcome(here.finish(here[6], here[6].members->leave(5s)), unknown, "node 4 has not confirmed"));
     BOOST_TEST(!other.has_value());
 
-    BOOST_TEST(here.finish(here[6], here[6].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[6], here[6].members->leave()).is_ok());
     here.all.run_for(2s);
-    BOOST_TEST(other.value_or(list_outcome()).is_committed());
+    BOOST_TEST(other.value().is_ok());
     for (const host& each : here.hosts) {
         here.all.lose_power(*each.machine);
     }
@@ -292,17 +292,17 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_now_leaves_for_good) {
     here.found({memory, memory});
     here.all.isolate(*here[3].machine);
     for (int run = 0; run < 2; ++run) {
-        here[2].hits().edit([](auto hits) { hits.increment(); });
+        here[2].hits().update([](auto hits) { hits.increment(); });
         here.all.run_for(1s);
         here.restart(here[2]);
         here.all.run_for(7s);
     }
-    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_committed());
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_ok());
     BOOST_TEST(is_outcome(here.finish(here[3], here[3].members->leave()), unknown, "the voters"));
     BOOST_TEST(here[2].self->status().gc.fold_blocked_by == 3U);
 
     here.all.rejoin(*here[3].machine);
-    BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_ok());
     here.all.kill(*here[3].machine);
     here.all.run_for(10s);
     BOOST_TEST(here[2].self->status().gc.fold_blocked_by == 0U);
@@ -313,15 +313,15 @@ BOOST_AUTO_TEST_CASE(nodes_that_leave_at_once_wait_for_the_disk_of_the_one_that_
     here.found({disk_with_data, disk_with_data, disk_with_data, disk_with_data});
     here.all.stall_disk(*here[5].machine, 5s);
     here[2].write("last");
-    std::array<std::optional<list_outcome>, 3> left;
+    std::array<std::optional<result<std::uint64_t>>, 3> left;
     for (std::size_t index = 0; index < left.size(); ++index) {
         const host& leaving = here[2 + index];
         here.all.run_for(10ms);
         leaving.machine->here().spawn(store_outcome(leaving.members->leave(4s), &left.at(index)));
     }
     here.all.run_for(4500ms);
-    for (const std::optional<list_outcome>& each : left) {
-        BOOST_TEST(is_outcome(each.value_or(list_outcome()), unknown, "node 5 has not confirmed"));
+    for (const std::optional<result<std::uint64_t>>& each : left) {
+        BOOST_TEST(is_outcome(each.value(), unknown, "node 5 has not confirmed"));
     }
 }
 
@@ -330,7 +330,7 @@ BOOST_AUTO_TEST_CASE(a_member_that_lacks_a_type_cannot_take_over_the_objects_of_
     here.admits_restrictive_nodes = true;
     here.found({});
     const host& leaving = here[1];
-    leaving.hits().edit([](auto hits) { hits.increment(); });
+    leaving.hits().update([](auto hits) { hits.increment(); });
     here.can_count = false;
     host& staying = here.add(disk, &leaving);
     here.all.run_for(4s);
@@ -338,7 +338,7 @@ BOOST_AUTO_TEST_CASE(a_member_that_lacks_a_type_cannot_take_over_the_objects_of_
 
     staying.can_count = true;
     here.restart(staying);
-    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_committed());
+    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_ok());
     BOOST_TEST(staying.hits()->value() == 1);
 }
 
@@ -353,14 +353,14 @@ BOOST_AUTO_TEST_CASE(nodes_that_leave_under_load_hand_over_their_key_groups) {
         here.all.run_for(200ms);
 
         // Each node is switched off as soon as it has left.
-        std::array<std::optional<list_outcome>, 3> left;
+        std::array<std::optional<result<std::uint64_t>>, 3> left;
         for (std::size_t index = 0; index < left.size(); ++index) {
             const host& leaving = here[4 + index];
             leaving.machine->here().spawn(store_outcome(leaving.members->leave(), &left.at(index)));
         }
         for (std::size_t index = 0; index < left.size(); ++index) {
             BOOST_TEST_REQUIRE(here.all.run_until([&] { return left.at(index).has_value(); }, 15s));
-            BOOST_TEST(left.at(index).value_or(list_outcome()).is_committed());
+            BOOST_TEST(left.at(index).value().is_ok());
             here.all.kill(*here[4 + index].machine);
         }
         here.all.run_for(200ms);
@@ -384,7 +384,7 @@ BOOST_AUTO_TEST_CASE(no_placed_write_is_lost_while_nodes_leave_and_return_and_co
         BOOST_TEST_INFO_SCOPE("PHOENIX_TEST_SEED=" << seed);
         std::mt19937_64 random(seed);
         placed_load load;
-        std::map<std::uint64_t, std::optional<list_outcome>> leaving;
+        std::map<std::uint64_t, std::optional<result<std::uint64_t>>> leaving;
         lab here(seed);
         here.factor = static_cast<std::uint32_t>(1 + seed % 3);
         here.found({memory, memory, memory, memory, memory});
@@ -392,7 +392,7 @@ BOOST_AUTO_TEST_CASE(no_placed_write_is_lost_while_nodes_leave_and_return_and_co
         const auto switch_off_former_members = [&] {
             return std::erase_if(leaving, [&](const auto& each) {
                        if (each.second) {
-                           BOOST_TEST_REQUIRE(each.second->is_committed(), each.second->reason);
+                           BOOST_TEST_REQUIRE(each.second->is_ok(), each.second->reason);
                            here.all.kill(*here[each.first].machine);
                        }
                        return each.second.has_value();
@@ -430,7 +430,7 @@ BOOST_AUTO_TEST_CASE(key_groups_do_not_move_back_while_a_member_saves_the_list_w
     here.found({disk, disk, disk});
     const host& slow = here[3];
     here.all.stall_disk(*slow.machine, 2s);
-    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_ok());
     here.all.run_for(100ms);
     BOOST_TEST_REQUIRE(slow.listed() == (ids{1, 2, 3, 4}));
     std::size_t held = 0;
@@ -455,11 +455,11 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_stops_publishing_and_hands_over_its_causal_o
 
     const std::vector<std::byte> payload(4000);
     for (int count = 0; count < 200; ++count) {
-        BOOST_TEST_REQUIRE((at_leaving.publish(payload) == causal::publish_result::delivered));
+        BOOST_TEST_REQUIRE((at_leaving.publish(payload).is_ok()));
     }
-    BOOST_TEST(here.finish(here[2], here[2].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[2], here[2].members->leave()).is_ok());
     BOOST_TEST(staying.delivered == 200);
-    BOOST_CHECK_THROW(at_leaving.publish(payload), std::system_error);
+    BOOST_CHECK_THROW((void)at_leaving.publish(payload), std::system_error);
 }
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_down) {
@@ -476,7 +476,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_d
                           "has not moved to other members; holders: 2"));
 
     here.all.rejoin(*here[2].machine);
-    BOOST_TEST(here.finish(leaving, leaving.members->leave(20s)).is_committed());
+    BOOST_TEST(here.finish(leaving, leaving.members->leave(20s)).is_ok());
     here.all.kill(*leaving.machine);
     here[3].machine->here().spawn(load.add_up(here[3].placed));
     here.all.run_for(2s);
@@ -491,14 +491,14 @@ BOOST_AUTO_TEST_CASE(if_all_nodes_leave_at_once_the_one_that_must_stay_gets_all_
     here[1].machine->here().spawn(load.run(here[1].placed));
     here.all.run_for(200ms);
     load.is_stopping = true;
-    std::optional<list_outcome> first;
+    std::optional<result<std::uint64_t>> first;
     here[1].machine->here().spawn(store_outcome(here[1].members->leave(), &first));
-    BOOST_TEST(here.finish(here[2], here[2].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[2], here[2].members->leave()).is_ok());
     here.all.kill(*here[2].machine);
 
     here[1].machine->here().spawn(load.add_up(here[1].placed));
     here.all.run_for(2s);
-    BOOST_TEST(is_outcome(first.value_or(list_outcome()), rejected, "no other member can vote"));
+    BOOST_TEST(is_outcome(first.value(), rejected, "no other member can vote"));
     BOOST_TEST(load.total == load.acknowledged);
 }
 
@@ -523,13 +523,12 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_lat
 BOOST_AUTO_TEST_CASE(of_two_voters_that_leave_at_the_same_moment_one_succeeds) {
     lab here;
     here.found({disk});
-    std::optional<list_outcome> first;
-    std::optional<list_outcome> second;
+    std::optional<result<std::uint64_t>> first;
+    std::optional<result<std::uint64_t>> second;
     here[1].machine->here().spawn(store_outcome(here[1].members->leave(5s), &first));
     here[2].machine->here().spawn(store_outcome(here[2].members->leave(5s), &second));
     here.all.run_for(6s);
-    BOOST_TEST(first.value_or(list_outcome()).is_committed() !=
-               second.value_or(list_outcome()).is_committed());
+    BOOST_TEST(first.value().is_ok() != second.value().is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_of_an_interrupted_transfer) {
@@ -551,7 +550,7 @@ BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_
     here.all.isolate(*absent.machine);
     here.all.run_for(7s);
     BOOST_TEST_REQUIRE(absent.self->status().has.empty());
-    BOOST_TEST(here.finish(here[1], here[1].members->remove(2)).is_committed());
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(2)).is_ok());
     for (int i = 0; i < 20; ++i) {
         here[1].self->open<names>(key(i)).remove();
     }
@@ -559,7 +558,7 @@ BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_
     BOOST_TEST_REQUIRE(here[1].self->status().objects == 0U);
 
     here.all.rejoin(*absent.machine);
-    BOOST_TEST(here.finish(absent, absent.members->leave(20s)).is_committed());
+    BOOST_TEST(here.finish(absent, absent.members->leave(20s)).is_ok());
     BOOST_TEST(here[1].self->status().objects == 0U);
 }
 
@@ -572,7 +571,7 @@ BOOST_AUTO_TEST_CASE(a_node_can_leave_although_the_changes_that_it_handed_over_b
     here.all.isolate(*absent.machine);
     absent.write("lost");
     BOOST_TEST(is_outcome(here.finish(absent, absent.members->leave(7s)), unknown, "too few members have"));
-    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_committed());
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_ok());
     here[1].self->open<names>("deleted").remove();
     here.all.run_for(5s);
 
@@ -581,14 +580,14 @@ BOOST_AUTO_TEST_CASE(a_node_can_leave_although_the_changes_that_it_handed_over_b
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return absent.self->status().gc.reloads == 1; }, 15s));
     here.restart(here[1]);
     here.all.start(*here[2].machine);
-    BOOST_TEST(here.finish(absent, absent.members->leave(30s)).is_committed());
+    BOOST_TEST(here.finish(absent, absent.members->leave(30s)).is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(a_voter_that_has_left_joins_again_with_its_old_directory) {
     lab here;
     here.found({disk, disk});
     for (int round = 0; round < 2; ++round) {
-        BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
+        BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_ok());
         here.all.run_for(5s);
         BOOST_TEST(here[1].listed() == (ids{1, 2}));
 

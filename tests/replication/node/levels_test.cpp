@@ -24,9 +24,9 @@ namespace {
 
 using namespace std::chrono_literals;
 
-net::task<> store_text(net::task<acknowledgements> work, std::optional<std::string>* result) {
-    const acknowledgements found = co_await std::move(work);
-    *result = to_string(found);
+net::task<> store_text(net::task<result<acknowledgements>> work, std::optional<std::string>* result) {
+    const auto found = co_await std::move(work);
+    *result = found ? "level met: " + to_string(found.value) : found.reason;
 }
 
 net::task<> store_error(net::task<> work, std::optional<std::string>* result) {
@@ -79,7 +79,7 @@ public:
         const auto increment = [](auto& state, auto& here) {
             return state.increment(here, 1);
         };
-        return begin(id, counter(id).change(increment, wanted, timeout));
+        return begin(id, counter(id).update(increment, wanted, timeout));
     }
 
     std::string write(std::uint64_t id, consistency_level wanted, net::nanoseconds timeout = 100ms) {
@@ -91,7 +91,7 @@ public:
         const auto remove = [&](auto set) {
             set.remove(guest);
         };
-        return finish(begin(id, guests(id).edit(remove, wanted, 5ms)));
+        return finish(begin(id, guests(id).update(remove, wanted, 5ms)));
     }
 
     std::string read(std::uint64_t id, consistency_level wanted, net::nanoseconds timeout = 100ms) {
@@ -126,7 +126,7 @@ private:
         return (*this)[id]->open<crdt::grow_counter>("hits");
     }
 
-    std::optional<std::string>& begin(std::uint64_t id, net::task<acknowledgements> work) {
+    std::optional<std::string>& begin(std::uint64_t id, net::task<result<acknowledgements>> work) {
         std::optional<std::string>& result = results_.emplace_back();
         machine(id).here().spawn(store_text(std::move(work), &result));
         return result;
@@ -212,7 +212,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_without_a_disk_does_not_count_for_what_it_
     const write_mark mark = lab[1]->mark();
     lab.restart(3);
     const auto counts_again = [&] {
-        return lab[1]->acknowledged(mark, consistency_level::all).is_met;
+        return lab[1]->acknowledged(mark, consistency_level::all).is_ok();
     };
     BOOST_TEST_REQUIRE(lab.all.run_until([&] { return !counts_again(); }, 5s));
     BOOST_TEST(lab.hits(3) == 0U);
@@ -230,13 +230,13 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_stops_counting_before_its_first_report_is_
     lab.all.clog(lab.machine(2), lab.machine(3));
     lab.all.run_for(5ms);
     BOOST_TEST_REQUIRE(lab.hits(3) == 0U);
-    BOOST_TEST(to_string(lab[1]->acknowledged(mark, consistency_level::all)) ==
+    BOOST_TEST(lab[1]->acknowledged(mark, consistency_level::all).reason ==
                "level not met: acknowledged by 1, 2; missing 3");
 }
 
 BOOST_AUTO_TEST_CASE(a_write_that_changes_nothing_waits_for_the_write_that_it_repeats) {
     levels_lab lab({.count = 4});
-    lab.guests(1).edit([](auto set) { set.add("ann"); });
+    lab.guests(1).update([](auto set) { set.add("ann"); });
     BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
     lab.all.run_for(1s);
     lab.all.clog(lab.machine(1), lab.machine(3));
@@ -280,7 +280,7 @@ BOOST_AUTO_TEST_CASE(only_nodes_with_a_disk_count_for_a_durable_level_before_the
     lab.restart(3);
     lab.until_open(3);
     lab.all.run_for(1s);
-    BOOST_TEST(to_string(lab[1]->acknowledged({}, consistency_level::all.durable())) ==
+    BOOST_TEST(lab[1]->acknowledged({}, consistency_level::all.durable()).reason ==
                "level not met: acknowledged by 1, 2; missing 3");
 }
 
@@ -410,7 +410,7 @@ BOOST_AUTO_TEST_CASE(a_token_hashes_no_entries_of_which_an_absent_member_may_hav
 BOOST_AUTO_TEST_CASE(a_token_names_the_state_that_a_reloading_node_has_dropped) {
     levels_lab lab({});
     auto guests = lab.guests(1);
-    guests.edit([](auto set) { set.add("ann"); });
+    guests.update([](auto set) { set.add("ann"); });
     BOOST_TEST(is_met(lab.write(1, consistency_level::all)));
     lab.all.isolate(lab.machine(3));
     lab.all.run_for(10s);

@@ -28,7 +28,7 @@ net::task<> join_with_lower_limits(node_lab& here, node_log& /*log*/) {
     co_await here.expected();
     // Node 2 accepts keys of at most 1024 bytes, so node 1 refuses to write an object with a longer key.
     BOOST_CHECK_EXCEPTION(
-        first->open<counter>(std::string(2000, 'k')).edit([](auto hits) { hits.increment(); }),
+        first->open<counter>(std::string(2000, 'k')).update([](auto hits) { hits.increment(); }),
         std::system_error, [](const auto& e) {
             return e.code() == errc::limit_exceeded &&
                    std::string(e.what()).find("at most 1024 bytes") != std::string::npos;

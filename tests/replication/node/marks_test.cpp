@@ -40,12 +40,12 @@ net::task<> begin_another_incarnation(node_lab& here, node_log& /*log*/) {
     here.expect("the node begins another incarnation", [&] { return after->self().incarnation > first; });
     co_await here.expected();
     // Node 2 made the write under its previous incarnation. Only node 1 has it, since node 3 was stopped.
-    const acknowledgements one =
+    const result<acknowledgements> one =
         co_await after->until_acknowledged(after->mark(), consistency_level::others(1), 30s);
-    BOOST_TEST(one.is_met);
-    const acknowledgements holders =
+    BOOST_TEST(one.is_ok());
+    const result<acknowledgements> holders =
         co_await after->until_acknowledged(after->mark(), consistency_level::others(2), 50ms);
-    BOOST_TEST(holders.others == 1U);
+    BOOST_TEST(holders.value.others == 1U);
     BOOST_TEST(peer.counted() == 1);
 }
 
@@ -62,15 +62,15 @@ net::task<> write_too_much(node_lab& here, node_log& log) {
     one.add(large);
     here.expect("the change is held back", [&] { return log.has("is not sent"); });
     co_await here.expected();
-    const acknowledgements none =
+    const result<acknowledgements> none =
         co_await one->until_acknowledged(one->mark(), consistency_level::others(1), 50ms);
-    BOOST_TEST(none.others == 0U);
+    BOOST_TEST(none.value.others == 0U);
     BOOST_CHECK_EXCEPTION(static_cast<void>(one->token()), std::system_error,
                           [](const auto& e) { return e.code() == errc::limit_exceeded; });
-    one->open<names>("guests").edit([&](auto set) { set.remove(large); });
-    const acknowledgements holders =
+    one->open<names>("guests").update([&](auto set) { set.remove(large); });
+    const result<acknowledgements> holders =
         co_await one->until_acknowledged(one->mark(), consistency_level::others(1), 30s);
-    BOOST_TEST(holders.others == 1U);
+    BOOST_TEST(holders.value.others == 1U);
     one.add(large);
     co_await here.stop(one);
     BOOST_TEST(log.has("stopping with changes that are larger than a member accepts"));
@@ -108,7 +108,7 @@ net::task<> add_sets(node* to, int count, std::vector<std::size_t>* pending) {
     to->batch([&] {
         for (int each = 0; each < count; ++each) {
             const std::string key = "set " + std::to_string(to->objects().size());
-            to->open<names>(key).edit([](auto set) { set.add("ann"); });
+            to->open<names>(key).update([](auto set) { set.add("ann"); });
         }
         BOOST_TEST(to->objects().pending() == pending->back() + count);
     });

@@ -80,7 +80,7 @@ struct host {
     }
 
     void write(const std::string& key) const {
-        self->open<names>(key).edit([](auto set) { set.add("tea"); });
+        self->open<names>(key).update([](auto set) { set.add("tea"); });
     }
 
     [[nodiscard]] bool holds(const std::string& key) const { return self->open<names>(key)->contains("tea"); }
@@ -97,7 +97,8 @@ struct host {
 /// Runs one process of a machine.
 net::task<> run_host(net::loop& here, host* own);
 
-inline net::task<> store_outcome(net::task<list_outcome> change, std::optional<list_outcome>* into) {
+inline net::task<> store_outcome(net::task<result<std::uint64_t>> change,
+                                 std::optional<result<std::uint64_t>>* into) {
     *into = co_await std::move(change);
 }
 
@@ -127,18 +128,18 @@ struct lab {
     /// Founds a list on node 1, and lets further nodes join through it.
     void found(std::initializer_list<equipment> others) {
         const host& first = add(equipment::disk);
-        BOOST_REQUIRE(finish(first, first.members->found()).is_committed());
+        BOOST_REQUIRE(finish(first, first.members->found()).is_ok());
         for (const equipment has : others) {
             add(has, &first);
         }
         all.run_for(4s);
     }
 
-    list_outcome finish(const host& on, net::task<list_outcome> change) {
-        std::optional<list_outcome> found;
+    result<std::uint64_t> finish(const host& on, net::task<result<std::uint64_t>> change) {
+        std::optional<result<std::uint64_t>> found;
         on.machine->here().spawn(store_outcome(std::move(change), &found));
         BOOST_REQUIRE(all.run_until([&] { return found.has_value(); }, 1min));
-        return found.value_or(list_outcome());
+        return found.value();
     }
 
     void restart(const host& which) {
@@ -158,13 +159,14 @@ struct lab {
     net::sim::world all;
 };
 
-[[nodiscard]] inline bool is_outcome(const list_outcome& found, list_outcome::result kind,
+[[nodiscard]] inline bool is_outcome(const result<std::uint64_t>& found, outcome kind,
                                      std::string_view reason) {
+    BOOST_TEST(found.is_ok() == !found.error);
     BOOST_TEST_INFO(found.reason);
-    return found.kind == kind && found.reason.find(reason) != std::string::npos;
+    return found.outcome == kind && found.reason.find(reason) != std::string::npos;
 }
 
 using enum equipment;
-using enum list_outcome::result;
+using enum outcome;
 
 } // namespace phoenix::replication::listed

@@ -26,7 +26,7 @@ net::task<> until_voter(const member_service* members) {
     }
 }
 
-net::task<> found_until_group_exists(member_service* members, std::optional<list_outcome>* into) {
+net::task<> found_until_group_exists(member_service* members, std::optional<result<std::uint64_t>>* into) {
     co_await net::when_any(store_outcome(members->found(), into), until_voter(members));
 }
 
@@ -42,7 +42,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_needs_only_the_address_of_any_member) {
     const host& fourth = here.add(disk, &here[3]);
     const host& fifth = here.add(disk, &fourth);
 
-    BOOST_TEST(here.finish(fifth, fifth.members->until_joined()).is_committed());
+    BOOST_TEST(here.finish(fifth, fifth.members->until_joined()).is_ok());
     BOOST_TEST(!fifth.self->is_loading());
     BOOST_TEST(fifth.holds("old"));
     for (const host& each : here.hosts) {
@@ -87,7 +87,7 @@ BOOST_AUTO_TEST_CASE(a_running_cluster_changes_to_an_agreed_list_one_node_at_a_t
     here.restart(second);
     here.all.run_for(1s);
     BOOST_TEST(is_outcome(here.finish(second, second.members->found()), rejected, "without a disk"));
-    BOOST_TEST(here.finish(first, first.members->found()).number == 1U);
+    BOOST_TEST(here.finish(first, first.members->found()).value == 1U);
     BOOST_TEST(first.listed() == (ids{1, 2}));
 
     const host& stranger = here.add(no_service, &first);
@@ -163,7 +163,7 @@ BOOST_AUTO_TEST_CASE(without_a_list_nodes_that_have_earlier_data_open_although_a
 BOOST_AUTO_TEST_CASE(one_refusal_does_not_keep_a_restarted_majority_loading) {
     lab here;
     const host& stranger = here.add(disk);
-    BOOST_REQUIRE(here.finish(stranger, stranger.members->found()).is_committed());
+    BOOST_REQUIRE(here.finish(stranger, stranger.members->found()).is_ok());
     host& first = here.add(no_service);
     host& second = here.add(no_service, &first);
     for (host* const each : {&first, &second}) {
@@ -216,14 +216,14 @@ BOOST_AUTO_TEST_CASE(only_one_list_is_founded_if_all_nodes_try_at_once) {
     }
     here.all.run_for(1s);
     BOOST_TEST(is_outcome(here.finish(here[2], here[2].members->remove(9)), rejected, "no member list"));
-    std::array<std::optional<list_outcome>, 3> found;
+    std::array<std::optional<result<std::uint64_t>>, 3> found;
     for (std::size_t id = 2; id <= 4; ++id) {
         here[id].machine->here().spawn(store_outcome(here[id].members->found(), &found.at(id - 2)));
     }
     here.all.run_for(3s);
-    BOOST_TEST(is_outcome(found[0].value_or(list_outcome()), committed, ""));
-    BOOST_TEST(is_outcome(found[1].value_or(list_outcome()), rejected, "only node 2 can found"));
-    BOOST_TEST(is_outcome(found[2].value_or(list_outcome()), rejected, "only node 2 can found"));
+    BOOST_TEST(is_outcome(found[0].value(), ok, ""));
+    BOOST_TEST(is_outcome(found[1].value(), rejected, "only node 2 can found"));
+    BOOST_TEST(is_outcome(found[2].value(), rejected, "only node 2 can found"));
     BOOST_TEST(here[4].members->status().voters == (ids{2, 3, 4}));
 }
 
@@ -231,9 +231,9 @@ BOOST_AUTO_TEST_CASE(a_node_whose_founding_was_overtaken_becomes_a_voter) {
     lab here;
     const host& first = here.add(disk);
     const host& second = here.add(disk);
-    BOOST_TEST(here.finish(first, first.members->found()).is_committed());
+    BOOST_TEST(here.finish(first, first.members->found()).is_ok());
     // A founding creates the Raft group first, and then commits the list.
-    std::optional<list_outcome> fenced;
+    std::optional<result<std::uint64_t>> fenced;
     second.machine->here().spawn(found_until_group_exists(second.members, &fenced));
     here.all.run_for(1s);
     BOOST_REQUIRE(!fenced && second.members->status().voters == ids{2});
@@ -241,7 +241,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_founding_was_overtaken_becomes_a_voter) {
     second.self->dial(first.address());
     here.all.run_for(5s);
     BOOST_TEST(second.members->status().voters == (ids{1, 2}));
-    BOOST_TEST(here.finish(first, first.members->leave()).is_committed());
+    BOOST_TEST(here.finish(first, first.members->leave()).is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(a_new_list_can_be_founded_beside_the_remains_of_a_lost_group) {
@@ -258,7 +258,7 @@ BOOST_AUTO_TEST_CASE(a_new_list_can_be_founded_beside_the_remains_of_a_lost_grou
     }
     here.all.run_for(2s);
 
-    BOOST_TEST(is_outcome(here.finish(here[1], here[1].members->found()), committed, ""));
+    BOOST_TEST(is_outcome(here.finish(here[1], here[1].members->found()), ok, ""));
     here.all.run_for(3s);
     BOOST_TEST(here[3].members->status().voters == (ids{1, 2, 3}));
 }
@@ -270,21 +270,21 @@ BOOST_AUTO_TEST_CASE(former_voters_vote_again_after_a_recovery) {
     here.all.kill(*here[1].machine);
     here.all.kill(*here[2].machine);
     here.all.run_for(1s);
-    BOOST_TEST(here.finish(here[3], here[3].members->recover()).is_committed());
+    BOOST_TEST(here.finish(here[3], here[3].members->recover()).is_ok());
 
     here.all.start(*here[1].machine);
     here.all.start(*here[2].machine);
     here.all.run_for(8s);
     here.all.kill(*here[3].machine);
     here.all.run_for(1s);
-    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_committed());
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(nodes_that_stop_together_do_not_wait_for_a_former_member) {
     lab here;
     here.found({disk, disk});
     here[1].write("tea");
-    BOOST_TEST(here.finish(here[1], here[1].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[1], here[1].members->leave()).is_ok());
     here.all.kill(*here[1].machine);
     here.restart(here[3]); // it still dials node 1, but has never had an answer from that address
     here.all.run_for(5s);
@@ -337,7 +337,7 @@ BOOST_AUTO_TEST_CASE(nodes_of_separately_founded_lists_exchange_nothing) {
     lab here;
     here.found({memory});
     const host& other = here.add(disk);
-    BOOST_TEST(here.finish(other, other.members->found()).is_committed());
+    BOOST_TEST(here.finish(other, other.members->found()).is_ok());
 
     other.write("theirs");
     here[1].write("ours");
@@ -385,7 +385,7 @@ BOOST_AUTO_TEST_CASE(a_node_gets_no_vote_while_the_list_that_removes_it_waits_fo
     here.all.stall_disk(*here[1].machine, 8s);
     BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(100ms)), unknown, "have not agreed"));
     here.all.heal(*here[1].machine, *leaving.machine);
-    BOOST_TEST(here.finish(leaving, leaving.members->leave(20s)).is_committed());
+    BOOST_TEST(here.finish(leaving, leaving.members->leave(20s)).is_ok());
     here.all.kill(*leaving.machine);
     here.all.run_for(3s);
     BOOST_TEST(here[1].members->status().voters == ids{1});
@@ -409,10 +409,10 @@ BOOST_AUTO_TEST_CASE(an_absent_member_blocks_forgetting_until_it_is_removed_and_
     BOOST_TEST(asked.self->status().gc.blocked_by == 3U);
     BOOST_TEST(asked.self->status().gc.pinned_bytes > 0U);
 
-    BOOST_TEST(here.finish(asked, asked.members->remove(3)).is_committed());
+    BOOST_TEST(here.finish(asked, asked.members->remove(3)).is_ok());
     here.all.run_for(3s);
     BOOST_TEST(asked.self->status().gc.pinned_bytes == 0U);
-    BOOST_TEST(asked.self->acknowledged(asked.self->mark(), consistency_level::all).is_met);
+    BOOST_TEST(asked.self->acknowledged(asked.self->mark(), consistency_level::all).is_ok());
     BOOST_TEST(here[1].members->status().voters == (ids{1, 2}));
 
     here.all.rejoin(*absent.machine);
@@ -457,9 +457,9 @@ BOOST_AUTO_TEST_CASE(a_surviving_voter_recovers_the_list) {
     BOOST_TEST(
         is_outcome(here.finish(survivor, survivor.members->remove(1)), unknown, "no link to node 1, 2"));
 
-    BOOST_TEST(here.finish(survivor, survivor.members->recover()).number >= 1'000'000U);
-    BOOST_TEST(here.finish(here[4], here[4].members->remove(1, departure::for_good)).is_committed());
-    BOOST_TEST(here.finish(here[4], here[4].members->remove(2, departure::for_good)).is_committed());
+    BOOST_TEST(here.finish(survivor, survivor.members->recover()).value >= 1'000'000U);
+    BOOST_TEST(here.finish(here[4], here[4].members->remove(1, departure::for_good)).is_ok());
+    BOOST_TEST(here.finish(here[4], here[4].members->remove(2, departure::for_good)).is_ok());
     BOOST_TEST(here.add(disk, &here[4]).listed() == (ids{3, 4, 5}));
     BOOST_TEST(survivor.members->status().voters == (ids{3, 5}));
 }
@@ -470,10 +470,10 @@ BOOST_AUTO_TEST_CASE(two_survivors_that_both_recover_choose_different_numbers) {
     here.all.isolate(*here[2].machine);
     here.all.isolate(*here[3].machine);
     here.all.run_for(6s);
-    const list_outcome second = here.finish(here[2], here[2].members->recover());
-    const list_outcome third = here.finish(here[3], here[3].members->recover());
-    BOOST_TEST((second.is_committed() && third.is_committed()));
-    BOOST_TEST(second.number != third.number);
+    const result<std::uint64_t> second = here.finish(here[2], here[2].members->recover());
+    const result<std::uint64_t> third = here.finish(here[3], here[3].members->recover());
+    BOOST_TEST((second.is_ok() && third.is_ok()));
+    BOOST_TEST(second.value != third.value);
 }
 
 BOOST_AUTO_TEST_CASE(a_removal_succeeds_if_a_recovered_list_has_never_had_the_node) {
@@ -489,10 +489,10 @@ BOOST_AUTO_TEST_CASE(a_removal_succeeds_if_a_recovered_list_has_never_had_the_no
     here.all.isolate(*survivor.machine);
     here.all.start(*survivor.machine);
     here.all.run_for(6s);
-    BOOST_TEST(here.finish(survivor, survivor.members->recover()).is_committed());
+    BOOST_TEST(here.finish(survivor, survivor.members->recover()).is_ok());
 
     here.all.after(1s, [&] { here.all.rejoin(*survivor.machine); });
-    BOOST_TEST(here.finish(here[4], here[4].members->remove(5, departure::for_now, 30s)).is_committed());
+    BOOST_TEST(here.finish(here[4], here[4].members->remove(5, departure::for_now, 30s)).is_ok());
     BOOST_TEST(here[4].listed() == (ids{1, 2, 3, 4}));
 }
 
@@ -527,7 +527,7 @@ BOOST_AUTO_TEST_CASE(impossible_lists_and_requests_end_the_link_and_are_not_adop
         here.all.run_for(15s);
         BOOST_TEST(forger.links_lost > before);
     }
-    BOOST_TEST(here.finish(here[1], here[1].members->found()).is_committed());
+    BOOST_TEST(here.finish(here[1], here[1].members->found()).is_ok());
     BOOST_TEST(here[1].listed() == (ids{1, 2}));
 }
 

@@ -79,11 +79,11 @@ public:
     [[nodiscard]] std::string address() const { return self_.local_endpoint()->to_string(); }
 
     void add(const std::string& name) {
-        self_.open<names>("guests").edit([&](auto set) { set.add(name); });
+        self_.open<names>("guests").update([&](auto set) { set.add(name); });
     }
 
     void count(std::int64_t amount = 1) {
-        self_.open<counter>("hits").change(
+        self_.open<counter>("hits").update(
             [&](auto& state, auto& me) { return state.increment(me, amount); });
     }
 

@@ -146,19 +146,22 @@ net::task<> line_of_four(node_lab& here, node_log&) {
     co_await here.expected();
     // Node 1 is linked only to node 2, which relays the reports of nodes 3 and 4.
     const write_mark mark = a->mark();
-    const acknowledgements holders = co_await a->until_acknowledged(mark, consistency_level::others(3), 30s);
-    BOOST_TEST(holders.others == 3U);
+    const result<acknowledgements> holders =
+        co_await a->until_acknowledged(mark, consistency_level::others(3), 30s);
+    BOOST_TEST(holders.value.others == 3U);
 }
 
 net::task<> who_holds(node_lab& here, node_log&) {
     test_node& a = here.start(1);
     a.count();
     const write_mark alone = a->mark();
-    const acknowledgements none = co_await a->until_acknowledged(alone, consistency_level::others(1), 20ms);
-    BOOST_TEST(none.others == 0U);
+    const result<acknowledgements> none =
+        co_await a->until_acknowledged(alone, consistency_level::others(1), 20ms);
+    BOOST_TEST(none.value.others == 0U);
     test_node& b = here.start(2, {&a});
-    const acknowledgements one = co_await a->until_acknowledged(alone, consistency_level::others(1), 30s);
-    BOOST_TEST(one.others == 1U);
+    const result<acknowledgements> one =
+        co_await a->until_acknowledged(alone, consistency_level::others(1), 30s);
+    BOOST_TEST(one.value.others == 1U);
     BOOST_TEST(b.counted() == 1);
 }
 

@@ -51,7 +51,7 @@ public:
     [[nodiscard]] net::sim::node& machine(std::uint64_t id) const { return (*this)[id].machine(); }
 
     void count(std::uint64_t id, const std::string& key = "hits") const {
-        (*this)[id]->open<crdt::grow_counter>(key).change(
+        (*this)[id]->open<crdt::grow_counter>(key).update(
             [](auto& state, auto& here) { return state.increment(here, 1); });
     }
 
@@ -78,7 +78,7 @@ public:
         return sum;
     }
 
-    [[nodiscard]] std::string outcome(std::uint64_t id, net::task<acknowledgements> work) {
+    [[nodiscard]] std::string outcome(std::uint64_t id, net::task<result<acknowledgements>> work) {
         std::optional<std::string> text;
         machine(id).here().spawn(keep_text(std::move(work), &text));
         BOOST_TEST_REQUIRE(all.run_until([&] { return text.has_value(); }, 10s));
@@ -86,9 +86,9 @@ public:
     }
 
 private:
-    static net::task<> keep_text(net::task<acknowledgements> work, std::optional<std::string>* text) {
-        const acknowledgements found = co_await std::move(work);
-        *text = to_string(found);
+    static net::task<> keep_text(net::task<result<acknowledgements>> work, std::optional<std::string>* text) {
+        const result<acknowledgements> found = co_await std::move(work);
+        *text = found ? "level met: " + to_string(found.value) : found.reason;
     }
 
     std::vector<sim_peer*> nodes_;
@@ -181,7 +181,7 @@ BOOST_AUTO_TEST_CASE(levels_count_the_far_leaves_of_a_tree) {
 BOOST_AUTO_TEST_CASE(a_removal_is_forgotten_only_once_the_far_end_of_a_chain_has_it) {
     partial_mesh lab(chain_of_five);
     auto names = lab[1]->open<crdt::or_set<std::string>>("names");
-    names.edit([](auto set) { set.add("ann"); });
+    names.update([](auto set) { set.add("ann"); });
     lab.all.run_for(1s);
     lab.all.cut(lab.machine(4), lab.machine(5));
     names.remove();
@@ -294,7 +294,7 @@ BOOST_AUTO_TEST_CASE(an_update_has_its_operation_its_time_and_the_batch_that_cov
         const operation_label label(lab[1]->updates(), "visit");
         lab.count(1, std::string(100, 'k'));
     }
-    names.edit([](auto set) { set.add("ann"); });
+    names.update([](auto set) { set.add("ann"); });
     lab.deliver(2, 1);
     const std::uint64_t later = lab[1]->cluster_time();
     names.remove();

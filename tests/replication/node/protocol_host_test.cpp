@@ -143,7 +143,7 @@ BOOST_AUTO_TEST_CASE(batches_within_their_window_need_no_margin) {
     one.options.session.bulk_bytes_max = 1;
     here.all.run_for(1s);
     const std::string large(500'000, 'x');
-    one->open<words>("words").edit([&](auto set) { set.add(large); });
+    one->open<words>("words").update([&](auto set) { set.add(large); });
     here.all.run_for(1s);
     BOOST_TEST(two->open<words>("words")->contains(large));
     BOOST_TEST(!one.has_said("left unread"));

@@ -23,7 +23,7 @@ using namespace std::chrono_literals;
 }
 
 void count(const sim_peer& peer) {
-    peer->open<crdt::grow_counter>("hits").change(
+    peer->open<crdt::grow_counter>("hits").update(
         [](auto& counter, auto& here) { return counter.increment(here); });
 }
 

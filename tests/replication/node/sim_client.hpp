@@ -2,7 +2,7 @@
 //
 //   sim_client guest(world, types, options);
 //   guest.catch_up();
-//   BOOST_TEST(guest.succeeds(guest->open<counter>("hits").apply(increment{1})));
+//   BOOST_TEST(guest.succeeds(guest->open<counter>("hits").update(increment{1})));
 #pragma once
 
 #include <phoenix/net/sim/world.hpp>
@@ -22,7 +22,7 @@ namespace phoenix::replication::testing {
 
 class sim_client {
 public:
-    using future = std::shared_ptr<std::optional<client_write_result>>;
+    using future = std::shared_ptr<std::optional<result<>>>;
 
     /// `world` must outlive this object.
     sim_client(net::sim::world& world, type_registry types,
@@ -57,23 +57,21 @@ public:
         BOOST_REQUIRE_MESSAGE(is_current, running_->status().last_failure);
     }
 
-    future begin(net::task<client_write_result> write) {
+    future begin(net::task<result<>> write) {
         auto result = std::make_shared<future::element_type>();
         machine_.here().spawn(store(std::move(write), result));
         return result;
     }
 
-    client_write_result finish(const future& result) {
+    result<> finish(const future& result) {
         BOOST_REQUIRE(world_.run_until([&] { return result->has_value(); }, patience));
-        return result->value_or(client_write_result());
+        return result->value();
     }
 
-    client_write_result finish(net::task<client_write_result> write) {
-        return finish(begin(std::move(write)));
-    }
+    result<> finish(net::task<result<>> write) { return finish(begin(std::move(write))); }
 
-    [[nodiscard]] bool succeeds(net::task<client_write_result> write) {
-        const client_write_result result = finish(std::move(write));
+    [[nodiscard]] bool succeeds(net::task<result<>> write) {
+        const result<> result = finish(std::move(write));
         BOOST_TEST_INFO(result.reason);
         return static_cast<bool>(result);
     }
@@ -101,7 +99,7 @@ private:
         return options;
     }
 
-    static net::task<> store(net::task<client_write_result> write, future result) {
+    static net::task<> store(net::task<result<>> write, future result) {
         *result = co_await std::move(write);
     }
 

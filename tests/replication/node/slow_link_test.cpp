@@ -47,7 +47,9 @@ net::task<> run_node(net::sim::node& self, course& its) {
     }
     node peer(self.here(), std::move(types), options);
     for (std::size_t at = 0; options.id == 1 && at < objects; ++at) {
-        peer.open<texts>(std::to_string(at)).edit([](auto set) { set.add(std::string(object_bytes, 'x')); });
+        peer.open<texts>(std::to_string(at)).update([](auto set) {
+            set.add(std::string(object_bytes, 'x'));
+        });
     }
     const subscription watching = peer.on_remote_change([&](const change&) { ++its.arrived; });
     co_await peer.run();

@@ -102,7 +102,7 @@ net::task<> replace_both(node_lab& here, test_node*& one, test_node*& two, const
 net::task<> upgrade_a_type_twice(node_lab& here, node_log& /*log*/) {
     test_node* one = &here.start(options_of_node(1), first);
     test_node* two = &here.start(dialing(2, *one), first);
-    (*one)->open<crdt::grow_counter>("hits").change(
+    (*one)->open<crdt::grow_counter>("hits").update(
         [](auto& state, auto& me) { return state.increment(me, 3); });
     here.expect("the change arrives", [&] { return (*two)->open<crdt::grow_counter>("hits")->value() == 3; });
     co_await here.expected();
@@ -117,7 +117,7 @@ net::task<> upgrade_twice_without_a_member(node_lab& here, node_log& /*log*/) {
     test_node* one = &here.start(options_of_node(1), first);
     test_node* two = &here.start(dialing(2, *one), first);
     test_node& absent = here.start(dialing(3, *one), first);
-    (*one)->open<crdt::grow_counter>("hits").change(
+    (*one)->open<crdt::grow_counter>("hits").update(
         [](auto& state, auto& me) { return state.increment(me, 3); });
     here.expect("the change arrives", [&] {
         return (*two)->open<crdt::grow_counter>("hits")->value() == 3 &&
@@ -134,7 +134,7 @@ net::task<> upgrade_twice_without_a_member(node_lab& here, node_log& /*log*/) {
 net::task<> downgrade_a_type(node_lab& here, node_log& /*log*/) {
     test_node* one = &here.start(options_of_node(1), second);
     test_node* two = &here.start(dialing(2, *one), second);
-    (*one)->open<tally>("hits").change([](auto& state, auto& me) { return state.add(me, 4); });
+    (*one)->open<tally>("hits").update([](auto& state, auto& me) { return state.add(me, 4); });
     here.expect("the change arrives", [&] { return (*two)->open<tally>("hits")->value() == 4; });
     co_await here.expected();
     co_await replace_both(here, one, two, first);
@@ -152,11 +152,11 @@ net::task<> change_a_type(node_lab& here, node_log& /*log*/) {
     const auto new_value = [&] {
         return upgraded->open<tally>("hits")->value();
     };
-    old->open<crdt::grow_counter>("hits").change(
+    old->open<crdt::grow_counter>("hits").update(
         [](auto& state, auto& me) { return state.increment(me, 3); });
     here.expect("an upgraded node reads a change in the old version", [&] { return new_value() == 3; });
     co_await here.expected();
-    upgraded->open<tally>("hits").change([](auto& state, auto& me) { return state.add(me, 4); });
+    upgraded->open<tally>("hits").update([](auto& state, auto& me) { return state.add(me, 4); });
     here.expect("all nodes can read the change of an upgraded node",
                 [&] { return old_value() == 7 && third->open<tally>("hits")->value() == 7; });
     co_await here.expected();
@@ -179,9 +179,9 @@ net::task<> join_without_the_type(node_lab& here, node_log& log) {
     here.expect("the other node skips the set",
                 [&] { return !foreign->objects().skipped_types().empty() && refuses_names(only, "node 2"); });
     co_await here.expected();
-    const acknowledgements holders =
+    const result<acknowledgements> holders =
         co_await only->until_acknowledged(mark, consistency_level::others(1), std::chrono::milliseconds(50));
-    BOOST_TEST(holders.others == 0U);
+    BOOST_TEST(holders.value.others == 0U);
     co_await here.stop(only);
     BOOST_TEST(log.has("may be lost with this node"));
 }

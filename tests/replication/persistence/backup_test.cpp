@@ -43,7 +43,7 @@ namespace {
 net::task<> add_hits(node* self, std::uint64_t hits, std::uint64_t* counted) {
     // Each change is a batch of its own.
     for (std::uint64_t hit = 0; hit < hits; ++hit) {
-        self->open<crdt::grow_counter>("hits").change(
+        self->open<crdt::grow_counter>("hits").update(
             [](auto& counter, auto& here) { return counter.increment(here); });
         co_await self->until_durable();
     }

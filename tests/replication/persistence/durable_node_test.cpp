@@ -30,7 +30,7 @@ using namespace std::chrono_literals;
 }
 
 void count(const sim_peer& peer, std::uint64_t amount = 1) {
-    peer->open<crdt::grow_counter>("hits").change(
+    peer->open<crdt::grow_counter>("hits").update(
         [&](auto& counter, auto& here) { return counter.increment(here, amount); });
 }
 
@@ -184,7 +184,7 @@ BOOST_AUTO_TEST_CASE(restarts_on_a_full_disk_do_not_use_up_the_reserved_segment)
     BOOST_TEST_REQUIRE(!one->status().durability->accepts_changes);
     for (std::int64_t restart = 1; restart <= 10; ++restart) {
         // This type is registered with `durability::memory`, so it accepts changes although the disk is full.
-        one->open<crdt::pn_counter>("restarts").change([](auto& counter, auto& self) {
+        one->open<crdt::pn_counter>("restarts").update([](auto& counter, auto& self) {
             return counter.increment(self, 1);
         });
         here.all.run_for(3s);

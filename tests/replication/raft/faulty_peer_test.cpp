@@ -328,8 +328,8 @@ BOOST_AUTO_TEST_CASE(a_command_that_the_proposer_or_the_leader_finds_invalid_is_
     const log_index last = here.status(1).last;
     BOOST_TEST(mentions(here.propose(1, "nonsense").reason, "expected a drink"));
     here.state(1).invalid = "soup";
-    const outcome refused = here.propose(2, "soup");
-    BOOST_TEST((refused.kind == outcome_kind::rejected));
+    const result<receipt> refused = here.propose(2, "soup");
+    BOOST_TEST((refused.outcome == outcome::rejected && refused.error == errc::invalid_request));
     BOOST_TEST(mentions(refused.reason, "invalid"));
     BOOST_TEST(here.status(1).last.value == last.value);
     here.state(3).invalid = "milk";

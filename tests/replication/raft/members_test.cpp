@@ -52,18 +52,18 @@ BOOST_AUTO_TEST_CASE(groups_that_were_founded_twice_never_mix) {
     service_lab here({.nodes = 2, .is_bootstrapped = false});
     for (const std::uint64_t id : {1, 2}) {
         here.await(id, here.group(id).force_found());
-        BOOST_TEST(here.propose(id, std::to_string(id)).is_committed());
+        BOOST_TEST(here.propose(id, std::to_string(id)).is_ok());
     }
     BOOST_TEST((here.failure_of(1, here.group(1).add_member(2)).code() == errc::unavailable));
     BOOST_TEST(here.at(2).has_said("was founded twice"));
     BOOST_TEST(here.state(2).all() == texts{"2"});
-    BOOST_TEST(here.propose(1, "tea").is_committed());
+    BOOST_TEST(here.propose(1, "tea").is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(a_node_gives_up_its_group_for_the_preferred_one_and_keeps_its_other_groups) {
     service_lab here({.nodes = 2, .is_bootstrapped = false, .groups = 2, .snapshot_after = 10});
     here.found(1);
-    BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("kept"))).is_committed());
+    BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("kept"))).is_ok());
     for (const std::uint64_t id : {1, 2}) {
         here.await(id, here.group(id).force_found());
     }
@@ -79,7 +79,7 @@ BOOST_AUTO_TEST_CASE(a_node_gives_up_its_group_for_the_preferred_one_and_keeps_i
     BOOST_TEST(here.status(2).members.voters.size() == 2U);
     here.restart(1);
     BOOST_TEST(here.has_converged());
-    BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("added"))).is_committed());
+    BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("added"))).is_ok());
     BOOST_TEST(here.state(2, 1).all() == (texts{"kept", "added"}));
     BOOST_TEST(!here.at(2).has_said("cannot be trusted"));
 }
@@ -90,7 +90,7 @@ BOOST_AUTO_TEST_CASE(a_crash_during_a_discard_leaves_all_of_the_group_or_nothing
     for (net::nanoseconds delay = 0ms; !has_finished; delay += 500us) {
         service_lab here({.nodes = 1, .groups = 2, .snapshot_after = 10});
         here.found(1);
-        BOOST_TEST(here.await(1, here.group(1, 1).propose(bytes_of("kept"))).is_committed());
+        BOOST_TEST(here.await(1, here.group(1, 1).propose(bytes_of("kept"))).is_ok());
         here.write(1, "tea", 15);
         here.machine(1).here().spawn(here.group(1).discard());
         here.all.run_for(delay);
@@ -125,8 +125,8 @@ BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_refuses_requests_and_the_other
         const texts& seen = here.watch(gone);
         here.await(gone, here.group(gone).remove_member(gone));
         BOOST_TEST((here.time_of([&] { here.write(2, "tea"); }) < 50ms));
-        const outcome refused = here.propose(gone, "milk");
-        BOOST_TEST((refused.kind == outcome_kind::rejected));
+        const result<receipt> refused = here.propose(gone, "milk");
+        BOOST_TEST((refused.outcome == outcome::rejected));
         BOOST_TEST(mentions(refused.reason, "not a member"), refused.reason);
         BOOST_TEST((seen.size() == 1 && mentions(seen.back(), "not a member")));
     }
@@ -186,7 +186,7 @@ BOOST_AUTO_TEST_CASE(a_learner_serves_clients_but_does_not_count_for_a_majority)
     here.write(3, "tea");
     BOOST_TEST(!here.status(3).members.is_voter(here.status(3).self));
     here.kill(2);
-    BOOST_TEST(!here.propose(1, "milk").is_committed());
+    BOOST_TEST(!here.propose(1, "milk").is_ok());
     here.all.run_for(1s);
     BOOST_TEST(mentions(here.failure_of(3, here.group(3).catch_up(1s)).what(), "no answer from node 2"));
 }
@@ -327,7 +327,7 @@ BOOST_AUTO_TEST_CASE(former_members_that_return_do_not_overwrite_a_recovered_gro
     here.write(1, "tea");
     here.all.isolate(here.machine(1));
     for (int number = 0; number < 100; ++number) {
-        BOOST_TEST(here.propose(2, "milk").is_committed());
+        BOOST_TEST(here.propose(2, "milk").is_ok());
     }
     here.all.run_for(30s);
     here.group(1).recover();

@@ -26,7 +26,7 @@ namespace {
     return made;
 }
 
-using offers = std::vector<const std::optional<outcome>*>;
+using offers = std::vector<const std::optional<result<receipt>>*>;
 
 [[nodiscard]] offers offer_many(service_lab& here, std::uint64_t on, const std::string& text, int count) {
     offers all;
@@ -43,7 +43,7 @@ using offers = std::vector<const std::optional<outcome>*>;
     while (!std::ranges::all_of(all, has_ended)) {
         here.all.run_for(10ms);
     }
-    return std::ranges::count_if(all, [](const auto* each) { return (*each)->is_committed(); });
+    return std::ranges::count_if(all, [](const auto* each) { return (*each)->is_ok(); });
 }
 
 void stop(service_lab& here, std::uint64_t id) {
@@ -95,7 +95,7 @@ BOOST_AUTO_TEST_CASE(many_groups_all_have_leaders_after_their_nodes_were_killed_
         }
         here.all.run_for(3s);
         for (std::size_t which = 0; which < groups; ++which) {
-            BOOST_TEST(here.await(3, here.group(3, which).propose(bytes_of("tea"), 50ms)).is_committed());
+            BOOST_TEST(here.await(3, here.group(3, which).propose(bytes_of("tea"), 50ms)).is_ok());
         }
     }
 }
@@ -130,8 +130,8 @@ BOOST_AUTO_TEST_CASE(in_a_group_of_two_a_node_can_be_switched_off_as_soon_as_it_
                 here.await(asked, here.group(asked).remove_member(gone));
                 here.all.lose_power(here.machine(gone));
                 here.all.run_for(1s);
-                const outcome added = here.propose(3 - gone, "tea");
-                BOOST_TEST(added.is_committed(), seed << " " << gone << " " << asked << added.reason);
+                const result<receipt> added = here.propose(3 - gone, "tea");
+                BOOST_TEST(added.is_ok(), seed << " " << gone << " " << asked << added.reason);
             }
         }
     }
@@ -147,8 +147,8 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_while_it_was_down_disturbs_nobody_a
     here.restart(3);
     here.all.run_for(10s);
     BOOST_TEST(here.status(1).term.value == before.value);
-    const outcome refused = here.propose(3, "milk");
-    BOOST_TEST((refused.kind == outcome_kind::rejected));
+    const result<receipt> refused = here.propose(3, "milk");
+    BOOST_TEST((refused.outcome == outcome::rejected));
     BOOST_TEST(mentions(refused.reason, "not a member"), refused.reason);
     here.await(1, here.group(1).add_member(3));
     BOOST_TEST(here.has_converged());
@@ -226,7 +226,7 @@ BOOST_AUTO_TEST_CASE(a_restored_group_is_not_overwritten_by_a_snapshot_of_the_ol
     here.all.reset_connection(here.machine(5), here.machine(2));
     here.all.run_for(10s);
     BOOST_TEST((here.state(2).all() == texts{"tea", "new"}));
-    BOOST_TEST(here.propose(1, "milk").is_committed());
+    BOOST_TEST(here.propose(1, "milk").is_ok());
 }
 
 // --- Slow links and disks.
@@ -268,8 +268,8 @@ BOOST_AUTO_TEST_CASE(a_group_with_slow_disks_elects_a_leader) {
     here.write(2, "tea", 5);
     here.kill(1);
     here.all.run_for(30s);
-    const outcome added = here.propose(2, "milk");
-    BOOST_TEST(added.is_committed(), added.reason);
+    const result<receipt> added = here.propose(2, "milk");
+    BOOST_TEST(added.is_ok(), added.reason);
 }
 
 BOOST_AUTO_TEST_CASE(a_member_needed_for_the_majority_gets_a_snapshot_over_a_slow_link) {
@@ -325,8 +325,8 @@ BOOST_AUTO_TEST_CASE(a_group_whose_disks_were_all_full_goes_on_when_there_is_spa
             here.all.change_disk(here.machine(id), {.capacity_bytes = 400'000});
         }
         const std::string text = noise(2000);
-        outcome last = here.propose(2, text);
-        for (; last.is_committed(); last = here.propose(2, text)) {
+        result<receipt> last = here.propose(2, text);
+        for (; last.is_ok(); last = here.propose(2, text)) {
             here.written.push_back(text);
         }
         here.await(2, here.group(2).catch_up());
@@ -341,7 +341,7 @@ BOOST_AUTO_TEST_CASE(a_group_whose_disks_were_all_full_goes_on_when_there_is_spa
             here.all.change_disk(here.machine(id), {});
         }
         here.all.run_for(5s);
-        if (here.await(2, here.group(2).resolve(last.id)).is_committed()) {
+        if (here.await(2, here.group(2).resolve(last.value.id)).is_ok()) {
             here.written.push_back(text);
         }
         here.write(3, "tea");

@@ -232,15 +232,15 @@ std::system_error service_lab::failure_of(std::uint64_t on, net::task<> work) {
     throw std::runtime_error("a task on node " + std::to_string(on) + " did not fail");
 }
 
-std::optional<outcome>& service_lab::offer(std::uint64_t on, std::string_view text) {
+std::optional<result<receipt>>& service_lab::offer(std::uint64_t on, std::string_view text) {
     begin(on, group(on).propose(bytes_of(text)), &offers_.emplace_back());
     return offers_.back();
 }
 
 void service_lab::write(std::uint64_t on, const std::string& text, int count) {
     for (; count > 0; --count) {
-        const outcome added = propose(on, text);
-        if (!added.is_committed()) {
+        const result<receipt> added = propose(on, text);
+        if (!added.is_ok()) {
             throw std::runtime_error("a command was not committed: " + added.reason);
         }
         written.push_back(text);

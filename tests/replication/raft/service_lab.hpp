@@ -170,12 +170,12 @@ public:
     /// Runs a task that must fail, and returns its error.
     [[nodiscard]] std::system_error failure_of(std::uint64_t on, net::task<> work);
 
-    outcome propose(std::uint64_t on, std::string_view text) {
+    result<receipt> propose(std::uint64_t on, std::string_view text) {
         return await(on, group(on).propose(bytes_of(text)));
     }
 
     /// Proposes a text, and does not wait. The result is set when the proposal ends.
-    std::optional<outcome>& offer(std::uint64_t on, std::string_view text);
+    std::optional<result<receipt>>& offer(std::uint64_t on, std::string_view text);
 
     /// Proposes `text` `count` times, and adds each copy to `written`. Throws if a proposal is not committed.
     void write(std::uint64_t on, const std::string& text, int count = 1);
@@ -204,7 +204,7 @@ private:
 
     // Declared before `all`, because the simulated nodes use these members until `all` is destroyed.
     std::deque<lab_node> nodes_;
-    std::deque<std::optional<outcome>> offers_;
+    std::deque<std::optional<result<receipt>>> offers_;
     std::deque<texts> watches_;
 
 public:

@@ -33,7 +33,7 @@ net::task<texts> answer_read(lab_node* on) {
 
 net::task<> propose_briefly(raft::group to) {
     const std::vector<std::byte> command = bytes_of("milk");
-    [[maybe_unused]] const outcome ended = co_await net::with_deadline(to.propose(command), 50us);
+    [[maybe_unused]] const auto ended = co_await net::with_deadline(to.propose(command), 50us);
 }
 
 /// Puts an entry into the leader's log, as another process or a later release would.
@@ -51,10 +51,10 @@ BOOST_AUTO_TEST_CASE(every_node_takes_commands_and_all_apply_them_in_the_same_or
     for (const bool has_disks : {false, true}) {
         service_lab here({.has_disks = has_disks});
         for (std::uint64_t number = 0; number < 9; ++number) {
-            const outcome added =
+            const result<receipt> added =
                 here.propose(1 + number % 3, here.written.emplace_back(std::to_string(number)));
-            BOOST_TEST(added.is_committed(), added.reason);
-            BOOST_TEST((added.result == bytes_of(std::to_string(number + 1))));
+            BOOST_TEST(added.is_ok(), added.reason);
+            BOOST_TEST((added.value.reply == bytes_of(std::to_string(number + 1))));
         }
         BOOST_TEST(here.has_converged());
         BOOST_TEST(here.status(2).counters.committed == 3U);
@@ -65,12 +65,12 @@ BOOST_AUTO_TEST_CASE(a_proposal_pending_when_the_leader_dies_is_committed_right_
     for (std::uint64_t seed = 1; seed <= 10; ++seed) {
         service_lab here({.seed = seed});
         here.write(2, "tea");
-        const std::optional<outcome>& caught = here.offer(2, here.written.emplace_back("milk"));
+        const std::optional<result<receipt>>& caught = here.offer(2, here.written.emplace_back("milk"));
         here.all.run_for(seed * 60us);
         here.kill(1);
         here.leader();
         BOOST_TEST(here.all.run_until([&] { return caught.has_value(); }, 30ms), "seed " << seed);
-        BOOST_TEST(caught->is_committed());
+        BOOST_TEST(caught->is_ok());
         here.restart(1);
         BOOST_TEST(here.has_converged());
     }
@@ -82,17 +82,17 @@ BOOST_AUTO_TEST_CASE(a_proposal_goes_to_the_next_leader_if_the_leader_of_an_idle
         here.write(2, "tea");
         here.all.run_for(5s);
         here.all.pause(here.machine(1), 10s);
-        const outcome added = here.propose(2, "milk");
-        BOOST_TEST(added.is_committed(), "seed " << seed << ": " << added.reason);
+        const result<receipt> added = here.propose(2, "milk");
+        BOOST_TEST(added.is_ok(), "seed " << seed << ": " << added.reason);
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_proposal_that_is_lost_with_its_connection_is_repeated) {
     service_lab here;
     here.write(2, "tea");
-    const std::optional<outcome>& lost = here.offer(2, "milk");
+    const std::optional<result<receipt>>& lost = here.offer(2, "milk");
     BOOST_TEST(here.all.reset_connection(here.machine(1), here.machine(2)));
-    BOOST_TEST(here.all.run_until([&] { return lost && lost->is_committed(); }, 1s));
+    BOOST_TEST(here.all.run_until([&] { return lost && lost->is_ok(); }, 1s));
 }
 
 BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_within_two_election_timeouts_and_name_the_missing_nodes) {
@@ -106,8 +106,8 @@ BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_within_two_election_timeouts_
             const std::string missing =
                 survivor == 1 ? "no answer from node 2, 3" : "no answer from node 1, 2";
             BOOST_TEST((here.time_of([&] {
-                const outcome refused = here.propose(survivor, "milk");
-                BOOST_TEST(!refused.is_committed());
+                const result<receipt> refused = here.propose(survivor, "milk");
+                BOOST_TEST(!refused.is_ok());
                 BOOST_TEST(mentions(refused.reason, missing), refused.reason);
             }) <= 2 * election_timeout + 15ms));
             BOOST_TEST((here.time_of([&] {
@@ -115,7 +115,7 @@ BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_within_two_election_timeouts_
                 BOOST_TEST((refused.code() == errc::unavailable));
                 BOOST_TEST(mentions(refused.what(), missing), refused.what());
             }) <= 2 * election_timeout + 15ms));
-            BOOST_TEST((here.propose(survivor, "honey").kind == outcome_kind::rejected));
+            BOOST_TEST((here.propose(survivor, "honey").outcome == outcome::rejected));
             here.await(survivor, here.group(survivor).allow_stale_read());
             BOOST_TEST(here.state(survivor).all() == here.written);
         }
@@ -129,7 +129,7 @@ BOOST_AUTO_TEST_CASE(a_proposal_on_a_follower_ends_in_time_if_the_leader_has_no_
         for (const std::uint64_t id : {3, 4, 5}) {
             here.all.pause(here.machine(id), 60s);
         }
-        BOOST_TEST((here.time_of([&] { BOOST_TEST(!here.propose(2, "milk").is_committed()); }) <=
+        BOOST_TEST((here.time_of([&] { BOOST_TEST(!here.propose(2, "milk").is_ok()); }) <=
                     2 * election_timeout + 15ms));
     }
 }
@@ -140,19 +140,19 @@ BOOST_AUTO_TEST_CASE(a_long_pending_request_survives_an_ordinary_election) {
     for (const std::uint64_t id : {1, 2, 3}) {
         here.all.stall_disk(here.machine(id), 600ms);
     }
-    const std::optional<outcome>& caught = here.offer(2, "milk");
-    const std::optional<outcome>& other = here.offer(3, "honey");
+    const std::optional<result<receipt>>& caught = here.offer(2, "milk");
+    const std::optional<result<receipt>>& other = here.offer(3, "honey");
     here.all.run_for(500ms);
     here.all.pause(here.machine(1), 10s);
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return caught && other; }, 2s));
-    BOOST_TEST((caught->is_committed() && other->is_committed()));
+    BOOST_TEST((caught->is_ok() && other->is_ok()));
 }
 
 BOOST_AUTO_TEST_CASE(thousands_of_unknown_outcomes_can_be_settled) {
     service_lab here;
     here.write(1, "tea");
     here.all.isolate(here.machine(1));
-    const std::optional<outcome>& first = here.offer(1, "milk");
+    const std::optional<result<receipt>>& first = here.offer(1, "milk");
     for (int number = 0; number < 2000; ++number) {
         here.offer(1, "milk");
     }
@@ -160,33 +160,33 @@ BOOST_AUTO_TEST_CASE(thousands_of_unknown_outcomes_can_be_settled) {
     here.all.rejoin(here.machine(1));
     here.all.run_for(5s);
     here.write(1, "honey");
-    BOOST_TEST((here.await(2, here.group(2).resolve(first->id)).kind == outcome_kind::rejected));
+    BOOST_TEST((here.await(2, here.group(2).resolve(first->value.id)).outcome == outcome::rejected));
 }
 
 BOOST_AUTO_TEST_CASE(an_unknown_outcome_is_resolved_within_a_second_and_the_result_is_final) {
     service_lab here;
     here.write(1, "tea");
     here.all.isolate(here.machine(1));
-    const outcome open = here.propose(1, "milk");
-    BOOST_TEST((open.kind == outcome_kind::unknown), open.reason);
+    const result<receipt> open = here.propose(1, "milk");
+    BOOST_TEST((open.outcome == outcome::unknown), open.reason);
     BOOST_TEST((here.time_of([&] {
-        BOOST_TEST((here.await(2, here.group(2).resolve(open.id)).kind == outcome_kind::rejected));
+        BOOST_TEST((here.await(2, here.group(2).resolve(open.value.id)).outcome == outcome::rejected));
     }) < 1s));
     here.all.rejoin(here.machine(1));
     here.all.run_for(5s);
     BOOST_TEST(here.has_converged());
-    BOOST_TEST((here.await(1, here.group(1).resolve(open.id)).kind == outcome_kind::rejected));
+    BOOST_TEST((here.await(1, here.group(1).resolve(open.value.id)).outcome == outcome::rejected));
 }
 
 BOOST_AUTO_TEST_CASE(an_unknown_outcome_can_turn_out_to_be_committed) {
     service_lab here;
     here.write(2, "tea");
     here.all.clog(here.machine(1), here.machine(2));
-    const outcome open = here.await(2, here.group(2).propose(bytes_of("milk"), 100ms));
-    BOOST_TEST((open.kind == outcome_kind::unknown), open.reason);
-    const outcome settled = here.await(3, here.group(3).resolve(open.id));
-    BOOST_TEST(settled.is_committed());
-    BOOST_TEST((settled.result == bytes_of("2")));
+    const result<receipt> open = here.await(2, here.group(2).propose(bytes_of("milk"), 100ms));
+    BOOST_TEST((open.outcome == outcome::unknown), open.reason);
+    const result<receipt> settled = here.await(3, here.group(3).resolve(open.value.id));
+    BOOST_TEST(settled.is_ok());
+    BOOST_TEST((settled.value.reply == bytes_of("2")));
 }
 
 BOOST_AUTO_TEST_CASE(trap_resolve_without_fence) {
@@ -194,9 +194,9 @@ BOOST_AUTO_TEST_CASE(trap_resolve_without_fence) {
     here.write(2, "tea");
     // The proposal reaches the leader only after resolve() on node 3 has declared it rejected.
     here.all.clog(here.machine(2), here.machine(1));
-    const outcome open = here.propose(2, "milk");
-    BOOST_TEST((open.kind == outcome_kind::unknown), open.reason);
-    BOOST_TEST((here.await(3, here.group(3).resolve(open.id)).kind == outcome_kind::rejected));
+    const result<receipt> open = here.propose(2, "milk");
+    BOOST_TEST((open.outcome == outcome::unknown), open.reason);
+    BOOST_TEST((here.await(3, here.group(3).resolve(open.value.id)).outcome == outcome::rejected));
     here.all.unclog(here.machine(2), here.machine(1));
     here.all.run_for(3s);
     BOOST_TEST(here.has_converged());
@@ -205,7 +205,7 @@ BOOST_AUTO_TEST_CASE(trap_resolve_without_fence) {
 /// Every pending proposal gets an outcome, even if the leader restarts or the proposer's service ends.
 BOOST_AUTO_TEST_CASE(trap_promises_resolved) {
     service_lab here({.snapshot_after = 20});
-    std::vector<const std::optional<outcome>*> offers;
+    std::vector<const std::optional<result<receipt>>*> offers;
     for (int round = 0; round < 40; ++round) {
         offers.push_back(&here.offer(2, "milk"));
         offers.push_back(&here.offer(3, "honey"));
@@ -231,7 +231,7 @@ BOOST_AUTO_TEST_CASE(a_cancelled_proposal_does_not_hold_up_later_ones) {
 
 BOOST_AUTO_TEST_CASE(a_process_whose_session_was_ended_opens_another_one) {
     service_lab here;
-    const outcome first = here.propose(2, here.written.emplace_back("tea"));
+    const result<receipt> first = here.propose(2, here.written.emplace_back("tea"));
     for (std::uint64_t other = 1; other <= 1000; ++other) {
         crdt::byte_writer session;
         session.write_fixed64(2 * other);
@@ -239,7 +239,7 @@ BOOST_AUTO_TEST_CASE(a_process_whose_session_was_ended_opens_another_one) {
     }
     here.write(2, "milk");
     BOOST_TEST(here.has_converged());
-    BOOST_TEST((here.await(3, here.group(3).resolve(first.id)).kind == outcome_kind::expired));
+    BOOST_TEST((here.await(3, here.group(3).resolve(first.value.id)).error == errc::outcome_expired));
 }
 
 BOOST_AUTO_TEST_CASE(large_commands_are_replicated_and_larger_ones_refused) {
@@ -247,18 +247,20 @@ BOOST_AUTO_TEST_CASE(large_commands_are_replicated_and_larger_ones_refused) {
     const std::string large(command_bytes_max, 'x');
     here.write(2, large);
     here.write(1, large);
-    const outcome refused = here.propose(1, large + "x");
-    BOOST_TEST((refused.kind == outcome_kind::rejected));
+    const result<receipt> refused = here.propose(1, large + "x");
+    BOOST_TEST((refused.outcome == outcome::rejected));
+    BOOST_TEST((refused.error == errc::limit_exceeded));
     BOOST_TEST(mentions(refused.reason, "at most 524288 bytes"), refused.reason);
     BOOST_TEST(here.has_converged());
 }
 
 BOOST_AUTO_TEST_CASE(clients_can_be_redirected_to_the_leader) {
     service_lab here;
-    const outcome refused = here.await(2, here.group(2).propose_if_leading(bytes_of("tea")));
-    BOOST_TEST((refused.kind == outcome_kind::rejected));
-    BOOST_TEST(refused.leader == 1U);
-    BOOST_TEST(here.await(1, here.group(1).propose_if_leading(bytes_of("tea"))).is_committed());
+    const result<receipt> refused = here.await(2, here.group(2).propose_if_leading(bytes_of("tea")));
+    BOOST_TEST((refused.outcome == outcome::rejected));
+    BOOST_TEST((refused.error == errc::not_leader));
+    BOOST_TEST(refused.value.leader == 1U);
+    BOOST_TEST(here.await(1, here.group(1).propose_if_leading(bytes_of("tea"))).is_ok());
 }
 
 /// An entry of an unknown kind must not be skipped: each member stops applying entries, and asks for an upgrade.
@@ -271,7 +273,7 @@ BOOST_AUTO_TEST_CASE(trap_unknown_entry_skipped) {
     }
     here.all.run_for(100ms);
     inject(here, entry_kind(99));
-    BOOST_TEST(!here.propose(1, "milk").is_committed());
+    BOOST_TEST(!here.propose(1, "milk").is_ok());
     here.all.run_for(1s);
     for (const std::uint64_t id : {1, 2, 3}) {
         BOOST_TEST(here.state(id).all() == texts{"tea"});
@@ -282,7 +284,7 @@ BOOST_AUTO_TEST_CASE(trap_unknown_entry_skipped) {
 BOOST_AUTO_TEST_CASE(reads_fail_after_the_state_machine_has_thrown) {
     service_lab here({.nodes = 1});
     here.state(1).is_broken = true;
-    BOOST_TEST((here.propose(1, "tea").kind == outcome_kind::unknown));
+    BOOST_TEST((here.propose(1, "tea").outcome == outcome::unknown));
     BOOST_TEST(mentions(here.failure_of(1, here.group(1).catch_up()).what(), "has a bug"));
     BOOST_TEST(mentions(here.failure_of(1, here.group(1).allow_stale_read()).what(), "has a bug"));
 }
@@ -330,11 +332,11 @@ BOOST_AUTO_TEST_CASE(a_watch_returns_each_change_once_and_in_order_across_leader
     for (int round = 0; round < 20; ++round) {
         here.await(5, here.group(5).transfer(1));
         // The leader fails before the proposer has the outcome, so a retry can put the command in the log twice.
-        const std::optional<outcome>& caught =
+        const std::optional<result<receipt>>& caught =
             here.offer(5, here.written.emplace_back(std::to_string(round)));
         here.all.run_for(round * 50us);
         here.restart(1);
-        BOOST_TEST_REQUIRE(here.all.run_until([&] { return caught && caught->is_committed(); }, 2s));
+        BOOST_TEST_REQUIRE(here.all.run_until([&] { return caught && caught->is_ok(); }, 2s));
         BOOST_TEST_REQUIRE(here.has_converged());
     }
     BOOST_TEST(seen == here.written);
@@ -345,8 +347,8 @@ BOOST_AUTO_TEST_CASE(a_watch_omits_commands_that_were_settled_as_rejected) {
     const texts& seen = here.watch(3);
     here.write(2, "tea");
     here.all.clog(here.machine(2), here.machine(1));
-    const outcome open = here.propose(2, "milk");
-    BOOST_TEST((here.await(3, here.group(3).resolve(open.id)).kind == outcome_kind::rejected));
+    const result<receipt> open = here.propose(2, "milk");
+    BOOST_TEST((here.await(3, here.group(3).resolve(open.value.id)).outcome == outcome::rejected));
     here.all.unclog(here.machine(2), here.machine(1));
     here.write(2, "honey");
     BOOST_TEST(here.has_converged());
@@ -355,10 +357,10 @@ BOOST_AUTO_TEST_CASE(a_watch_omits_commands_that_were_settled_as_rejected) {
 
 BOOST_AUTO_TEST_CASE(a_watch_can_continue_on_another_node) {
     service_lab here;
-    const outcome first = here.propose(1, "tea");
+    const result<receipt> first = here.propose(1, "tea");
     here.write(1, "milk");
     here.kill(1);
-    const texts& seen = here.watch(2, first.index.next());
+    const texts& seen = here.watch(2, first.value.index.next());
     here.write(2, "honey");
     here.all.run_for(10ms);
     BOOST_TEST(seen == (texts{"milk", "honey"}));

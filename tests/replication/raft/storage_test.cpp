@@ -76,7 +76,7 @@ BOOST_AUTO_TEST_CASE(trap_applied_beyond_commit_after_restart) {
     service_lab here;
     here.write(1, "tea");
     here.all.isolate(here.machine(1));
-    BOOST_TEST((here.propose(1, "milk").kind == outcome_kind::unknown));
+    BOOST_TEST((here.propose(1, "milk").outcome == outcome::unknown));
     // The entry is only on the disk of node 1.
     here.restart(1);
     here.all.run_for(2s);
@@ -90,7 +90,7 @@ BOOST_AUTO_TEST_CASE(trap_torn_tail) {
     std::uint64_t torn_writes = 0;
     for (std::uint64_t seed = 1; seed <= 30; ++seed) {
         service_lab here({.nodes = 1, .adjust = frequent_checkpoints, .seed = seed});
-        std::vector<const std::optional<outcome>*> offers;
+        std::vector<const std::optional<result<receipt>>*> offers;
         for (int number = 0; number < 100; ++number) {
             offers.push_back(&here.offer(1, std::string(700, 'x')));
             here.all.run_for(seed * 5us);
@@ -123,7 +123,7 @@ BOOST_AUTO_TEST_CASE(trap_fsync_failure) {
     here.write(1, "tea");
     const texts& seen = here.watch(1, log_index(100));
     here.all.change_disk(here.machine(1), {.sync_error_rate = 1'000'000});
-    BOOST_TEST((here.propose(1, "milk").kind == outcome_kind::unknown));
+    BOOST_TEST((here.propose(1, "milk").outcome == outcome::unknown));
     here.all.run_for(1s);
     // raft_service::run() has ended all groups, and thrown errc::not_durable.
     BOOST_TEST(here.machine(1).failure().starts_with("taking part in Raft groups: the disk"));
@@ -212,7 +212,7 @@ BOOST_AUTO_TEST_CASE(idle_and_unopened_groups_keep_their_entries_while_the_share
     for (const std::size_t which : {1, 2}) {
         here.found(which);
         for (const std::string& each : which == 1 ? many : few) {
-            BOOST_TEST(here.await(1, here.group(1, which).propose(bytes_of(each))).is_committed());
+            BOOST_TEST(here.await(1, here.group(1, which).propose(bytes_of(each))).is_ok());
         }
     }
     for (const std::size_t opened : {3, 1, 3}) {
@@ -269,7 +269,7 @@ BOOST_AUTO_TEST_CASE(a_new_group_can_begin_with_a_backup) {
         here.write(1, std::string(50'000, 'x'), 5);
         here.await(2, here.group(2).backup("/monday"));
         const log_index last = here.status(2).last;
-        BOOST_TEST(here.propose(1, "lost").is_committed());
+        BOOST_TEST(here.propose(1, "lost").is_ok());
         disk_image saved{{"monday", here.copy_disk(2).at("monday")}};
         saved["broken"] = saved["monday"];
         saved["broken"].resize(saved["monday"].size() / 2);

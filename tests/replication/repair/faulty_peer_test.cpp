@@ -85,7 +85,7 @@ BOOST_AUTO_TEST_CASE(a_node_survives_random_repair_messages_and_keeps_its_object
     sim_peer& sender = here.add(options);
     sender.own_protocol = &faulty;
     here.all.run_for(1ms);
-    victim->open<names>("basket").edit([](auto set) { set.add("tea"); });
+    victim->open<names>("basket").update([](auto set) { set.add("tea"); });
     BOOST_TEST(here.all.run_until([&] { return faulty.left == 0; }, 10h));
     here.all.run_for(1min);
     BOOST_TEST_REQUIRE((victim.is_running() && sender.is_running()));

@@ -81,7 +81,7 @@ struct bench {
     }
 
     void add(const std::string& key, const std::string& element) {
-        open<text_set>(key).edit([&](auto&& set) { set.add(element); });
+        open<text_set>(key).update([&](auto&& set) { set.add(element); });
     }
 
     /// Adds elements to the other node's copy of a set, and joins that copy into `objects`.
@@ -139,7 +139,7 @@ BOOST_FIXTURE_TEST_CASE(subscribing_to_new_elements_does_not_remove_anything_fro
     add("guests", "ann");
     const auto watching = open<text_set>("guests").on_change([](const text_set&, const text_set&) {});
     add("guests", "bob");
-    BOOST_CHECK_THROW(open<text_set>("guests").edit([](auto&& set) {
+    BOOST_CHECK_THROW(open<text_set>("guests").update([](auto&& set) {
         set.add("carl");
         throw std::runtime_error("no more");
     }),
@@ -155,7 +155,7 @@ BOOST_FIXTURE_TEST_CASE(subscribers_receive_whole_deltas_of_types_that_cannot_re
     std::vector<std::size_t> sizes;
     const auto watching =
         open<bids>("lot").on_change([&](const bids&, const bids& news) { sizes.push_back(news.size()); });
-    open<bids>("lot").change([](auto& all, auto&) { return all.bid("ann", 3); });
+    open<bids>("lot").update([](auto& all, auto&) { return all.bid("ann", 3); });
     objects.join(types.at<bids>().id(), "lot", crdt::encode(bids("bob", 4)));
     deliver();
     objects.join(types.at<bids>().id(), "lot", crdt::encode(bids("bob", 4)));

@@ -34,7 +34,7 @@ struct two_nodes {
     /// Writes new objects of about `bytes` each at node 1.
     void write(std::size_t objects, std::size_t bytes = 1000) {
         for (std::size_t each = 0; each < objects; ++each) {
-            one->open<crdt::or_set<std::string>>(std::to_string(++written)).edit([&](auto set) {
+            one->open<crdt::or_set<std::string>>(std::to_string(++written)).update([&](auto set) {
                 set.add(std::string(bytes, 'x'));
             });
         }
@@ -268,7 +268,7 @@ BOOST_FIXTURE_TEST_CASE(a_batch_of_a_third_node_waits_for_the_forward_delay, two
     sim_peer& three = lab.add(sim_lab::options(3, {"10.0.0.1:7000", "10.0.0.2:7000"}));
     link();
     lab.all.clog(three.machine(), two.machine());
-    three->open<crdt::grow_counter>("hits").edit([](auto counter) { counter.increment(); });
+    three->open<crdt::grow_counter>("hits").update([](auto counter) { counter.increment(); });
     BOOST_TEST(reaches("forward_delay", 1ms));
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches", {{"peer", "2"}}) == 1);
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches", {{"peer", "3"}}) == 0);

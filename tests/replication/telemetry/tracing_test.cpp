@@ -71,7 +71,7 @@ public:
     void remove_hook(std::uint64_t id) { hooks_.at(id - 1).end(); }
 
     void add(std::uint64_t id, const std::string& name, const std::string& key = "names") {
-        at(id)->open<crdt::or_set<std::string>>(key).edit([&](auto set) { set.add(name); });
+        at(id)->open<crdt::or_set<std::string>>(key).update([&](auto set) { set.add(name); });
     }
 
     void add_traced(std::uint64_t id, std::uint64_t write) {
@@ -299,7 +299,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_never_ran_ends_its_spans_when_it_is_destroyed) 
         node self(loop, types, options);
         hook = self.on_trace([&](const trace_event& event) { ends.push_back(event.outcome); });
         self.traced(context_of(1), [&] {
-            self.open<crdt::grow_counter>("hits").edit([](auto counter) { counter.increment(); });
+            self.open<crdt::grow_counter>("hits").update([](auto counter) { counter.increment(); });
         });
     }
     BOOST_TEST((ends == std::vector{trace_outcome::ok, trace_outcome::stopped}));

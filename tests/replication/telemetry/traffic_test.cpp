@@ -69,7 +69,7 @@ struct recording_lab {
     void pass(net::nanoseconds time) { lab.all.run_for(time); }
 
     void add(const std::string& key, const std::string& word) {
-        two->open<word_set>(key).edit([&](auto set) { set.add(word); });
+        two->open<word_set>(key).update([&](auto set) { set.add(word); });
         pass(20ms);
     }
 
@@ -113,7 +113,7 @@ struct recording_lab {
 BOOST_FIXTURE_TEST_CASE(a_recording_shows_the_handshake_and_the_changes, recording_lab) {
     pass(1s);
     add("basket", "tea");
-    one->open<crdt::pn_counter>("hits").edit([](auto count) { count.increment(); });
+    one->open<crdt::pn_counter>("hits").update([](auto count) { count.increment(); });
     pass(1s);
     one->cut(2);
     const std::string output = text();

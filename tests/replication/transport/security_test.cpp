@@ -600,7 +600,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_peers_lead_back_to_it_is_a_majority_only_if_th
         here.all.run_for(15s);
         BOOST_TEST(!one->is_loading());
         BOOST_TEST(std::ranges::all_of(one->status().targets, &target_status::is_self));
-        return one->acknowledged(one->mark(), consistency_level::majority).is_met;
+        return one->acknowledged(one->mark(), consistency_level::majority).is_ok();
     };
     BOOST_TEST(is_majority({}));
     BOOST_TEST(is_majority({"10.0.0.1:7000"}));

@@ -1,6 +1,7 @@
 #include <phoenix/replication/agents/cache/detail/cache_client.hpp>
 
 #include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
 
@@ -24,24 +25,26 @@ constexpr int round_trips_per_timeout = 8;
     return fmt::format("the key's owner, node {}, ", node);
 }
 
-/// Returns nothing for a conflict.
-[[nodiscard]] std::optional<update_result> cache_result_of(codec::cache_outcome outcome, node_id owner) {
+[[nodiscard]] result<> cache_result_of(codec::cache_outcome outcome, node_id owner) {
     switch (outcome) {
     case codec::cache_outcome::done:
-        return update_result{};
+        return result<>{};
     case codec::cache_outcome::unconfirmed:
-        return update_result::unconfirmed(
+        return result<>::unconfirmed(
+            net::errc::timed_out,
             "a holder of a copy did not confirm in time; a timeout above cache_options::lease outlasts it");
     case codec::cache_outcome::conflict:
-        return std::nullopt;
+        return result<>::rejected(errc::conflict, "the entry has another version");
     case codec::cache_outcome::too_large:
-        return update_result::rejected(owner_text(owner) + "has a lower cache_options::value_bytes_max");
+        return result<>::rejected(errc::limit_exceeded,
+                                  owner_text(owner) + "has a lower cache_options::value_bytes_max");
     case codec::cache_outcome::not_ready:
         break;
     }
-    return update_result::rejected(owner_text(owner) +
-                                   "was not ready in time: it is starting or overloaded, or it lacks links "
-                                   "to a majority of members with a cache and the same member list");
+    return result<>::rejected(errc::not_ready,
+                              owner_text(owner) +
+                                  "was not ready in time: it is starting or overloaded, or it lacks links "
+                                  "to a majority of members with a cache and the same member list");
 }
 
 } // namespace
@@ -87,15 +90,14 @@ std::shared_ptr<cache_client::exchange> cache_client::share_get(const std::strin
     return gets_.emplace(std::pair(*link, key), start(*link, request)).first->second;
 }
 
-net::task<std::optional<update_result>> cache_client::update(codec::cache_request request,
-                                                             net::nanoseconds timeout) {
+net::task<result<>> cache_client::update(codec::cache_request request, net::nanoseconds timeout) {
     timeout = std::max(timeout, net::nanoseconds(0));
     const net::monotonic_time deadline = net::later(shared_.now(), timeout);
     // Without time for its reply, a last attempt would turn `rejected` into `unknown`.
     const net::monotonic_time last_attempt = deadline - timeout / round_trips_per_timeout;
     for (net::nanoseconds pause = update_pause_min;; pause = std::min(2 * pause, update_pause_max)) {
-        if (std::string defect = defect_of(request); !defect.empty()) {
-            co_return update_result::rejected(std::move(defect));
+        if (result<> checked = check(request); !checked) {
+            co_return checked;
         }
         const node_id node = shared_.owner_of(request.key);
         const std::optional<link_id> link = link_to(node);
@@ -105,7 +107,7 @@ net::task<std::optional<update_result>> cache_client::update(codec::cache_reques
             try {
                 open = start(*link, request);
             } catch (const std::system_error& e) {
-                co_return update_result::rejected(e.what());
+                co_return result<>::rejected(e.code(), e.what());
             }
             if (!open->reply) {
                 co_await wait_for(open, deadline);
@@ -114,9 +116,11 @@ net::task<std::optional<update_result>> cache_client::update(codec::cache_reques
                 co_return cache_result_of(codec::cache_outcome::unconfirmed, node);
             }
             if (!open->reply) {
-                co_return update_result::unknown(
+                co_return result<>::unknown(
+                    open->is_over.is_set() ? make_error_code(errc::closed)
+                                           : make_error_code(net::errc::timed_out),
                     owner_text(node) + "did not answer " +
-                    (open->is_over.is_set() ? "before its link closed" : "in time"));
+                        (open->is_over.is_set() ? "before its link closed" : "in time"));
             }
             if (open->reply->outcome != codec::cache_outcome::not_ready) {
                 co_return cache_result_of(open->reply->outcome, node);
@@ -124,11 +128,13 @@ net::task<std::optional<update_result>> cache_client::update(codec::cache_reques
         }
         if (net::later(shared_.now(), pause) >= last_attempt) {
             if (node == 0) {
-                co_return update_result::rejected(
+                co_return result<>::rejected(
+                    errc::not_ready,
                     "expected a running node that has added this cache: await its run() beside this task");
             }
             if (!link) {
-                co_return update_result::rejected(owner_text(node) + "is not linked, or has no cache");
+                co_return result<>::rejected(errc::not_linked,
+                                             owner_text(node) + "is not linked, or has no cache");
             }
             co_return cache_result_of(codec::cache_outcome::not_ready, node);
         }
@@ -136,30 +142,26 @@ net::task<std::optional<update_result>> cache_client::update(codec::cache_reques
     }
 }
 
-net::task<update_result> cache_client::update_unconditionally(codec::cache_request request,
-                                                              net::nanoseconds timeout) {
-    // The task has a name because g++ 12 destroys an aggregate temporary in a co_await expression twice.
-    net::task<std::optional<update_result>> work = update(std::move(request), timeout);
-    std::optional<update_result> result = co_await std::move(work);
-    if (!result) {
-        co_return update_result::rejected("the owner reported a conflict for an update without a condition");
-    }
-    co_return *std::move(result);
-}
-
-std::string cache_client::defect_of(const codec::cache_request& request) const {
+result<> cache_client::check(const codec::cache_request& request) const {
     if (request.key.size() > codec::cache_key_bytes_max) {
-        return fmt::format("expected a key of at most {} bytes, found {}", codec::cache_key_bytes_max,
-                           request.key.size());
+        return result<>::rejected(errc::limit_exceeded,
+                                  fmt::format("expected a key of at most {} bytes, found {}",
+                                              codec::cache_key_bytes_max, request.key.size()));
     }
     if (request.value.size() > shared_.options.value_bytes_max) {
-        return fmt::format("expected a value of at most {} bytes (cache_options::value_bytes_max), found {}",
-                           shared_.options.value_bytes_max, request.value.size());
+        return result<>::rejected(
+            errc::limit_exceeded,
+            fmt::format("expected a value of at most {} bytes (cache_options::value_bytes_max), found {}",
+                        shared_.options.value_bytes_max, request.value.size()));
     }
     if (request.ttl < net::nanoseconds(0)) {
-        return fmt::format("expected a TTL of 0 or more, found {} ns", request.ttl.count());
+        return result<>::rejected(
+            errc::invalid_request,
+            fmt::format("expected a TTL of 0 or more, found {} ns", request.ttl.count()));
     }
-    return shared_.is_stopping ? fmt::format("node {} is stopping", shared_.self.node) : "";
+    return shared_.is_stopping
+               ? result<>::rejected(errc::stopping, fmt::format("node {} is stopping", shared_.self.node))
+               : result<>();
 }
 
 std::optional<link_id> cache_client::link_to(node_id node) const noexcept {

@@ -7,7 +7,7 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/agents/cache/detail/cache_owner.hpp>
-#include <phoenix/replication/agents/update_result.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <cstdint>
 #include <map>
@@ -25,13 +25,8 @@ public:
     /// Asks another node for an entry.
     [[nodiscard]] net::task<std::optional<cache_entry>> fetch(std::string key, net::nanoseconds timeout);
 
-    /// Sets the id and the wait of the request. Returns nothing after a conflict.
-    [[nodiscard]] net::task<std::optional<update_result>> update(codec::cache_request request,
-                                                                 net::nanoseconds timeout);
-
-    /// Like update(), for a request that cannot conflict.
-    [[nodiscard]] net::task<update_result> update_unconditionally(codec::cache_request request,
-                                                                  net::nanoseconds timeout);
+    /// Sets the id and the wait of the request.
+    [[nodiscard]] net::task<result<>> update(codec::cache_request request, net::nanoseconds timeout);
 
     /// Throws errc::protocol_violation if no such request was sent on this link.
     void receive(net::monotonic_time now, link_id link, codec::cache_reply reply);
@@ -61,8 +56,8 @@ private:
     /// Passes a request to this node's owner or to a peer. Throws if it does not fit into the peer's frames.
     [[nodiscard]] std::shared_ptr<exchange> start(link_id link, codec::cache_request& request);
     [[nodiscard]] static net::task<> wait_for(std::shared_ptr<exchange> open, net::monotonic_time deadline);
-    /// Returns the reason why no owner would accept the update; an empty text if there is none.
-    [[nodiscard]] std::string defect_of(const codec::cache_request& request) const;
+    /// Rejects a request that must not be sent.
+    result<> check(const codec::cache_request& request) const;
 
     cache_context& shared_;
     cache_owner& owner_;

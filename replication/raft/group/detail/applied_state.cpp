@@ -85,29 +85,28 @@ std::pair<operation_id, bool> decode_fence(std::span<const std::byte> data) {
     return {settled, is_kept};
 }
 
-outcome decode_verdict(const operation_id& settled, std::span<const std::byte> result) {
-    crdt::byte_reader in(result);
+result<receipt> decode_verdict(const operation_id& settled, std::span<const std::byte> reply) {
+    crdt::byte_reader in(reply);
     const auto kind = static_cast<verdict>(in.read_byte());
-    outcome found{.id = settled};
+    receipt found{.id = settled};
     found.index = log_index(in.read_varint());
-    found.result = read_bytes(in);
+    found.reply = read_bytes(in);
     switch (kind) {
     case verdict::applied:
-        found.kind = outcome_kind::committed;
         break;
     case verdict::prevented:
-        found.kind = outcome_kind::rejected;
-        found.reason = "it had not been applied when it was settled";
-        break;
+        return result<receipt>(
+            result<>::rejected(errc::interrupted, "it had not been applied when it was settled"),
+            std::move(found));
     case verdict::expired:
-        found.kind = outcome_kind::expired;
-        found.reason = "the group no longer knows this operation";
-        break;
+        return result<receipt>(
+            result<>::unknown(errc::outcome_expired, "the group no longer knows this operation"),
+            std::move(found));
     }
-    return found;
+    return result<receipt>::ok(std::move(found));
 }
 
-std::optional<outcome> applied_state::apply(log_index index, const entry& next) {
+std::optional<result<receipt>> applied_state::apply(log_index index, const entry& next) {
     PHOENIX_ASSERT(index == index_.next(), "entries are applied in order, each once", index.value,
                    index_.value);
     if (next.kind > entry_kind_max ||
@@ -128,7 +127,7 @@ std::optional<outcome> applied_state::apply(log_index index, const entry& next) 
     }
 }
 
-std::optional<outcome> applied_state::execute(const entry& next) {
+std::optional<result<receipt>> applied_state::execute(const entry& next) {
     machine_.pass_time(time_);
     if (next.kind == begin_session_entry || next.kind == end_session_entry) {
         crdt::byte_reader in(next.data.bytes());
@@ -152,13 +151,12 @@ void applied_state::begin_session(std::uint64_t id) {
     }
 }
 
-std::optional<outcome> applied_state::apply(const entry& next, const operation& from) {
-    outcome found{.kind = outcome_kind::committed, .id = from.id};
+std::optional<result<receipt>> applied_state::apply(const entry& next, const operation& from) {
+    receipt found{.id = from.id};
     const auto owner = sessions_.find(from.id.session);
     if (owner == sessions_.end()) {
-        found.kind = outcome_kind::expired;
-        found.reason = "the session has ended";
-        return found;
+        return result<receipt>(result<>::unknown(errc::outcome_expired, "the session has ended"),
+                               std::move(found));
     }
     session& in = owner->second;
     in.used = index_;
@@ -180,12 +178,13 @@ std::optional<outcome> applied_state::apply(const entry& next, const operation& 
         }
     }
     found.index = stored.index;
-    found.result = stored.bytes;
+    found.reply = stored.bytes;
     if (stored.index == log_index()) {
-        found.kind = outcome_kind::rejected;
-        found.reason = "it was settled by another process before it was applied";
+        return result<receipt>(
+            result<>::rejected(errc::interrupted, "it was settled by another process before it was applied"),
+            std::move(found));
     }
-    return found;
+    return result<receipt>::ok(std::move(found));
 }
 
 std::vector<std::byte> applied_state::settle(std::span<const std::byte> fence) {

@@ -10,7 +10,7 @@
 
 #include <phoenix/crdt/core/byte_stream.hpp>
 #include <phoenix/replication/raft/core/entry.hpp>
-#include <phoenix/replication/raft/group/outcome.hpp>
+#include <phoenix/replication/raft/group/receipt.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
 
 #include <chrono>
@@ -60,7 +60,7 @@ struct operation {
 [[nodiscard]] std::pair<operation_id, bool> decode_fence(std::span<const std::byte> data);
 
 /// Decodes the result of a fence. Returns the outcome of the operation `settled`.
-[[nodiscard]] outcome decode_verdict(const operation_id& settled, std::span<const std::byte> result);
+[[nodiscard]] result<receipt> decode_verdict(const operation_id& settled, std::span<const std::byte> reply);
 
 class applied_state {
 public:
@@ -74,7 +74,7 @@ public:
     /// Applies an entry. Returns the outcome of its operation; nullopt if the entry belongs to no operation, or if the
     /// process has already received the outcome. Throws errc::unsupported_format if the entry's kind is unknown. After
     /// any exception, index() is unchanged, and the entry's operation has no result.
-    std::optional<outcome> apply(log_index index, const entry& next);
+    std::optional<result<receipt>> apply(log_index index, const entry& next);
 
     /// Moves past an entry that cannot be applied.
     void skip(log_index index, const entry& next) noexcept {
@@ -126,8 +126,8 @@ private:
     void write(crdt::byte_writer& out) const;
     void read(crdt::byte_reader& in);
     void begin_session(std::uint64_t id);
-    [[nodiscard]] std::optional<outcome> execute(const entry& next);
-    [[nodiscard]] std::optional<outcome> apply(const entry& next, const operation& from);
+    [[nodiscard]] std::optional<result<receipt>> execute(const entry& next);
+    [[nodiscard]] std::optional<result<receipt>> apply(const entry& next, const operation& from);
     /// Settles an operation, and returns the encoded verdict.
     [[nodiscard]] std::vector<std::byte> settle(std::span<const std::byte> fence);
     void keep(const operation_id& which, kept_verdict verdict);

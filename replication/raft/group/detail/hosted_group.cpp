@@ -1,6 +1,7 @@
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/net/error.hpp>
 #include <phoenix/net/event_timer.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
@@ -287,8 +288,8 @@ void hosted_group::apply(log_index index) {
     if (next.kind != save_entry && next.kind != state_report_entry) {
         applied_bytes_ += next.cost();
     }
-    std::optional<outcome> found = state_.apply(index, next);
-    if (next.kind == command_entry && (!found || found->index != index)) {
+    std::optional<result<receipt>> found = state_.apply(index, next);
+    if (next.kind == command_entry && (!found || found->value.index != index)) {
         skipped_.insert(index);
     }
     if (found) {
@@ -411,17 +412,19 @@ group_status hosted_group::status() const {
     return now;
 }
 
-net::task<outcome> hosted_group::run(entry_kind kind, std::vector<std::byte> data, net::nanoseconds timeout) {
+net::task<result<receipt>> hosted_group::run(entry_kind kind, std::vector<std::byte> data,
+                                             net::nanoseconds timeout) {
     waiting_operation own(kind, std::move(data), context_.loop.now());
     const std::string defect =
         kind == command_entry ? find_defect(state_.machine(), own.data) : std::string();
     if (own.data.size() > command_bytes_max) {
-        own.result = own.abandoned(fmt::format("expected a command of at most {} bytes, found {}",
+        own.result = own.abandoned(errc::limit_exceeded,
+                                   fmt::format("expected a command of at most {} bytes, found {}",
                                                command_bytes_max, own.data.size()));
     } else if (!defect.empty()) {
-        own.result = own.abandoned(defect);
+        own.result = own.abandoned(errc::invalid_request, defect);
     } else if (!failure_.empty()) {
-        own.result = own.abandoned(failure_);
+        own.result = own.abandoned(errc::unavailable, failure_);
     } else {
         proposals_.add(own);
         const scope_exit guard([this, &own] {
@@ -433,13 +436,13 @@ net::task<outcome> hosted_group::run(entry_kind kind, std::vector<std::byte> dat
         timer.set(net::later(own.began, timeout));
         co_await own.done.wait();
         if (!own.result) {
-            own.result = own.abandoned("timed out: " + diagnose());
+            own.result = own.abandoned(net::errc::timed_out, "timed out: " + diagnose());
         }
     }
-    const outcome_kind ended = own.result->kind;
-    ++(ended == outcome_kind::committed  ? counters.committed
-       : ended == outcome_kind::rejected ? counters.rejected
-                                         : counters.unknown);
+    const outcome ended = own.result->outcome;
+    ++(ended == outcome::ok         ? counters.committed
+       : ended == outcome::rejected ? counters.rejected
+                                    : counters.unknown);
     co_return std::move(*own.result);
 }
 

@@ -181,8 +181,8 @@ public:
     // --- Requests.
 
     /// See group::propose().
-    [[nodiscard]] net::task<outcome> run(entry_kind kind, std::vector<std::byte> data,
-                                         net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<receipt>> run(entry_kind kind, std::vector<std::byte> data,
+                                                 net::nanoseconds timeout);
 
     /// See group::catch_up().
     [[nodiscard]] net::task<> catch_up(net::nanoseconds timeout, std::string action = "reading");

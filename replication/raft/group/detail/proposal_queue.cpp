@@ -24,8 +24,7 @@ void proposal_queue::add(waiting_operation& added) {
 void proposal_queue::remove(waiting_operation& gone) {
     waiting_.erase(gone.id.number);
     set_in_flight(gone, false);
-    const bool is_unknown = !gone.result || gone.result->kind == outcome_kind::unknown;
-    if (is_unknown && gone.copies > 0) {
+    if (gone.is_in_doubt() && gone.copies > 0) {
         // The caller of a cancelled operation never learns its id, so the group need not keep the fence's verdict.
         const bool is_kept = gone.result.has_value();
         add(fences_.try_emplace(last_number_ + 1, gone.id, is_kept, loop_.now()).first->second.operation);
@@ -147,22 +146,22 @@ void proposal_queue::refused(const proposal_refused& which) {
         set_due(own, due);
         --own.copies;
         if (which.why == refusal::invalid_command && own.kind == command_entry && !own.result) {
-            own.result = own.abandoned(std::string(to_string(which.why)));
+            own.result = own.abandoned(errc::invalid_request, std::string(to_string(which.why)));
             own.done.set();
         }
     }
 }
 
-void proposal_queue::applied(outcome found) {
-    const auto index = waiting_.find(found.id.number);
-    if (index == waiting_.end() || index->second->id != found.id) {
+void proposal_queue::applied(result<receipt> found) {
+    const auto index = waiting_.find(found.value.id.number);
+    if (index == waiting_.end() || index->second->id != found.value.id) {
         return;
     }
     waiting_operation& own = *index->second;
     set_in_flight(own, false);
-    if (found.kind == outcome_kind::expired) {
+    if (found.error == errc::outcome_expired) {
         // The group has ended the session to make room for others.
-        if (found.id.session == session_) {
+        if (found.value.id.session == session_) {
             choose_session();
         }
         if (own.copies == 1 && !own.result) {
@@ -177,7 +176,7 @@ void proposal_queue::applied(outcome found) {
         fences_.erase(fence);
         return;
     }
-    if (!own.result || own.result->kind == outcome_kind::unknown) {
+    if (own.is_in_doubt()) {
         own.result = std::move(found);
         own.done.set();
     }
@@ -186,7 +185,7 @@ void proposal_queue::applied(outcome found) {
 void proposal_queue::give_up(net::monotonic_time began, const std::string& reason) {
     for (const auto& [number, each] : waiting_) {
         if (!each->result && each->began <= began && !fences_.contains(number)) {
-            each->result = each->abandoned(reason);
+            each->result = each->abandoned(errc::unavailable, reason);
             each->done.set();
         }
     }

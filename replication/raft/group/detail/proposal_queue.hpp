@@ -9,7 +9,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/group/detail/applied_state.hpp>
-#include <phoenix/replication/raft/group/outcome.hpp>
+#include <phoenix/replication/raft/group/receipt.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -27,10 +27,13 @@ struct waiting_operation {
         : kind(its_kind), data(std::move(its_data)), began(now), due(now) {}
 
     /// Returns the outcome of this operation if it is abandoned now.
-    [[nodiscard]] outcome abandoned(std::string reason) const {
-        return {.kind = copies > 0 ? outcome_kind::unknown : outcome_kind::rejected,
-                .reason = std::move(reason),
-                .id = id};
+    replication::result<receipt> abandoned(std::error_code error, std::string reason) const {
+        return {{copies > 0 ? outcome::unknown : outcome::rejected, error, std::move(reason)}, {.id = id}};
+    }
+
+    /// True unless the group has given its final answer, or the operation was rejected.
+    [[nodiscard]] bool is_in_doubt() const noexcept {
+        return !result || (result->outcome == outcome::unknown && result->error != errc::outcome_expired);
     }
 
     const entry_kind kind;
@@ -46,7 +49,7 @@ struct waiting_operation {
     net::monotonic_time due;
     /// Signalled when `result` is set, or on a timeout.
     net::event done;
-    std::optional<outcome> result;
+    std::optional<replication::result<receipt>> result;
 };
 
 class proposal_queue {
@@ -76,7 +79,7 @@ public:
     void refused(const proposal_refused& which);
 
     /// Records that the group has applied an operation. Ignores operations of other processes.
-    void applied(outcome found);
+    void applied(result<receipt> found);
 
     /// Records that the group has applied the beginning of a session.
     void session_begun(std::uint64_t session) noexcept { is_open_ = is_open_ || session == session_; }

@@ -1,0 +1,51 @@
+#include <phoenix/replication/agents/core/cache_backend.hpp>
+
+#include <phoenix/net/sleep.hpp>
+
+namespace phoenix::replication::agents::detail {
+
+tier_backend::pending_update cache_backend::update(field_operation& change, consistency_level /*wanted*/,
+                                                   net::monotonic_time deadline) {
+    const net::nanoseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
+    if (!change.is_blind()) {
+        return compare_and_swap(&change, ttl, deadline);
+    }
+    return context_.cache.put(cell_.key(), change.apply_to_cached({}), ttl, context_.time_left(deadline));
+}
+
+net::task<result<>> cache_backend::compare_and_swap(field_operation* change, net::nanoseconds ttl,
+                                                    net::monotonic_time deadline) {
+    for (;;) {
+        const auto before = co_await context_.cache.get(cell_.key(), context_.time_left(deadline));
+        encoded_state next = change->apply_to_cached(before ? encoded_view(before->value) : encoded_view());
+        const std::uint64_t version = before ? before->version : 0;
+        result<> stored = co_await context_.cache.put_if(cell_.key(), version, std::move(next), ttl,
+                                                         context_.time_left(deadline));
+        if (stored.error != errc::conflict) {
+            co_return stored;
+        }
+        if (context_.loop.now() >= deadline) {
+            throw refusal(errc::conflict, "other nodes kept changing the field");
+        }
+        co_await net::yield();
+    }
+}
+
+field_source cache_backend::held() {
+    const cache_entry* const found = context_.cache.find(cell_.key());
+    return found != nullptr ? field_source{{tier::cache, false, found->version}, nullptr, found->value}
+                            : field_source{{tier::cache}};
+}
+
+net::task<field_source> cache_backend::read(consistency_level /*wanted*/, net::monotonic_time deadline) {
+    std::optional<cache_entry> found = co_await context_.cache.get(cell_.key(), context_.time_left(deadline));
+    fetched_ = found ? std::move(found->value) : encoded_state();
+    co_return field_source{{tier::cache, !found, found ? found->version : 0}, nullptr, fetched_};
+}
+
+std::vector<node_id> cache_backend::replicas() const {
+    const node_id owner = context_.cache.owner_of(cell_.key());
+    return owner != 0 ? std::vector{owner} : std::vector<node_id>();
+}
+
+} // namespace phoenix::replication::agents::detail

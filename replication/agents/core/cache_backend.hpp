@@ -1,0 +1,26 @@
+// The tier `cache`, which keeps the value in the cache_service.
+#pragma once
+
+#include <phoenix/replication/agents/core/tier_backend.hpp>
+
+namespace phoenix::replication::agents::detail {
+
+class cache_backend final : public tier_backend {
+public:
+    using tier_backend::tier_backend;
+
+    pending_update update(field_operation& change, consistency_level wanted,
+                          net::monotonic_time deadline) override;
+    field_source held() override;
+    net::task<field_source> read(consistency_level wanted, net::monotonic_time deadline) override;
+    std::vector<node_id> replicas() const override;
+
+private:
+    [[nodiscard]] net::task<result<>> compare_and_swap(field_operation* change, net::nanoseconds ttl,
+                                                       net::monotonic_time deadline);
+
+    /// The bytes to which the result of read() refers.
+    encoded_state fetched_;
+};
+
+} // namespace phoenix::replication::agents::detail

@@ -1,0 +1,175 @@
+#include <phoenix/replication/agents/core/field_base.hpp>
+
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/agents/core/field_tiers.hpp>
+
+#include <fmt/format.h>
+
+#include <iterator>
+
+namespace phoenix::replication::agents {
+
+namespace {
+
+using detail::refusal;
+
+constexpr std::chrono::milliseconds status_poll(10);
+
+field_status status_of(detail::field_slot* slot) {
+    detail::field_tiers& tiers = slot->tiers();
+    detail::field_context& context = tiers.context;
+    tiers.cell.refresh();
+    field_status made{tiers.cell.epoch().where, tiers.cell.epoch().number, move_phase::settled, {}};
+    if (tiers.cell.epoch().number == 0) {
+        return made;
+    }
+    const detail::raft_field* const found = context.agreed.find(slot->key());
+    if (found == nullptr || found->epoch != tiers.cell.epoch()) {
+        // The cell has shown the epoch before this node's copy of the group.
+        const tier before = found != nullptr ? found->epoch.where : slot->definition().declared.consistency();
+        made.phase = before > tiers.cell.epoch().where ? move_phase::demoting : move_phase::promoting;
+        return made;
+    }
+    const std::vector<node_id> members =
+        context.schema.knows_members() ? context.schema.members() : found->awaited;
+    std::ranges::set_intersection(found->awaited, members, std::back_inserter(made.awaited));
+    if (!made.awaited.empty()) {
+        made.phase =
+            found->previous > tiers.cell.epoch().where ? move_phase::demoting : move_phase::promoting;
+    }
+    return made;
+}
+
+net::task<field_status> poll_status(detail::field_slot* slot, net::nanoseconds timeout) {
+    const detail::field_context& context = slot->tiers().context;
+    const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
+    while (!status_of(slot).is_settled() && context.loop.now() < deadline) {
+        co_await net::sleep_for(status_poll);
+    }
+    co_return status_of(slot);
+}
+
+void check_move(detail::field_slot* slot, tier to) {
+    detail::field_tiers& tiers = slot->tiers();
+    detail::field_context& context = tiers.context;
+    if (to == tier::cache || tiers.cell.epoch().where == tier::cache) {
+        throw refusal(errc::invalid_request, "no field can move to or from the cache: use a second field");
+    }
+    if (slot->definition().declared.ttl()) {
+        throw refusal(errc::invalid_request,
+                      "a field with a TTL cannot move, because the tiers have different clocks");
+    }
+    if (const std::string why = context.schema.why_unshareable(slot->definition().index); !why.empty()) {
+        throw refusal(errc::schema_mismatch, why);
+    }
+    tiers.cell.refresh();
+    if (to == tier::consensus && tiers.cell.epoch().where != tier::consensus) {
+        // The other half of the limit is for the changes of other nodes.
+        constexpr std::size_t bytes_max = raft::command_bytes_max / 2;
+        crdt::byte_writer state;
+        if (tiers.cell.object() != nullptr) {
+            tiers.cell.object()->write_state(state);
+        }
+        const std::size_t bytes =
+            std::max(state.size(), tiers.local.has_changes() ? tiers.local.export_state().size() : 0);
+        if (bytes > bytes_max) {
+            throw refusal(
+                errc::limit_exceeded,
+                fmt::format("expected at most {} bytes for the tier consensus, found {}", bytes_max, bytes));
+        }
+    }
+    if (to == tier::persistent) {
+        const auto peers = context.schema.linked();
+        const auto without = std::ranges::find(peers, false, &schema_exchange::participant::has_disk);
+        if (!context.has_disk || without != peers.end()) {
+            throw refusal(
+                errc::invalid_options,
+                fmt::format("the tier persistent needs a disk: set node_options::directory on node {}",
+                            context.has_disk ? without->node : slot->node()));
+        }
+    }
+}
+
+/// `direction` is `promoting` or `demoting`.
+net::task<result<>> move_field(detail::field_slot* slot, tier to, move_phase direction,
+                               net::nanoseconds timeout) {
+    detail::field_tiers& tiers = slot->tiers();
+    detail::field_context& context = tiers.context;
+    const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
+    try {
+        check_move(slot, to);
+        co_await tiers.cell.until_loaded(deadline);
+        for (;;) {
+            co_await tiers.consensus.catch_up(deadline);
+            const field_status before = status_of(slot);
+            if (before.current == to) {
+                co_return result<>();
+            }
+            if ((before.current < to) != (direction == move_phase::promoting)) {
+                throw refusal(errc::invalid_request,
+                              fmt::format("the field is in the tier {}: use {}", to_string(before.current),
+                                          before.current < to ? "promote()" : "demote()"));
+            }
+            if (!before.awaited.empty() && before.current != tier::consensus) {
+                throw refusal(errc::busy, "the previous move has not ended: " + to_string(before));
+            }
+            std::vector<std::byte> command = detail::raft_fields::encode(
+                detail::move_command{slot->key(), tiers.cell.epoch(), to, context.schema.members()});
+            const auto sent = co_await context.group.propose(std::move(command), context.time_left(deadline));
+            if (!sent) {
+                co_return slot->named(sent);
+            }
+            if (detail::raft_fields::verdict_of(sent) == detail::verdict::accepted) {
+                co_return result<>();
+            }
+        }
+    } catch (const refusal& why) {
+        co_return slot->named(result<>::rejected(why.error, why.what()));
+    }
+}
+
+net::task<result<>> remove_cached(detail::field_slot* slot, net::nanoseconds timeout) {
+    detail::field_tiers& tiers = slot->tiers();
+    if (tiers.cell.epoch().where != tier::cache) {
+        co_return slot->named(
+            result<>::rejected(errc::invalid_request, "only a field with policy::cache can be removed"));
+    }
+    result<> removed = co_await tiers.context.cache.remove(slot->key(), timeout);
+    tiers.context.count(tier::cache, removed.outcome);
+    co_return slot->named(std::move(removed));
+}
+
+} // namespace
+
+net::task<result<>> field_base::promote(tier to, net::nanoseconds timeout) {
+    return move_field(&any_slot(), to, move_phase::promoting, timeout);
+}
+
+net::task<result<>> field_base::demote(tier to, net::nanoseconds timeout) {
+    return move_field(&any_slot(), to, move_phase::demoting, timeout);
+}
+
+field_status field_base::status() const {
+    return status_of(&any_slot());
+}
+
+net::task<field_status> field_base::until_settled(net::nanoseconds timeout) const {
+    return poll_status(&any_slot(), timeout);
+}
+
+std::vector<node_id> field_base::replicas() const {
+    detail::field_tiers& tiers = any_slot().tiers();
+    tiers.cell.refresh();
+    return tiers.current().replicas();
+}
+
+net::task<result<>> field_base::remove(net::nanoseconds timeout) {
+    return remove_cached(&any_slot(), timeout);
+}
+
+void field_base::throw_unbound() {
+    throw_error(errc::invalid_options,
+                "this field belongs to no agent: get the struct from state_node::open()");
+}
+
+} // namespace phoenix::replication::agents

@@ -1,0 +1,132 @@
+#include <phoenix/replication/agents/core/field_cell.hpp>
+
+#include <phoenix/net/deadline.hpp>
+#include <phoenix/net/error.hpp>
+
+namespace phoenix::replication::agents::detail {
+
+void field_cell::learn(const tier_epoch& seen) noexcept {
+    if (seen != epoch_ && (!is_recorded_ || seen > epoch_)) {
+        epoch_ = seen;
+        is_adopted = false;
+    }
+    is_recorded_ = true;
+}
+
+void field_cell::find() {
+    object_ = context_.store->find_object(*field_.stored, key());
+    if (object_ == nullptr) {
+        summary_ = {std::nullopt, never};
+        return;
+    }
+    index_ = object_->index();
+    seen_change_ = object_->changed();
+    summary_ = field_.cells->summarize(*object_);
+    if (summary_.mark) {
+        learn(*summary_.mark);
+    }
+}
+
+void field_cell::refresh() {
+    if (epoch_.where == tier::cache) {
+        return;
+    }
+    // No two objects have the same change number.
+    object_ = context_.store->table().find_at(index_);
+    if (object_ == nullptr || object_->changed() != seen_change_) {
+        find();
+    }
+    if (seen_moves_ != context_.agreed.moves()) [[unlikely]] {
+        seen_moves_ = context_.agreed.moves();
+        if (const raft_field* const found = context_.agreed.find_lasting(key())) {
+            learn(found->epoch);
+        }
+    }
+}
+
+net::task<> field_cell::until_loaded(net::monotonic_time deadline) {
+    try {
+        co_await net::with_deadline(context_.host.caught_up(), deadline);
+    } catch (const std::system_error& e) {
+        if (net::is_canceled(e.code())) {
+            throw;
+        }
+        if (e.code() != net::errc::timed_out) {
+            throw refusal(e.code(), e.what());
+        }
+        throw refusal(errc::not_ready,
+                      "this node is still loading: check that run() is active, and that its peers are up");
+    }
+}
+
+field_source field_cell::stored_value() const {
+    if (object_ == nullptr || object_->is_removed() ||
+        (summary_.deadline != never && context_.store->wall_time() >= summary_.deadline)) {
+        return {{tier::crdt}};
+    }
+    return {{tier::crdt, false, seen_change_}, object_};
+}
+
+field_source field_cell::raft_value() const {
+    const raft_field* const found = context_.agreed.find(key());
+    if (found == nullptr) {
+        return {{tier::consensus}};
+    }
+    if (!found->state.empty() && found->type != field_.stored->id()) {
+        slot_.throw_wrong_type();
+    }
+    return {{tier::consensus, found->state.empty(), found->version}, nullptr, found->state};
+}
+
+void field_cell::check_store() const {
+    try {
+        if (!context_.store->can_change(*field_.stored, key())) [[unlikely]] {
+            context_.store->check_change(*field_.stored, key());
+        }
+        if (context_.store->is_time_provisional()) [[unlikely]] {
+            if (const stored_object* const found = context_.store->find_object(*field_.stored, key())) {
+                context_.store->deadlines().check_start_anew(*found, found->deadline());
+            }
+        }
+    } catch (const std::system_error& e) {
+        throw refusal(e.code(), e.what());
+    }
+}
+
+bool field_cell::apply(field_operation& change, bool is_awaited) {
+    check_store();
+    const bool had_delta = is_awaited && object_ != nullptr && field_.cells->has_delta(*object_);
+    const std::optional<std::chrono::microseconds> ttl = field_.declared.ttl();
+    // An earlier release of the program may have set a deadline, even if this one has no TTL.
+    const std::uint64_t now = ttl || summary_.deadline != never ? context_.store->wall_time() : 0;
+    const std::uint64_t deadline = ttl ? now + static_cast<std::uint64_t>(ttl->count()) : never;
+    context_.store->table().locate(*field_.stored, key(), index_);
+    change.apply_to_cell({*context_.store, object_, now, deadline});
+    if (object_ != nullptr) {
+        seen_change_ = object_->changed();
+        summary_.deadline = deadline;
+    } else {
+        find();
+    }
+    return is_awaited && !had_delta && object_ != nullptr && field_.cells->has_delta(*object_);
+}
+
+void field_cell::join(encoded_view state, const std::optional<tier_epoch>& mark) {
+    check_store();
+    field_.cells->join(*context_.store, key(), state, mark);
+    refresh();
+}
+
+void field_cell::seed() {
+    const raft_field* const found = context_.agreed.find(key());
+    if (found != nullptr && found->epoch == epoch_) {
+        const bool has_state = epoch_.where != tier::consensus;
+        if (crdt::hybrid_clock& clock = context_.store->timestamps();
+            clock.accepts(found->stamp, context_.store->wall_time())) {
+            clock.restore(found->stamp);
+        }
+        join(has_state ? raft_value().bytes : encoded_view(), epoch_);
+    }
+}
+
+} // namespace phoenix::replication::agents::detail

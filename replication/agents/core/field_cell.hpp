@@ -1,0 +1,74 @@
+// A field's cell in the store (cell.hpp), and the epoch that the cell and the Raft group show.
+//
+// Every move passes through the cell. Local changes of an earlier epoch are joined into the cell, and the changes in
+// the cell are joined into the group's state. After a demotion, the group's state is joined into the cell.
+#pragma once
+
+#include <phoenix/replication/agents/core/field_context.hpp>
+#include <phoenix/replication/agents/core/field_slot.hpp>
+
+#include <limits>
+
+namespace phoenix::replication::agents::detail {
+
+class field_cell {
+public:
+    field_cell(field_context& context, const field_slot& slot)
+        : context_(context), slot_(slot), field_(slot.definition()),
+          epoch_{0, field_.declared.consistency()} {}
+
+    [[nodiscard]] const std::string& key() const noexcept { return slot_.key(); }
+
+    /// Looks at the store and the group again. The accessors below show the state as of the last call.
+    void refresh();
+
+    [[nodiscard]] const tier_epoch& epoch() const noexcept { return epoch_; }
+
+    /// Null if there is no cell. Valid until the store changes.
+    [[nodiscard]] const stored_object* object() const noexcept { return object_; }
+
+    [[nodiscard]] std::uint64_t last_change() const noexcept { return seen_change_; }
+
+    /// True if the cell has the mark of the present epoch.
+    [[nodiscard]] bool is_marked() const noexcept { return summary_.mark >= epoch_; }
+
+    /// The value in the cell, and the value in this node's copy of the group.
+    [[nodiscard]] field_source stored_value() const;
+    [[nodiscard]] field_source raft_value() const;
+
+    /// Returns true if the change has certainly made a delta: see field_host::acknowledge_writes().
+    bool apply(field_operation& change, bool is_awaited);
+    void join(encoded_view state, const std::optional<tier_epoch>& mark);
+    /// Marks the cell with the group's epoch. After a demotion, also joins the group's state.
+    void seed();
+
+    /// Waits until the node has loaded its cells.
+    [[nodiscard]] net::task<> until_loaded(net::monotonic_time deadline);
+
+    /// False from a change of the epoch until the slot has followed it.
+    bool is_adopted = true;
+
+private:
+    static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
+
+    void find();
+    void learn(const tier_epoch& seen) noexcept;
+    void check_store() const;
+
+    field_context& context_;
+    const field_slot& slot_;
+    const field_definition& field_;
+
+    /// The latest epoch that the cell or the group has shown. Until `is_recorded_`, it has the declared tier.
+    tier_epoch epoch_;
+    bool is_recorded_ = false;
+    /// The value of raft_fields::moves() at the last refresh().
+    std::uint64_t seen_moves_ = 0;
+
+    const stored_object* object_ = nullptr;
+    std::size_t index_ = no_index;
+    std::uint64_t seen_change_ = 0;
+    cell_type::summary summary_{std::nullopt, never};
+};
+
+} // namespace phoenix::replication::agents::detail

@@ -1,0 +1,39 @@
+// The reads and updates of one field in one tier. All functions may throw `refusal`.
+#pragma once
+
+#include <phoenix/replication/agents/core/field_cell.hpp>
+
+namespace phoenix::replication::agents::detail {
+
+class tier_backend {
+public:
+    /// Empty if an update has succeeded without waiting. A coroutine would cost more than the rest of such an update.
+    using pending_update = std::optional<net::task<result<>>>;
+
+    tier_backend(field_context& context, field_slot& slot, field_cell& cell) noexcept
+        : context_(context), slot_(slot), field_(slot.definition()), cell_(cell) {}
+
+    /// `change` must outlive the task. The error is errc::stale if the field has left the tier before the update.
+    [[nodiscard]] virtual pending_update update(field_operation& change, consistency_level wanted,
+                                                net::monotonic_time deadline) = 0;
+
+    /// Returns the value that this node holds, without asking other nodes.
+    [[nodiscard]] virtual field_source held() = 0;
+
+    /// Returns a value that keeps the tier's promise and meets the level, unless the field has moved meanwhile.
+    [[nodiscard]] virtual net::task<field_source> read(consistency_level wanted,
+                                                       net::monotonic_time deadline) = 0;
+
+    /// See field_base::replicas().
+    [[nodiscard]] virtual std::vector<node_id> replicas() const = 0;
+
+protected:
+    ~tier_backend() = default;
+
+    field_context& context_;
+    field_slot& slot_;
+    const field_definition& field_;
+    field_cell& cell_;
+};
+
+} // namespace phoenix::replication::agents::detail

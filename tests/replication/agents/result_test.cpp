@@ -1,0 +1,97 @@
+// Objects and fields report the same failure with the same outcome and error code.
+#include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/replication/result.hpp>
+
+#include "state_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+BOOST_AUTO_TEST_SUITE(results)
+
+namespace {
+
+using namespace phoenix;
+using namespace phoenix::replication;
+using namespace std::chrono_literals;
+using agents::policy;
+
+struct one_of_each {
+    agents::field<int> own{policy::local};
+    agents::field<int> shared{policy::crdt};
+    agents::field<int> agreed{policy::consensus};
+};
+
+struct result_lab : testing::any_state_lab {
+    result_lab() : any_state_lab(3, declare) {}
+
+    static void declare(agents::schema& kinds) {
+        type_registry types;
+        types.add<crdt::pn_counter>("counter", 1);
+        kinds = agents::schema(std::move(types));
+        kinds.add<one_of_each>("worker");
+    }
+
+    void isolate_first() {
+        settle();
+        world.isolate(machine(1));
+    }
+
+    template <class Value>
+    [[nodiscard]] bool ends(net::task<result<Value>> work, outcome expected, errc error) {
+        const result<Value> found = finish(1, std::move(work));
+        BOOST_TEST_INFO(to_string(found) << ": " << found.error.message());
+        return found.outcome == expected && found.error == error && !found.reason.empty();
+    }
+
+    agents::agent<one_of_each>& fields = open<one_of_each>(1);
+};
+
+constexpr auto count_up = [](auto count) {
+    count.increment();
+};
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(value_or_throw_throws_the_error_of_a_failure) {
+    BOOST_TEST(result<int>::ok(3).value_or_throw() == 3);
+    const result<int> failed = result<>::rejected(errc::busy, "try later");
+    BOOST_TEST(to_string(failed) == "rejected: try later");
+    BOOST_CHECK_EXCEPTION((void)failed.value_or_throw(), std::system_error,
+                          [](const std::system_error& e) { return e.code() == errc::busy; });
+}
+
+BOOST_FIXTURE_TEST_CASE(a_write_that_misses_its_level_is_unconfirmed_and_stays, result_lab) {
+    isolate_first();
+    auto hits = node(1).base().open<crdt::pn_counter>("hits");
+    BOOST_TEST(
+        ends(hits.update(count_up, consistency_level::all, 10ms), outcome::unconfirmed, errc::level_not_met));
+    BOOST_TEST(
+        ends(fields.shared.set(1, consistency_level::all, 10ms), outcome::unconfirmed, errc::level_not_met));
+    BOOST_TEST(hits.read().value() == 1);
+    BOOST_TEST(value_of(1, fields.shared.read()) == 1);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_read_that_cannot_be_answered_is_rejected_and_does_not_throw, result_lab) {
+    BOOST_TEST(ends(fields.shared.read(1us), outcome::rejected, errc::not_ready));
+    BOOST_TEST(ends(fields.snapshot(1us), outcome::rejected, errc::not_ready));
+    isolate_first();
+    BOOST_TEST(ends(node(1).base().read_barrier(consistency_level::all, 10ms), outcome::rejected,
+                    errc::level_not_met));
+    BOOST_TEST(
+        ends(fields.shared.read(consistency_level::all, 10ms), outcome::rejected, errc::level_not_met));
+    BOOST_TEST(ends(fields.agreed.read(10ms), outcome::rejected, errc::unavailable));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_refused_write_is_rejected_with_its_cause, result_lab) {
+    settle();
+    auto oversized = node(1).base().open<crdt::pn_counter>(std::string(2'000'000, 'k'));
+    BOOST_TEST(ends(oversized.update(count_up, consistency_level::all, 1s), outcome::rejected,
+                    errc::limit_exceeded));
+    BOOST_TEST(oversized->value() == 0);
+    BOOST_TEST(ends(fields.own.set(1, consistency_level::all), outcome::rejected, errc::invalid_options));
+    BOOST_TEST(ends(fields.own.remove(), outcome::rejected, errc::invalid_request));
+    BOOST_TEST(ends(fields.own.promote(agents::tier::cache), outcome::rejected, errc::invalid_request));
+    BOOST_TEST(ends(fields.agreed.set(1, 10ms), outcome::rejected, errc::unavailable));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
