@@ -44,10 +44,10 @@ class lock_state final : public raft::state_machine {
 net::task<> take_locks(raft::group locks, std::string name) {
     for (const std::vector<std::byte> command;;) {
         const replication::result<raft::receipt> asked = co_await locks.propose(command);
-        if (!asked.is_ok()) {
-            std::cerr << to_string(asked.kind) << ": " << asked.reason << std::endl;
-        } else if (asked.result.front() == std::byte(1)) {
-            std::cout << name << " has the lock, with number " << asked.index.value << std::endl;
+        if (!asked) {
+            std::cerr << to_string(asked) << std::endl;
+        } else if (asked.value.reply.front() == std::byte(1)) {
+            std::cout << name << " has the lock, with number " << asked.value.index.value << std::endl;
         }
         co_await net::sleep_for(500ms);
     }

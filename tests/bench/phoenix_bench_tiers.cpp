@@ -202,7 +202,7 @@ net::task<> increment_field_durably(agents::agent<on_disk>* agent) {
 
 net::task<> increment_object_durably(replication::object<crdt::pn_counter>* counter) {
     const replication::result<replication::acknowledgements> done =
-        co_await counter->update(increment, level::local.durable(), 5s);
+        co_await counter->update(increment, consistency_level::local.durable(), 5s);
     expect(static_cast<bool>(done));
 }
 

@@ -489,8 +489,6 @@ net::task<> syncs_with_another_peer(bench& here) {
 
 /// A node of the agents' cluster with one conflict. It accepts a decision only once `may_decide` is set.
 struct agents_node final : replication::agents::conflict_source {
-    using replication::result<> = replication::result<>;
-
     static constexpr std::uint64_t current_ticket = ~std::uint64_t{0};
 
     static replication::node_options options(std::string cluster, std::string secret) {
@@ -511,7 +509,7 @@ struct agents_node final : replication::agents::conflict_source {
         is_asked.set();
         co_await may_decide.wait();
         if (ticket != current_ticket) {
-            co_return replication::result<>::rejected("the ticket is stale");
+            co_return replication::result<>::rejected(replication::errc::conflict, "the ticket is stale");
         }
         decision = field + " " + agent + " " + std::to_string(write);
         co_return result;
@@ -560,10 +558,10 @@ net::task<> decides_a_conflict(net::scope& children, bench* here, agents_node* a
     BOOST_TEST(said == "-ERR nothing was changed: the ticket is stale\r\n");
     said = co_await ask(peer, resolve + "5 -1\r\n");
     BOOST_TEST(said == "-ERR expected the number of a write from PHOENIX.CONFLICTS LIST, found '-1'\r\n");
-    agents->result = replication::result<>::unknown("no leader");
+    agents->result = replication::result<>::unknown(replication::errc::unavailable, "no leader");
     said = co_await ask(peer, decision);
     BOOST_TEST(said == "-UNKNOWN the conflict may still be resolved: no leader\r\n");
-    agents->result = replication::result<>::unconfirmed("too few copies");
+    agents->result = replication::result<>::unconfirmed(replication::errc::level_not_met, "too few copies");
     said = co_await ask(peer, decision);
     BOOST_TEST(said.starts_with("-UNCONFIRMED the conflict is resolved"), said);
 }

@@ -211,7 +211,7 @@ net::task<unit_ledger::units> tiers_clients::read_units(process* own, tiers::fie
         return tiers::units_of(value);
     };
     const auto answer = co_await target->read(inspect, replication::consistency_level::local, own->timeout());
-    const unit_ledger::units present = answered_value(answer);
+    const unit_ledger::units present = tiers::answered_value(answer);
     call.end = witness_.now();
     const tiers::field_status after = target->status();
     own->machine.note(ledger->name() + ": read " + std::to_string(present.count()) + " units in epoch " +
@@ -288,7 +288,7 @@ net::task<> tiers_clients::use_value(process* own, number_field* target, value_l
     // Writes are so rare that values often expire.
     if (!is_writing_ || own->random(8) != 0) {
         const auto answer = co_await target->read(own->timeout());
-        const std::uint64_t value = answered_value(answer);
+        const std::uint64_t value = tiers::answered_value(answer);
         call.end = witness_.now();
         own->machine.note(ledger->name() + ": read " + std::to_string(value));
         ledger->check_read(call, value, own->cluster_time());
@@ -319,7 +319,7 @@ net::task<> tiers_clients::use_register(process* own) {
     const std::uint64_t luck = own->random(5);
     if (!is_writing_ || luck < 2) {
         const auto answer = co_await target.read(own->timeout());
-        const std::uint64_t value = answered_value(answer);
+        const std::uint64_t value = tiers::answered_value(answer);
         register_history_.push_back({begin, now(), operation_kind::read, value});
         own->machine.note("setting: read " + std::to_string(value));
         count(success::consensus_read);
@@ -349,7 +349,7 @@ net::task<> tiers_clients::use_register(process* own) {
 
 net::task<> tiers_clients::use_local(process* own) {
     const auto answer = co_await own->fields.scratch.read();
-    const std::uint64_t found = answered_value(answer);
+    const std::uint64_t found = tiers::answered_value(answer);
     const std::uint64_t expected = std::exchange(own->local_value, own->machine.here().random());
     const replication::result<> result = co_await own->fields.scratch.set(own->local_value);
     if (found != expected || !result) {

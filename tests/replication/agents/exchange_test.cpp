@@ -403,7 +403,7 @@ BOOST_AUTO_TEST_CASE(a_writer_is_woken_as_soon_as_the_members_have_applied_its_e
     BOOST_TEST_REQUIRE(here.write().value == next.value);
     here.all.run_for(20ms);
     BOOST_TEST_REQUIRE((everywhere->has_value() && locally->has_value()));
-    BOOST_TEST(to_string((*everywhere)->value_or_throw()) == " acknowledged by 1, 2, 3; missing none");
+    BOOST_TEST(to_string((*everywhere)->value_or_throw()) == "acknowledged by 1, 2, 3; missing none");
     BOOST_TEST(((*everywhere)->value.others == 2U && (*locally)->is_ok()));
 }
 

@@ -73,7 +73,7 @@ BOOST_FIXTURE_TEST_CASE(a_write_that_misses_its_level_is_unconfirmed_and_stays, 
 
 BOOST_FIXTURE_TEST_CASE(a_read_that_cannot_be_answered_is_rejected_and_does_not_throw, result_lab) {
     BOOST_TEST(ends(fields.shared.read(1us), outcome::rejected, errc::not_ready));
-    BOOST_TEST(ends(fields.snapshot(1us), outcome::rejected, errc::not_ready));
+    BOOST_TEST(ends(fields.snapshot(1us), outcome::rejected, errc::unavailable));
     isolate_first();
     BOOST_TEST(ends(node(1).base().read_barrier(consistency_level::all, 10ms), outcome::rejected,
                     errc::level_not_met));

@@ -335,7 +335,7 @@ BOOST_AUTO_TEST_CASE(cache_with_peer_down) {
         }
         BOOST_TEST(here.gc(2).excluded == ids{down});
         BOOST_TEST(here[2].has_said("a majority goes on without node " + std::to_string(down)));
-        BOOST_TEST(here[2]->acknowledged(here[2]->mark(), consistency_level::all).missing == ids{down});
+        BOOST_TEST(here[2]->acknowledged(here[2]->mark(), consistency_level::all).value.missing == ids{down});
         here.all.start(here.machine(down));
         here.all.run_for(5s);
         BOOST_TEST(here.gc(2).excluded.empty());
