@@ -46,8 +46,9 @@ private:
     }
 
     void visit() {
-        visits_.edit([](auto count) { count.increment(); });
-        last_.edit([&](auto map) { map.put("node " + std::to_string(node_.self().node), visits_->value()); });
+        visits_.update([](auto count) { count.increment(); });
+        last_.update(
+            [&](auto map) { map.put("node " + std::to_string(node_.self().node), visits_->value()); });
     }
 
     replication::node& node_;

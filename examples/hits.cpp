@@ -20,6 +20,6 @@ int main(int argc, char** argv) {
     node node(loop, options);
     auto hits = node.open<counter>("hits");
     const auto watching = hits.on_change([](const counter& all) { std::cout << all.value() << std::endl; });
-    hits.edit([](auto count) { count.increment(); });
+    hits.update([](auto count) { count.increment(); });
     loop.run(node.run());
 }

@@ -22,7 +22,7 @@ net::task<> take_locks(raft::kv locks, std::string name) {
         const auto taken = co_await locks.compare_and_set("lock", raft::kv::absent, name, 3s);
         if (taken) {
             std::cout << name << " has the lock, with number " << taken.value.value << std::endl;
-        } else if (taken.error != replication::errc::invalid_request) {
+        } else if (taken.error != replication::errc::conflict) {
             std::cerr << to_string(taken) << std::endl;
         }
         co_await net::sleep_for(500ms);

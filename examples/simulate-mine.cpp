@@ -38,7 +38,7 @@ net::task<> auction(net::sim::node& machine, std::uint64_t& shown) {
     replication::node node(machine.here(), options);
     auto lot = node.open<bid>("lot 7");
     const auto watch = lot.on_change([&shown](const bid& now) { shown = now.amount; });
-    lot.change([&](auto& now, auto&) { return now.delta_and_merge({machine.here().random() % 1'000'000}); });
+    lot.update([&](auto& now, auto&) { return now.delta_and_merge({machine.here().random() % 1'000'000}); });
     co_await node.run();
 }
 

@@ -1,10 +1,10 @@
 // The default types of objects and of agents' fields.
 //
-//   node.open<counter>("hits").edit([](auto hits) { hits.increment(); });
-//   node.open<set<std::string>>("guests").edit([](auto guests) { guests.add("ann"); });
-//   node.open<value<std::string>>("motto").edit([](auto motto) { motto.set("tea first"); });
+//   node.open<counter>("hits").update([](auto hits) { hits.increment(); });
+//   node.open<set<std::string>>("guests").update([](auto guests) { guests.add("ann"); });
+//   node.open<value<std::string>>("motto").update([](auto motto) { motto.set("tea first"); });
 //   auto prices = node.open<map<std::string, int>>("prices");
-//   prices.edit([](auto map) { map.put("tea", 3); });
+//   prices.update([](auto map) { map.put("tea", 3); });
 //   for (const auto& [name, price] : *prices) { ... }
 //   prices.expire_after(std::chrono::hours(1));
 //

@@ -65,8 +65,7 @@ private:
 
     net::task<std::vector<agents::field_conflict>> conflicts() override { return fields_.conflicts(); }
 
-    net::task<agents::update_result> resolve(const agents::field_conflict& found,
-                                             std::size_t write) override {
+    net::task<result<>> resolve(const agents::field_conflict& found, std::size_t write) override {
         return fields_.resolve(found.field, found.agent, found.ticket, write);
     }
 
@@ -97,13 +96,14 @@ private:
 
     net::task<> caught_up() override { return node_.caught_up(); }
 
-    net::task<acknowledgements> read_barrier(const consistency_level& wanted,
-                                             net::nanoseconds timeout) override {
+    net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
+                                                     net::nanoseconds timeout) override {
         return node_.read_barrier(wanted, timeout);
     }
 
-    net::task<acknowledgements> acknowledge_writes(bool has_own_delta, const consistency_level& wanted,
-                                                   net::nanoseconds timeout) override {
+    net::task<result<acknowledgements>> acknowledge_writes(bool has_own_delta,
+                                                           const consistency_level& wanted,
+                                                           net::nanoseconds timeout) override {
         return detail::acknowledge_writes(&node_, has_own_delta, wanted, timeout);
     }
 

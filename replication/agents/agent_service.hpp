@@ -9,8 +9,8 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/agents/cache/cache_status.hpp>
 #include <phoenix/replication/agents/conflict.hpp>
-#include <phoenix/replication/agents/update_result.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <cstddef>
 #include <memory>
@@ -33,8 +33,7 @@ public:
     [[nodiscard]] virtual net::task<std::vector<field_conflict>> conflicts() = 0;
 
     /// Resolves a conflict in favour of `found.writes[write]`. field::resolve() takes any value instead.
-    [[nodiscard]] virtual net::task<update_result> resolve(const field_conflict& found,
-                                                           std::size_t write) = 0;
+    [[nodiscard]] virtual net::task<result<>> resolve(const field_conflict& found, std::size_t write) = 0;
 
     /// Returns the fields that a member declares differently.
     [[nodiscard]] virtual std::vector<dispute> disputes() const = 0;

@@ -47,8 +47,8 @@ net::task<conflict_list> conflict_client::list() {
     co_return found;
 }
 
-net::task<agents::update_result> conflict_client::resolve(std::string field, std::string agent,
-                                                          std::uint64_t ticket, std::uint32_t write) {
+net::task<result<>> conflict_client::resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                             std::uint32_t write) {
     const codec::conflict_request decision{codec::conflict_action::resolve, std::move(field),
                                            std::move(agent), ticket, write};
     const codec::frame request = codec::encode(decision, visitor_.limits());
@@ -59,10 +59,10 @@ net::task<agents::update_result> conflict_client::resolve(std::string field, std
         if (net::is_canceled(e.code())) {
             throw;
         }
-        co_return agents::update_result::unknown(std::string("the node did not answer: ") + e.what());
+        co_return result<>::unknown(e.code(), std::string("the node did not answer: ") + e.what());
     }
     expect_fields(answer, visitor_.node().node);
-    co_return agents::update_result{static_cast<agents::update_outcome>(answer.outcome), answer.reason};
+    co_return result<>{static_cast<outcome>(answer.outcome), answer.reason};
 }
 
 } // namespace phoenix::replication

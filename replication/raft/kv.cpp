@@ -40,17 +40,16 @@ struct kv_write {
 [[nodiscard]] net::task<result<log_index>> write_kv(group to, kv_write write, net::nanoseconds timeout) {
     std::vector<std::byte> data = crdt::encode(write);
     auto sent = co_await to.propose(std::move(data), timeout);
-    if (!sent.is_committed()) {
-        co_return sent.kind == outcome_kind::rejected ? result<>::rejected(errc::unavailable, sent.reason)
-                                                      : result<>::unknown(errc::unavailable, sent.reason);
+    if (!sent) {
+        co_return result<log_index>(std::move(sent), kv::absent);
     }
-    const log_index found(crdt::decode<std::uint64_t>(sent.result));
+    const log_index found(crdt::decode<std::uint64_t>(sent.value.reply));
     if (!write.accepts(found)) {
         std::string reason =
             fmt::format("expected revision {}, found {}", write.expected->value, found.value);
-        co_return result<log_index>(result<>::rejected(errc::invalid_request, std::move(reason)), found);
+        co_return result<log_index>(result<>::rejected(errc::conflict, std::move(reason)), found);
     }
-    co_return result<log_index>::ok(write.value ? sent.index : found);
+    co_return result<log_index>::ok(write.value ? sent.value.index : found);
 }
 
 /// Returns `read()` once this node has applied all writes that were committed before the call.

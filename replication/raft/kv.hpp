@@ -64,7 +64,7 @@ public:
                                                    net::nanoseconds timeout = default_timeout);
 
     /// Like put(), if the key has the revision `expected`. Otherwise, the write is rejected with
-    /// errc::invalid_request, and the result holds the revision that was found.
+    /// errc::conflict, and the result holds the revision that was found.
     [[nodiscard]] net::task<result<log_index>> compare_and_set(std::string_view key, log_index expected,
                                                                std::string_view value,
                                                                time_to_live ttl = std::nullopt,

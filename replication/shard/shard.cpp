@@ -448,7 +448,8 @@ net::task<> shard::until_durable() {
     co_await disk_->until_durable();
 }
 
-std::function<acknowledgements()> shard::watch_level(const object_type& type, consistency_level wanted) {
+std::function<std::optional<acknowledgements>()> shard::watch_level(const object_type& type,
+                                                                    consistency_level wanted) {
     // In these two cases, a local writer awaits until_durable().
     const bool needs_disk = disk_ && (type.kept() == durability::disk ||
                                       (type.kept() == durability::interval && is_disk_behind()));
@@ -462,28 +463,30 @@ std::function<acknowledgements()> shard::watch_level(const object_type& type, co
     }
     // A write that has changed nothing relies on an earlier one, which any node may have made.
     return [this, written, wanted, needs_disk, received = delta_.covered()] {
-        const acknowledgements found = writes_.acknowledged(written, wanted, received);
-        return found && needs_disk
-                   ? writes_.acknowledged(written, consistency_level::local.durable(), received)
-                   : found;
+        const auto shortfall = [&](consistency_level level) {
+            acknowledgements found = writes_.acknowledged(written, level, received);
+            return level.is_met_by(found) ? std::nullopt : std::optional(std::move(found));
+        };
+        const auto too_few = shortfall(wanted);
+        return !too_few && needs_disk ? shortfall(consistency_level::local.durable()) : too_few;
     };
 }
 
-net::task<full_sync_result> shard::request_full_sync(node_id peer) {
+net::task<result<transfer_status>> shard::request_full_sync(node_id peer) {
     struct completion {
-        full_sync_result result;
+        result<transfer_status> synced;
         net::event finished;
     };
 
     // Shared, since the transfer outlives this task if the task is cancelled.
     const auto shared = std::make_shared<completion>();
-    delta_.request_full_sync(peer, [shared](const full_sync_result& result) {
-        shared->result = result;
+    delta_.request_full_sync(peer, [shared](const result<transfer_status>& synced) {
+        shared->synced = synced;
         shared->finished.set();
     });
     work_.set();
     co_await shared->finished.wait();
-    co_return shared->result;
+    co_return shared->synced;
 }
 
 // --- Status.

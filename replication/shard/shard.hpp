@@ -167,12 +167,12 @@ public:
 
     [[nodiscard]] bool is_disk_behind() const noexcept { return disk_ && disk_->is_behind(); }
 
-    [[nodiscard]] net::task<full_sync_result> request_full_sync(node_id peer);
+    [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
     [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
 
     /// See client_host::watch_level().
-    [[nodiscard]] std::function<acknowledgements()> watch_level(const object_type& type,
-                                                                consistency_level wanted);
+    [[nodiscard]] std::function<std::optional<acknowledgements>()> watch_level(const object_type& type,
+                                                                               consistency_level wanted);
     /// Fills in the fields that describe the data, as opposed to links and members.
     void add_status(node_status& status) const;
 

@@ -12,6 +12,7 @@ import re
 import sys
 
 import tree
+from installed_headers import LIST
 
 GROUND = ("net", "crdt", "codec")
 # The layers of replication/, from the lowest to the highest. Layers on the same line must not include each other. Files directly in
@@ -67,7 +68,7 @@ def driver_of(path):
     return parts[1] if len(parts) > 2 and parts[0] == "net" and parts[1] in DRIVERS else None
 
 
-def project_include(path, target):
+def project_include(path, target, is_installed):
     """Returns an error message if `path` must not include the project's file `target`, or None."""
     here, there = path.split("/")[0], target.split("/")[0]
     private = "/detail/" in target
@@ -84,7 +85,7 @@ def project_include(path, target):
     owner = target.split("/detail/")[0]
     if private and not path.startswith(owner + "/"):
         return f"{owner}/detail is included only from {owner}"
-    if private and path.endswith(".hpp") and "/detail/" not in path:
+    if private and path.endswith(".hpp") and "/detail/" not in path and is_installed:
         return "a public header may not include from detail/, which is not installed"
     if here in GROUND and there != here:
         return f"{here} includes only itself and <phoenix/config.hpp>"
@@ -127,6 +128,7 @@ def find_cycles(graph):
 
 def check(root, files):
     findings, graph, known = [], {}, set(files)
+    installed = tree.read(root, LIST).split() if LIST in known else None
     for path in files:
         if not path.endswith(tree.CODE):
             continue
@@ -140,7 +142,8 @@ def check(root, files):
                     say(f'expected <{name}>, found "{name}"')
                 if target != "config.hpp" and target not in known:
                     say(f"<{name}> does not exist: no file {target}")
-                complaint = project_include(path, target)
+                complaint = project_include(path, target, installed is None or folder != "replication"
+                                            or path.removeprefix("replication/") in installed)
                 if complaint:
                     say(complaint)
                 edges.append((line, target))

@@ -74,10 +74,10 @@ net::task<> conflict_server::answer(call_id call, codec::conflict_request reques
             co_await net::with_deadline(source_.conflicts(), request_timeout);
         calls_->reply(call, reply_with_list(all, bytes_max));
     } else {
-        const update_result decided = co_await net::with_deadline(
+        const result<> decided = co_await net::with_deadline(
             source_.resolve(request.field, request.agent, request.ticket, request.write), request_timeout);
         calls_->reply(call, codec::conflict_reply{},
-                      {static_cast<outcome>(decided.outcome), {}, shortened_text(decided.reason)});
+                      {decided.outcome, decided.error, shortened_text(decided.reason)});
     }
 }
 

@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
+#include <functional>
 #include <limits>
 #include <memory>
 #include <span>
@@ -18,6 +19,12 @@
 #include <vector>
 
 namespace phoenix::replication {
+
+/// A type that crdt::edit() accepts.
+template <class T>
+concept has_editor = requires { typename T::editor; } || requires(T& state, const crdt::replica_id& here) {
+    state.edit(here, state, std::identity());
+};
 
 template <crdt::delta_crdt T>
 struct typed_delta final : object_delta {

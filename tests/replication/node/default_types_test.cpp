@@ -32,13 +32,13 @@ struct point {
 };
 
 void put(node& writer, const std::string& key, std::int64_t price) {
-    writer.open<prices>("prices").edit([&](auto all) { all.put(key, price); });
+    writer.open<prices>("prices").update([&](auto all) { all.put(key, price); });
 }
 
 void write_each_type(node& writer, const std::string& text = "tea") {
-    writer.open<counter>("hits").edit([](auto hits) { hits.increment(); });
-    writer.open<guests>("guests").edit([&](auto all) { all.add(text); });
-    writer.open<motto>("motto").edit([&](auto one) { one.set(text); });
+    writer.open<counter>("hits").update([](auto hits) { hits.increment(); });
+    writer.open<guests>("guests").update([&](auto all) { all.add(text); });
+    writer.open<motto>("motto").update([&](auto one) { one.set(text); });
     put(writer, "tea", std::ssize(text));
 }
 
@@ -221,7 +221,7 @@ BOOST_FIXTURE_TEST_CASE(restarts_and_removed_keys_leave_nothing_behind, two_node
             restart(one);
             write_each_type(*one);
             put(*one, std::to_string(run), 1);
-            one->open<prices>("prices").edit([&](auto list) { list.remove(std::to_string(run)); });
+            one->open<prices>("prices").update([&](auto list) { list.remove(std::to_string(run)); });
         }
         all.run_for(30s);
         return stored_bytes(*two);

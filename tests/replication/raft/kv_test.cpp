@@ -45,7 +45,7 @@ BOOST_FIXTURE_TEST_CASE(conditional_writes_need_the_present_revision, kv_lab) {
     const auto ann = await(2, map(2).compare_and_set("lock", kv::absent, "ann"));
     const auto bob = await(3, map(3).compare_and_set("lock", kv::absent, "bob"));
     BOOST_TEST((bob.outcome == replication::outcome::rejected));
-    BOOST_TEST((bob.error == errc::invalid_request));
+    BOOST_TEST((bob.error == errc::conflict));
     BOOST_TEST((bob.value == ann.value));
     BOOST_TEST(get(1, "lock").value().value == "ann");
 

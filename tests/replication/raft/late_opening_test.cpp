@@ -36,7 +36,7 @@ BOOST_AUTO_TEST_CASE(a_node_without_groups_has_no_raft_files_and_joins_when_it_o
     node& first = here.at(1).running->self;
     group drinks = first.open_group("drinks", std::make_shared<text_list>());
     here.await(1, first.bootstrap(20s));
-    BOOST_TEST(here.await(1, drinks.propose(bytes_of("tea"))).is_committed());
+    BOOST_TEST(here.await(1, drinks.propose(bytes_of("tea"))).is_ok());
     BOOST_TEST(!has_raft_folder());
 
     node& second = here.at(2).running->self;
@@ -56,7 +56,7 @@ BOOST_AUTO_TEST_CASE(a_closed_group_keeps_its_vote_and_entries_through_checkpoin
                       }});
     here.bootstrap(1);
     here.await(1, here.group(1, 1).transfer(2));
-    BOOST_TEST(here.await(1, here.group(1, 1).propose(bytes_of("milk"))).is_committed());
+    BOOST_TEST(here.await(1, here.group(1, 1).propose(bytes_of("milk"))).is_ok());
     here.all.run_for(2s);
     const vote_record vote = here.group(1, 1).core()->vote();
     here.at(1).groups = here.at(2).groups = 1;
@@ -72,7 +72,7 @@ BOOST_AUTO_TEST_CASE(a_closed_group_keeps_its_vote_and_entries_through_checkpoin
 
     here.at(2).running->open_group();
     here.all.run_for(5s);
-    BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("sugar"))).is_committed());
+    BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("sugar"))).is_ok());
     BOOST_TEST(here.state(2, 1).all() == (texts{"milk", "sugar"}));
 }
 
@@ -86,7 +86,7 @@ BOOST_AUTO_TEST_CASE(a_group_catches_up_although_a_snapshot_was_sent_before_it_w
     for (const std::uint64_t id : {1, 2}) {
         here.await(id, here.group(id, 1).transfer(id));
         for (int count = 0; count < 40; ++count) {
-            BOOST_TEST_REQUIRE(here.await(id, here.group(id, 1).propose(bytes_of("tea"))).is_committed());
+            BOOST_TEST_REQUIRE(here.await(id, here.group(id, 1).propose(bytes_of("tea"))).is_ok());
         }
     }
     here.all.run_for(10s);
@@ -101,7 +101,7 @@ BOOST_AUTO_TEST_CASE(a_node_can_outlive_the_disk_of_its_groups) {
                       }});
     here.write(1, "tea");
     here.all.change_disk(here.machine(1), {.sync_error_rate = 1'000'000});
-    BOOST_TEST(!here.propose(1, "milk").is_committed());
+    BOOST_TEST(!here.propose(1, "milk").is_ok());
     here.all.run_for(1s);
     BOOST_TEST_REQUIRE(here.at(1).has_said("raft_failed"));
     here.at(1).running->open_group();

@@ -63,7 +63,7 @@ public:
         for (std::uint64_t left = run_.wanted.pipeline; left > 0; --left) {
             const std::string value =
                 write_record{written_++, due.time_since_epoch().count()}.to_value(values_, run_.wanted);
-            object_.change([&](auto& state, auto& me) { return state.set(me, value, self_.stamp()); });
+            object_.update([&](auto& state, auto& me) { return state.set(me, value, self_.stamp()); });
         }
     }
 

@@ -71,7 +71,7 @@ net::task<> create_objects(const server_run* run, replication::node* self) {
     for (std::uint64_t number = 0; number < run->wanted.objects; ++number) {
         const std::string value = run->wanted.has_json_values ? values.next_json(run->wanted.bytes)
                                                               : values.next(run->wanted.bytes);
-        self->open<text_register>(std::to_string(number)).change([&](auto& state, auto& me) {
+        self->open<text_register>(std::to_string(number)).update([&](auto& state, auto& me) {
             return state.set(me, value, self->stamp());
         });
         constexpr std::uint64_t objects_a_turn = 256;

@@ -71,8 +71,8 @@ net::task<> propose_commands(raft::group* agreed, const plan* wanted, recorder* 
         if (here.backend().now() < due) {
             co_await net::sleep_until(due);
         }
-        const raft::outcome found = co_await agreed->propose(command);
-        if (!found.is_committed()) {
+        const replication::result<raft::receipt> found = co_await agreed->propose(command);
+        if (!found.is_ok()) {
             throw std::runtime_error("the nodes did not agree on a command: " + found.reason);
         }
         seen->took(here.backend().now() - due);

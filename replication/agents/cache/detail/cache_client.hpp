@@ -7,7 +7,7 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/agents/cache/detail/cache_context.hpp>
-#include <phoenix/replication/agents/update_result.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <cstdint>
 #include <map>
@@ -25,13 +25,8 @@ public:
     /// Asks another node for an entry.
     [[nodiscard]] net::task<std::optional<cache_entry>> fetch(std::string key, net::nanoseconds timeout);
 
-    /// Sets the wait of the request. Returns nothing after a conflict.
-    [[nodiscard]] net::task<std::optional<update_result>> update(codec::cache_request request,
-                                                                 net::nanoseconds timeout);
-
-    /// Like update(), for a request that cannot conflict.
-    [[nodiscard]] net::task<update_result> update_unconditionally(codec::cache_request request,
-                                                                  net::nanoseconds timeout);
+    /// Sets the wait of the request.
+    [[nodiscard]] net::task<result<>> update(codec::cache_request request, net::nanoseconds timeout);
 
     [[nodiscard]] bool has_open_updates() const noexcept { return open_updates_ > 0; }
 
@@ -52,8 +47,8 @@ private:
     /// Returns the open get for this key, or starts one. Returns null if the owner cannot be asked now.
     [[nodiscard]] std::shared_ptr<shared_get> share_get(const std::string& key);
     void finish_get(link_id link, const std::string& key, result<codec::cache_reply> reply);
-    /// Returns the reason why no owner would accept the update; an empty text if there is none.
-    [[nodiscard]] std::string defect_of(const codec::cache_request& request) const;
+    /// Rejects a request that must not be sent.
+    result<> check(const codec::cache_request& request) const;
 
     cache_context& shared_;
     /// The unanswered gets, by link and key. A get stays for later callers even if its own give up.
