@@ -96,7 +96,7 @@ task<> use_the_wrong_declarations(with_a_struct* state) {
     const auto move_north = [](settings& next) {
         next.region = "north";
     };
-    replication::result<> result = co_await state->unserializable.set(now);
+    phoenix::replication::result<> result = co_await state->unserializable.set(now);
     result = co_await state->unserializable.update(move_north);
 }
 
@@ -127,7 +127,7 @@ void wrong_calls(field<counter>& hits, field<std::string>& name, field<int>& lim
     // says: destroys a temporary struct or lambda twice
     (void)name.update([prefix](std::string& text) { text = prefix; });
     // says: a task is not its result: write co_await before the call
-    const replication::result<> result = name.set("ann");
+    const phoenix::replication::result<> result = name.set("ann");
 }
 
 void change_without_an_editor(pn_counter& count, phoenix::replication::agents::log<int>& entries) {
