@@ -6,7 +6,7 @@ list(REMOVE_ITEM sources phoenix_peer.cpp)
 add_library(example_peer STATIC ${sources})
 phoenix_batch_by_folder(example_peer)
 target_include_directories(example_peer PUBLIC "${PROJECT_SOURCE_DIR}/examples")
-target_link_libraries(example_peer PUBLIC phoenix::replication phoenix::tls
+target_link_libraries(example_peer PUBLIC phoenix::admin phoenix::tls
   PRIVATE phoenix_warnings CLI11::CLI11 OpenSSL::Crypto tomlplusplus::headers Boost::headers ZLIB::ZLIB)
 target_precompile_headers(example_peer PRIVATE "${PROJECT_SOURCE_DIR}/examples/pch/precompiled.hpp")
 add_executable(example_phoenix_peer phoenix_peer.cpp)

@@ -7,8 +7,8 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/admin/field_conflict.hpp>
 #include <phoenix/replication/agents/cache/cache_status.hpp>
-#include <phoenix/replication/agents/conflict.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/result.hpp>
 

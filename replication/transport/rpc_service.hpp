@@ -20,7 +20,7 @@ public:
         : rpc_protocol(self, frames), loop_(owner) {}
 
     /// Runs the tasks of spawn() until it is cancelled.
-    [[nodiscard]] net::task<> run();
+    [[nodiscard]] net::task<> run() override;
 
     /// Waits until the node runs and has a link to `node`. Otherwise, the outcome is `rejected`.
     [[nodiscard]] net::task<result<link_id>> until_linked(node_id node, net::monotonic_time deadline);

@@ -42,20 +42,20 @@ constexpr net::nanoseconds patience = 20s;
 
 struct scene {
     std::string_view name;
-    level wanted;
+    consistency_level wanted;
     bool is_read = false;
 };
 
 constexpr std::array scenes{
-    scene{"write, local", level::local},
-    scene{"write, 2 nodes", level::nodes(2)},
-    scene{"write, majority", level::majority},
-    scene{"write, all", level::all},
-    scene{"read, majority", level::majority, true},
-    scene{"durable write, local", level::local.durable()},
-    scene{"durable write, 2 nodes", level::nodes(2).durable()},
-    scene{"durable write, majority", level::majority.durable()},
-    scene{"durable write, all", level::all.durable()},
+    scene{"write, local", consistency_level::local},
+    scene{"write, 2 nodes", consistency_level::nodes(2)},
+    scene{"write, majority", consistency_level::majority},
+    scene{"write, all", consistency_level::all},
+    scene{"read, majority", consistency_level::majority, true},
+    scene{"durable write, local", consistency_level::local.durable()},
+    scene{"durable write, 2 nodes", consistency_level::nodes(2).durable()},
+    scene{"durable write, majority", consistency_level::majority.durable()},
+    scene{"durable write, all", consistency_level::all.durable()},
 };
 
 struct side {
@@ -94,7 +94,7 @@ net::task<> operate(replication::node* node, const scene* what) {
 
 net::task<bench::percentiles> time_operations(side* near, const scene* what, double seconds) {
     near->loop.spawn(near->node.run());
-    const scene all_are_open{"waiting for the other nodes", level::all, true};
+    const scene all_are_open{"waiting for the other nodes", consistency_level::all, true};
     co_await operate(&near->node, &all_are_open);
     if (what->wanted.is_durable()) {
         // New nodes allocate the files of their journals in the background, which keeps the disk busy.
@@ -125,7 +125,7 @@ void measure(const scene& what, const bench::latency_options& options) {
     next.listen = net::endpoint::loopback_v4(0);
     // Each node dials those that have started before it.
     std::deque<bench::far_process<std::atomic<std::uint16_t>>> others;
-    for (next.id = nodes; next.id > 1; --next.id) {
+    for (next.id = nodes; next.id > 1; next.id = node_id(next.id - 1)) {
         next.directory = folder.of(next.id);
         auto& started = others.emplace_back([&](std::atomic<std::uint16_t>& port) {
             side far(options.far_cpu, next);

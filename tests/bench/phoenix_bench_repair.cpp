@@ -160,7 +160,9 @@ void measure(side& ours, side& theirs, std::size_t keys, std::size_t differing) 
 class linked_pair {
 public:
     linked_pair(object_store& first, object_store& second)
-        : machines_{replication::replicator(first, options()), replication::replicator(second, options())} {}
+        : members_{{{first.self().node, {}}, {second.self().node, {}}}},
+          machines_{replication::replicator(first, members_[0], options()),
+                    replication::replicator(second, members_[1], options())} {}
 
     /// Links the nodes until both have everything. Returns the number of bytes that they have sent.
     double synchronize() {
@@ -204,6 +206,7 @@ private:
         return made;
     }
 
+    std::array<replication::member_list, 2> members_;
     std::array<replication::replicator, 2> machines_;
     net::monotonic_time now_{std::chrono::seconds(1)};
     std::uint64_t links_ = 0;

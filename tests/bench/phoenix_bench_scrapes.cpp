@@ -32,7 +32,7 @@ net::task<> measure(net::scope& children, replication::node* scraped, replicatio
     for (int scrape = 0; scrape < 3; ++scrape) {
         // Real scrapes are rare, and find the caches filled by other work.
         for (int write = 0; write < 500; ++write) {
-            scraped->open<crdt::pn_counter>(std::to_string(write % 100)).change([](auto& state, auto& self) {
+            scraped->open<crdt::pn_counter>(std::to_string(write % 100)).update([](auto& state, auto& self) {
                 return state.increment(self);
             });
             co_await net::sleep_for(1ms);

@@ -8,7 +8,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/agents/conflict_client.hpp>
+#include <phoenix/replication/admin/conflict_client.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/client_writes.hpp>
 #include <phoenix/replication/consistency_level.hpp>
@@ -123,7 +123,7 @@ private:
         buggy_process process(on->here(), options_of(id), ledger_);
         running_[id] = &process;
         accept_writes(process.node());
-        const replication::subscription serving = process.node().base().rpc().serve(nap, &take_nap);
+        const replication::subscription serving = process.node().rpc().serve(nap, &take_nap);
         const replication::scope_exit at_end([this, id] { running_[id] = nullptr; });
         apply_cuts();
         co_await net::with_scope(&buggy_run::serve, this, id);
@@ -171,7 +171,7 @@ private:
                 // Half of these calls time out, and are cancelled.
                 const node_id peer(random_.between(1, nodes));
                 const std::uint64_t time_ms = random_.below(100);
-                [[maybe_unused]] const auto slept = co_await node.base().rpc().call(peer, nap, time_ms, 50ms);
+                [[maybe_unused]] const auto slept = co_await node.rpc().call(peer, nap, time_ms, 50ms);
             }
         } else if (!node.is_loading()) {
             if (id == 1 && is_agreed_ && node.members()->status().number == 0) {

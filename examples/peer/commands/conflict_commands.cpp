@@ -2,7 +2,7 @@
 
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/replication/agents/conflict_client.hpp>
+#include <phoenix/replication/admin/conflict_client.hpp>
 #include <phoenix/replication/transport/close_reason.hpp>
 
 #include <peer/commands/command.hpp>

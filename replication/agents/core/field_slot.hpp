@@ -9,7 +9,7 @@
 #include <phoenix/net/core/frame_pool.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/agents/conflict.hpp>
+#include <phoenix/replication/admin/field_conflict.hpp>
 #include <phoenix/replication/agents/core/field_definition.hpp>
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/result.hpp>

@@ -102,8 +102,7 @@ net::task<> raft_backend::until_enough_voters(net::monotonic_time deadline) {
         }
         const std::size_t voters = voters_in(context_.group);
         if (context_.group.core() == nullptr) {
-            throw refusal(errc::not_ready,
-                          "this node is not running: await state_node::run() beside this task");
+            throw refusal(errc::not_ready, "this node is not running: await node::run() beside this task");
         }
         if (voters == 0 && context_.schema.linked().empty() && field_.declared.factor() > 1) {
             throw refusal(errc::unavailable, "this node has no link to a peer: see the warnings in its log");
@@ -111,7 +110,7 @@ net::task<> raft_backend::until_enough_voters(net::monotonic_time deadline) {
         if (voters == 0) {
             throw refusal(
                 errc::unavailable,
-                "this node is not in the fields' Raft group: in a new cluster, set raft.bootstrap_expect or "
+                "this node is not in the fields' Raft group: in a new cluster, set bootstrap_expect or "
                 "call node::bootstrap(); or else wait until the group's leader is linked to this node");
         }
         throw refusal(errc::unavailable,

@@ -15,7 +15,7 @@
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
-#include <phoenix/replication/agents/conflict.hpp>
+#include <phoenix/replication/admin/field_conflict.hpp>
 #include <phoenix/replication/agents/core/field_definition.hpp>
 
 #include <cstddef>

@@ -12,7 +12,7 @@
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/agents/conflict.hpp>
+#include <phoenix/replication/admin/field_conflict.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/rpc.hpp>
 
@@ -44,7 +44,6 @@ public:
 
 class conflict_server {
 public:
-    static constexpr std::string_view method = "phoenix.conflicts";
     /// A task of the source is cancelled after this time, so that it cannot block the other visitors.
     static constexpr net::nanoseconds request_timeout = std::chrono::seconds(10);
     /// Longer values and reasons are shortened to this size, and then end with "...".
@@ -56,7 +55,7 @@ public:
     explicit conflict_server(conflict_source& source) noexcept : source_(source) {}
 
     /// Serves requests one at a time, in the order of their arrival, until the server is destroyed.
-    void serve(rpc& calls) override;
+    void serve(rpc& calls);
 
 private:
     [[nodiscard]] net::task<> answer(call_id call, codec::conflict_request request, std::size_t bytes_max);

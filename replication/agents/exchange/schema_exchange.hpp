@@ -11,7 +11,7 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/agents/conflict.hpp>
+#include <phoenix/replication/admin/field_conflict.hpp>
 #include <phoenix/replication/agents/exchange/member_view.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>

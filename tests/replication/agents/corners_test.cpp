@@ -89,14 +89,14 @@ BOOST_AUTO_TEST_CASE(an_update_that_may_still_be_committed_is_unknown) {
 
 BOOST_AUTO_TEST_CASE(the_default_counter_can_have_a_ttl) {
     apply(1, on(1).recent.update([](auto count) { count.increment(); }));
-    BOOST_TEST(finish(2, on(2).recent.read(consistency_level::all)).value() == 1);
+    BOOST_TEST(value_of(2, on(2).recent.read(consistency_level::all)).value() == 1);
     world.run_for(11s);
-    BOOST_TEST(finish(2, on(2).recent.read()).value() == 0);
+    BOOST_TEST(value_of(2, on(2).recent.read()).value() == 0);
 }
 
 BOOST_AUTO_TEST_CASE(the_default_value_can_be_a_field) {
     apply(1, on(1).motto.update([](auto motto) { motto.set("tea"); }));
-    BOOST_TEST(finish(2, on(2).motto.read()).get_or("") == "tea");
+    BOOST_TEST(value_of(2, on(2).motto.read()).get_or("") == "tea");
 }
 
 BOOST_AUTO_TEST_CASE(the_last_writer_of_a_key_in_a_map_wins) {

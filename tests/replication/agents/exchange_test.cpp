@@ -2,7 +2,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/agents/conflict_client.hpp>
+#include <phoenix/replication/admin/conflict_client.hpp>
 #include <phoenix/replication/agents/exchange/commit_exchange.hpp>
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>
 #include <phoenix/replication/agents/exchange/schema_exchange.hpp>
@@ -496,9 +496,9 @@ struct conflict_lab : exchange_lab {
                            {.cluster = options.cluster, .secret = options.secret, .deadline = 100ms});
         co_await hasty.connect(net::endpoint::loopback_v4(7000));
         const codec::frame request = codec::encode(codec::conflict_request{});
-        const std::string first = co_await failure_of(hasty.call(conflict_server::method, request));
+        const std::string first = co_await failure_of(hasty.call(conflicts_method, request));
         BOOST_TEST(has_text(first, "deadline"), first);
-        const auto second = co_await hasty.call(conflict_server::method, request);
+        const auto second = co_await hasty.call(conflicts_method, request);
         co_return second.reason;
     }
 

@@ -129,7 +129,7 @@ net::task<> count_as_client(net::sim::node& machine, std::int64_t& seen) {
     co_await writer.caught_up();
     const auto hits = writer.open<counter>("hits");
     const counter::operation three = counter::operations::increment{3};
-    const auto counted = co_await hits.apply(three);
+    const auto counted = co_await hits.update(three);
     const auto limited = co_await hits.expire_after(1h);
     seen = counted && limited ? hits->value() : -1;
     running.cancel();

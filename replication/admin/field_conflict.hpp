@@ -14,6 +14,9 @@
 
 namespace phoenix::replication::agents {
 
+/// The RPC method with which admin clients list and resolve conflicts.
+inline constexpr std::string_view conflicts_method = "phoenix.conflicts";
+
 struct field_conflict {
     struct write {
         node_id node = 0;

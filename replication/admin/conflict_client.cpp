@@ -1,9 +1,8 @@
-#include <phoenix/replication/agents/conflict_client.hpp>
+#include <phoenix/replication/admin/conflict_client.hpp>
 
 #include <phoenix/codec/rpc_messages.hpp>
 #include <phoenix/codec/state_messages.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/replication/agents/exchange/conflict_server.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <fmt/format.h>
@@ -32,7 +31,7 @@ void expect_fields(const result<>& answer, node_id node) {
 
 net::task<conflict_list> conflict_client::list() {
     const codec::frame request = codec::encode(codec::conflict_request{}, visitor_.limits());
-    const result<codec::frame> answer = co_await visitor_.call(agents::conflict_server::method, request);
+    const result<codec::frame> answer = co_await visitor_.call(agents::conflicts_method, request);
     expect_fields(answer, visitor_.node().node);
     if (!answer) {
         throw_error(errc::unavailable, fmt::format("node {} cannot list its conflicts: {}",
@@ -54,7 +53,7 @@ net::task<result<>> conflict_client::resolve(std::string field, std::string agen
     const codec::frame request = codec::encode(decision, visitor_.limits());
     result<codec::frame> answer;
     try {
-        answer = co_await visitor_.call(agents::conflict_server::method, request);
+        answer = co_await visitor_.call(agents::conflicts_method, request);
     } catch (const std::system_error& e) {
         if (net::is_canceled(e.code())) {
             throw;
@@ -62,7 +61,7 @@ net::task<result<>> conflict_client::resolve(std::string field, std::string agen
         co_return result<>::unknown(e.code(), std::string("the node did not answer: ") + e.what());
     }
     expect_fields(answer, visitor_.node().node);
-    co_return result<>{static_cast<outcome>(answer.outcome), answer.reason};
+    co_return result<>(answer);
 }
 
 } // namespace phoenix::replication

@@ -13,7 +13,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/admin/admin_client.hpp>
-#include <phoenix/replication/agents/conflict.hpp>
+#include <phoenix/replication/admin/field_conflict.hpp>
 #include <phoenix/replication/result.hpp>
 
 #include <cstdint>
