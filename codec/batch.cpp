@@ -15,14 +15,9 @@
 
 namespace phoenix::codec {
 
-namespace {
+using namespace detail;
 
-using detail::bytes;
-using detail::column;
-using detail::message_builder;
-using detail::refuse;
-using detail::require_at_most;
-using detail::verified;
+namespace {
 
 /// Maximum size of a payload without the contents of its columns.
 constexpr std::size_t fixed_bytes = 224;
@@ -36,14 +31,10 @@ constexpr std::size_t bytes_an_entry = 2 * sizeof(std::uint32_t);
     return order != 0 ? order <=> 0 : a.size() <=> b.size();
 }
 
-[[nodiscard]] std::string_view text_of(std::span<const std::byte> key) noexcept {
-    return {reinterpret_cast<const char*>(key.data()), key.size()};
-}
-
 void check_runs(const entry_columns& columns) {
     const std::size_t count = columns.key_ends.size();
-    detail::require_rows("entries.type_ends", columns.types.size(), columns.type_ends.size());
-    detail::require_ascending("entries.types", columns.types);
+    require_rows("entries.type_ends", columns.types.size(), columns.type_ends.size());
+    require_ascending("entries.types", columns.types);
     for (std::size_t run = 0; run < columns.type_ends.size(); ++run) {
         const std::size_t from = run == 0 ? 0 : columns.type_ends[run - 1];
         if (columns.type_ends[run] <= from) [[unlikely]] {
@@ -91,10 +82,10 @@ template <class Table>
     const entry_columns columns = entry_columns_of(flat);
     const std::size_t count = columns.key_ends.size();
     require_at_most("entries.key_ends", bounds.entries_max, count);
-    detail::require_rows("entries.delta_ends", count, columns.delta_ends.size());
+    require_rows("entries.delta_ends", count, columns.delta_ends.size());
     check_runs(columns);
-    detail::require_ends("entries.key_ends", columns.key_ends, columns.keys.size());
-    detail::require_ends("entries.delta_ends", columns.delta_ends, columns.deltas.size());
+    require_ends("entries.key_ends", columns.key_ends, columns.keys.size());
+    require_ends("entries.delta_ends", columns.delta_ends, columns.deltas.size());
     check_keys(columns, bounds);
     return columns;
 }
@@ -104,7 +95,7 @@ template <class Table>
            columns.keys.size() + columns.deltas.size();
 }
 
-/// The places of the columns in a message that is being built. The order of the members determines the layout.
+/// The positions of the columns in a message that is being built. The order of the members determines the layout.
 struct written_columns {
     written_columns(message_builder& out, const entry_columns& from)
         : deltas(out.column(from.deltas)), keys(out.column(from.keys)),
@@ -160,7 +151,7 @@ void entries_writer::add(std::uint64_t type, std::span<const std::byte> key,
         const std::size_t before = size() == 1 ? 0 : key_ends_[size() - 2];
         PHOENIX_ASSERT(compare(std::span(keys_).subspan(before), key) < 0,
                        "entries of a type must be added in ascending order of key, each key once", type,
-                       size(), text_of(std::span(keys_).subspan(before)), text_of(key));
+                       size(), text(std::span(keys_).subspan(before)), text(key));
     }
     ++type_ends_.back();
     keys_.insert(keys_.end(), key.begin(), key.end());
@@ -188,7 +179,7 @@ entries_view entries_writer::entries() const noexcept {
 }
 
 frame entries_writer::finish(const batch_head& head) {
-    frame made = detail::encode_batch(head, entries().columns_, bounds_);
+    frame made = encode_batch(head, entries().columns_, bounds_);
     clear();
     return made;
 }
@@ -222,8 +213,8 @@ entry entries_view::operator[](std::size_t index) const noexcept {
 batch_view batch_view::read(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::Batch>(kind, payload, bounds);
     batch_view view;
-    view.head_ = detail::read_head(flat);
-    detail::check_head("batch", view.head_);
+    view.head_ = read_head(flat);
+    check_head("batch", view.head_);
     view.entries_ = entries_view(read_entries(flat, bounds));
     return view;
 }
@@ -231,7 +222,7 @@ batch_view batch_view::read(std::span<const std::byte> payload, const limits& bo
 batch_view batch_view::read_trusted(std::span<const std::byte> payload) {
     const auto& flat = *flatbuffers::GetRoot<wire::Batch>(payload.data());
     batch_view view;
-    view.head_ = detail::read_head(flat);
+    view.head_ = read_head(flat);
     view.entries_ = entries_view(entry_columns_of(flat));
     return view;
 }

@@ -35,6 +35,7 @@ struct cache_request {
     /// For a get, the longest lease that the sender wants. For an update, the time that the owner may wait for holders.
     std::chrono::nanoseconds wait{0};
 
+    [[nodiscard]] static cache_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const cache_request&, const cache_request&) = default;
 };
 
@@ -58,6 +59,7 @@ struct cache_reply {
     /// The time for which the receiver may serve a copy, counted from its request.
     std::chrono::nanoseconds lease{0};
 
+    [[nodiscard]] static cache_reply read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const cache_reply&, const cache_reply&) = default;
 };
 
@@ -71,6 +73,7 @@ struct cache_revocation {
     /// Empty in a confirmation.
     std::string key = {};
 
+    [[nodiscard]] static cache_revocation read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const cache_revocation&, const cache_revocation&) = default;
 };
 
@@ -86,6 +89,7 @@ struct cache_promise {
     /// The time that is asked for or promised; 0 for a refusal.
     std::chrono::nanoseconds duration{0};
 
+    [[nodiscard]] static cache_promise read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const cache_promise&, const cache_promise&) = default;
 };
 
@@ -93,14 +97,5 @@ struct cache_promise {
 [[nodiscard]] frame encode(const cache_reply& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const cache_revocation& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const cache_promise& message, const limits& bounds = {});
-
-template <>
-cache_request decode<cache_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-cache_reply decode<cache_reply>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-cache_revocation decode<cache_revocation>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-cache_promise decode<cache_promise>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

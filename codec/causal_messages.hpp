@@ -36,6 +36,7 @@ struct causal_report {
     /// Ids of the linked nodes that take part in causal delivery, ascending.
     std::vector<std::uint64_t> neighbours = {};
 
+    [[nodiscard]] static causal_report read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const causal_report&, const causal_report&) = default;
 };
 
@@ -60,6 +61,7 @@ struct causal_operations {
     /// True if the message answers a causal_fetch.
     bool is_reply = false;
 
+    [[nodiscard]] static causal_operations read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const causal_operations&, const causal_operations&) = default;
 };
 
@@ -71,6 +73,7 @@ struct causal_fetch {
     /// If the sender is receiving a state on this link, the number of bytes that have arrived; otherwise 0.
     std::uint64_t state_offset = 0;
 
+    [[nodiscard]] static causal_fetch read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const causal_fetch&, const causal_fetch&) = default;
 };
 
@@ -87,6 +90,7 @@ struct causal_state {
     /// If not empty, the reason why the sender cannot provide its state.
     std::string error = {};
 
+    [[nodiscard]] static causal_state read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const causal_state&, const causal_state&) = default;
 };
 
@@ -94,14 +98,5 @@ struct causal_state {
 [[nodiscard]] frame encode(const causal_operations& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const causal_fetch& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const causal_state& message, const limits& bounds = {});
-
-template <>
-causal_report decode<causal_report>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-causal_operations decode<causal_operations>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-causal_fetch decode<causal_fetch>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-causal_state decode<causal_state>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

@@ -21,6 +21,7 @@ struct client_subscribe {
     /// True if the client cannot join deltas.
     bool whole_states = false;
 
+    [[nodiscard]] static client_subscribe read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const client_subscribe&, const client_subscribe&) = default;
 };
 
@@ -51,6 +52,7 @@ struct client_objects {
     /// The number of bytes that the last entry's state lacks. The first entry of the next frame continues it.
     std::uint64_t remaining = 0;
 
+    [[nodiscard]] static client_objects read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const client_objects&, const client_objects&) = default;
 };
 
@@ -60,6 +62,7 @@ struct client_ack {
     /// The number of `client_objects` that the client has handled on this connection.
     std::uint64_t frames = 0;
 
+    [[nodiscard]] static client_ack read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const client_ack&, const client_ack&) = default;
 };
 
@@ -88,6 +91,7 @@ struct client_write {
     /// The time for which the member waits for the level; 0 for 5 s.
     std::uint32_t timeout_ms = 0;
 
+    [[nodiscard]] static client_write read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const client_write&, const client_write&) = default;
 };
 
@@ -107,6 +111,7 @@ struct client_result {
     client_outcome outcome = client_outcome::applied;
     std::string reason = {};
 
+    [[nodiscard]] static client_result read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const client_result&, const client_result&) = default;
 };
 
@@ -115,16 +120,5 @@ struct client_result {
 [[nodiscard]] frame encode(const client_ack& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const client_write& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const client_result& message, const limits& bounds = {});
-
-template <>
-client_subscribe decode<client_subscribe>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-client_objects decode<client_objects>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-client_ack decode<client_ack>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-client_write decode<client_write>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-client_result decode<client_result>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

@@ -52,12 +52,10 @@ struct clock_readings {
     /// Sorted by node, without duplicates.
     std::vector<clock_reading> rows = {};
 
+    [[nodiscard]] static clock_readings read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const clock_readings&, const clock_readings&) = default;
 };
 
 [[nodiscard]] frame encode(const clock_readings& message, const limits& bounds = {});
-
-template <>
-clock_readings decode<clock_readings>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

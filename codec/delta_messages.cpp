@@ -13,71 +13,45 @@
 
 namespace phoenix::codec {
 
-namespace {
+using namespace detail;
 
-using detail::column;
-using detail::message_builder;
-using detail::refuse;
-using detail::require_at_most;
-using detail::require_rows;
-using detail::rows;
-using detail::verified;
+namespace {
 
 constexpr std::uint8_t tells_neighbours_flag = 2;
 
-/// The columns of a report. The columns `has` and `neighbours` each concatenate the lists of all rows.
 struct ack_columns {
     std::span<const identity> about;
     std::span<const std::uint8_t> flags;
-    std::span<const std::uint32_t> has_ends;
-    std::span<const vector_entry> has;
-    std::span<const std::uint32_t> neighbour_ends;
-    std::span<const std::uint64_t> neighbours;
+    lists<vector_entry> has;
+    lists<std::uint64_t> neighbours;
     /// `joined_us` and `stable_us` are both empty if no row has a time.
     std::span<const std::uint64_t> joined_us;
     std::span<const std::uint64_t> stable_us;
-
-    [[nodiscard]] std::span<const vector_entry> has_of(std::size_t row) const noexcept {
-        const std::size_t from = row == 0 ? 0 : has_ends[row - 1];
-        return has.subspan(from, has_ends[row] - from);
-    }
-
-    [[nodiscard]] std::span<const std::uint64_t> neighbours_of(std::size_t row) const noexcept {
-        const std::size_t from = row == 0 ? 0 : neighbour_ends[row - 1];
-        return neighbours.subspan(from, neighbour_ends[row] - from);
-    }
 };
 
-void check_report(const ack_columns& columns, const limits& bounds) {
+void check_ack(const ack_columns& columns, const limits& bounds) {
     const std::size_t count = columns.about.size();
     require_at_most("ack.about", bounds.peers_max, count);
-    require_at_most("ack.has", bounds.vector_entries_max, columns.has.size());
-    require_at_most("ack.neighbours", bounds.neighbours_max, columns.neighbours.size());
+    require_at_most("ack.has", bounds.vector_entries_max, columns.has.values.size());
+    require_at_most("ack.neighbours", bounds.neighbours_max, columns.neighbours.values.size());
     require_rows("ack.flags", count, columns.flags.size());
-    require_rows("ack.has_ends", count, columns.has_ends.size());
-    require_rows("ack.neighbour_ends", count, columns.neighbour_ends.size());
+    columns.has.check("ack.has_ends", count);
+    columns.neighbours.check("ack.neighbour_ends", count);
     if (!columns.joined_us.empty() || !columns.stable_us.empty()) {
         require_rows("ack.joined_us", count, columns.joined_us.size());
         require_rows("ack.stable_us", count, columns.stable_us.size());
     }
-    detail::require_ends("ack.has_ends", columns.has_ends, columns.has.size());
-    detail::require_ends("ack.neighbour_ends", columns.neighbour_ends, columns.neighbours.size());
-    detail::require_ascending("ack.about", columns.about);
+    require_ascending("ack.about", columns.about);
     for (std::size_t row = 0; row < count; ++row) {
         if ((columns.flags[row] & ~tells_neighbours_flag) != 0) {
             refuse("ack.flags", "0 or 2", columns.flags[row]);
         }
-        if ((columns.flags[row] & tells_neighbours_flag) == 0 && !columns.neighbours_of(row).empty()) {
-            refuse("ack.neighbours", "none in a row without flag 2", columns.neighbours_of(row).size());
+        if ((columns.flags[row] & tells_neighbours_flag) == 0 && !columns.neighbours[row].empty()) {
+            refuse("ack.neighbours", "none in a row without flag 2", columns.neighbours[row].size());
         }
-        detail::require_version_vector("ack.has", columns.has_of(row));
-        detail::require_ascending("ack.neighbours", columns.neighbours_of(row));
+        require_version_vector("ack.has", columns.has[row]);
+        require_ascending("ack.neighbours", columns.neighbours[row]);
     }
-}
-
-void check_has(std::string_view where, std::span<const vector_entry> has, const limits& bounds) {
-    require_at_most(where, bounds.vector_entries_max, has.size());
-    detail::require_version_vector(where, has);
 }
 
 [[nodiscard]] std::uint8_t flags_of(const peer_ack& row) noexcept {
@@ -89,15 +63,16 @@ void check_has(std::string_view where, std::span<const vector_entry> has, const 
 }
 
 [[nodiscard]] frame write(const ack_columns& columns, const ack& message, const limits& bounds) {
-    check_report(columns, bounds);
+    check_ack(columns, bounds);
     message_builder out(ack::kind, bounds,
-                        41 * columns.about.size() + 24 * columns.has.size() + 8 * columns.neighbours.size());
+                        41 * columns.about.size() + 24 * columns.has.values.size() +
+                            8 * columns.neighbours.values.size());
     const auto about = out.rows<wire::Identity>(columns.about);
     const auto flags = out.column(columns.flags);
-    const auto has_ends = out.column(columns.has_ends);
-    const auto has = out.rows<wire::VectorEntry>(columns.has);
-    const auto neighbour_ends = out.column(columns.neighbour_ends);
-    const auto neighbours = out.column(columns.neighbours);
+    const auto has_ends = out.column(columns.has.ends);
+    const auto has = out.rows<wire::VectorEntry>(columns.has.values);
+    const auto neighbour_ends = out.column(columns.neighbours.ends);
+    const auto neighbours = out.column(columns.neighbours.values);
     const auto joined_us = out.column(columns.joined_us);
     const auto stable_us = out.column(columns.stable_us);
     return out.finish(wire::CreateAck(out.flat(), about, flags, has_ends, has, neighbour_ends, neighbours,
@@ -107,17 +82,16 @@ void check_has(std::string_view where, std::span<const vector_entry> has, const 
 }
 
 [[nodiscard]] ack_columns ack_columns_of(const wire::Ack& flat) {
-    return {rows<identity>("ack.about", flat.about()),
-            column("ack.flags", flat.flags()),
-            column("ack.has_ends", flat.has_ends()),
-            rows<vector_entry>("ack.has", flat.has()),
-            column("ack.neighbour_ends", flat.neighbour_ends()),
-            column("ack.neighbours", flat.neighbours()),
-            column("ack.joined_us", flat.joined_us()),
-            column("ack.stable_us", flat.stable_us())};
+    return {
+        rows<identity>("ack.about", flat.about()),
+        column("ack.flags", flat.flags()),
+        {column("ack.has_ends", flat.has_ends()), rows<vector_entry>("ack.has", flat.has())},
+        {column("ack.neighbour_ends", flat.neighbour_ends()), column("ack.neighbours", flat.neighbours())},
+        column("ack.joined_us", flat.joined_us()),
+        column("ack.stable_us", flat.stable_us())};
 }
 
-void copy_report(const wire::Ack& flat, const ack_columns& columns, ack& message) {
+void copy_ack(const wire::Ack& flat, const ack_columns& columns, ack& message) {
     message.latest = {flat.latest_wall_us(), flat.latest_logical()};
     message.phase = static_cast<node_phase>(flat.phase());
     message.asks = flat.asks();
@@ -125,8 +99,8 @@ void copy_report(const wire::Ack& flat, const ack_columns& columns, ack& message
     message.tells_more = flat.tells_more();
     message.peers.resize(columns.about.size());
     for (std::size_t index = 0; index < columns.about.size(); ++index) {
-        const auto has = columns.has_of(index);
-        const auto neighbours = columns.neighbours_of(index);
+        const auto has = columns.has[index];
+        const auto neighbours = columns.neighbours[index];
         peer_ack& row = message.peers[index];
         row.about = columns.about[index];
         row.has.assign(has.begin(), has.end());
@@ -135,11 +109,6 @@ void copy_report(const wire::Ack& flat, const ack_columns& columns, ack& message
         row.joined_us = columns.joined_us.empty() ? 0 : columns.joined_us[index];
         row.stable_us = columns.stable_us.empty() ? 0 : columns.stable_us[index];
     }
-}
-
-template <class Row>
-[[nodiscard]] std::vector<Row> owned(std::span<const Row> values) {
-    return {values.begin(), values.end()};
 }
 
 } // namespace
@@ -152,52 +121,47 @@ frame encode(const ack& message, const limits& bounds) {
         const auto has_end = static_cast<std::uint32_t>(only.has.size());
         const auto neighbour_end = static_cast<std::uint32_t>(only.neighbours.size());
         const std::size_t times = tells_time(only) ? 1 : 0;
-        return write({std::span(&only.about, 1), std::span(&flags, 1), std::span(&has_end, 1), only.has,
-                      std::span(&neighbour_end, 1), only.neighbours, std::span(&only.joined_us, times),
-                      std::span(&only.stable_us, times)},
+        return write({std::span(&only.about, 1), std::span(&flags, 1),
+                      lists<vector_entry>{std::span(&has_end, 1), only.has},
+                      lists<std::uint64_t>{std::span(&neighbour_end, 1), only.neighbours},
+                      std::span(&only.joined_us, times), std::span(&only.stable_us, times)},
                      message, bounds);
     }
     std::vector<identity> about;
     std::vector<std::uint8_t> flags;
-    std::vector<std::uint32_t> has_ends;
-    std::vector<vector_entry> has;
-    std::vector<std::uint32_t> neighbour_ends;
-    std::vector<std::uint64_t> neighbours;
+    lists_writer<vector_entry> has;
+    lists_writer<std::uint64_t> neighbours;
     std::vector<std::uint64_t> joined_us;
     std::vector<std::uint64_t> stable_us;
     const bool is_timed = std::ranges::any_of(message.peers, tells_time);
     for (const peer_ack& each : message.peers) {
         about.push_back(each.about);
         flags.push_back(flags_of(each));
-        has.insert(has.end(), each.has.begin(), each.has.end());
-        has_ends.push_back(static_cast<std::uint32_t>(has.size()));
-        neighbours.insert(neighbours.end(), each.neighbours.begin(), each.neighbours.end());
-        neighbour_ends.push_back(static_cast<std::uint32_t>(neighbours.size()));
+        has.add(each.has);
+        neighbours.add(each.neighbours);
         if (is_timed) {
             joined_us.push_back(each.joined_us);
             stable_us.push_back(each.stable_us);
         }
     }
-    return write({about, flags, has_ends, has, neighbour_ends, neighbours, joined_us, stable_us}, message,
-                 bounds);
+    return write({about, flags, has.view(), neighbours.view(), joined_us, stable_us}, message, bounds);
 }
 
-template <>
-ack decode<ack>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::Ack>(ack::kind, payload, bounds);
+ack ack::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::Ack>(kind, payload, bounds);
     const ack_columns columns = ack_columns_of(flat);
-    check_report(columns, bounds);
+    check_ack(columns, bounds);
     if (flat.phase() > static_cast<std::uint8_t>(node_phase::stopping)) {
         refuse("ack.phase", "0, 1 or 2", flat.phase());
     }
     ack message;
-    copy_report(flat, columns, message);
+    copy_ack(flat, columns, message);
     return message;
 }
 
 void decode_trusted(std::span<const std::byte> payload, ack& message) {
     const auto& flat = *flatbuffers::GetRoot<wire::Ack>(payload.data());
-    copy_report(flat, ack_columns_of(flat), message);
+    copy_ack(flat, ack_columns_of(flat), message);
 }
 
 frame encode(const batch_prune& message, const limits& bounds) {
@@ -205,9 +169,8 @@ frame encode(const batch_prune& message, const limits& bounds) {
     return out.finish(wire::CreateBatchPrune(out.flat(), message.origin));
 }
 
-template <>
-batch_prune decode<batch_prune>(std::span<const std::byte> payload, const limits& bounds) {
-    return {.origin = verified<wire::BatchPrune>(batch_prune::kind, payload, bounds).origin()};
+batch_prune batch_prune::read(std::span<const std::byte> payload, const limits& bounds) {
+    return {.origin = verified<wire::BatchPrune>(kind, payload, bounds).origin()};
 }
 
 frame encode(const batch_ack& message, const limits& bounds) {
@@ -215,9 +178,8 @@ frame encode(const batch_ack& message, const limits& bounds) {
     return out.finish(wire::CreateBatchAck(out.flat(), message.parts));
 }
 
-template <>
-batch_ack decode<batch_ack>(std::span<const std::byte> payload, const limits& bounds) {
-    return {.parts = verified<wire::BatchAck>(batch_ack::kind, payload, bounds).parts()};
+batch_ack batch_ack::read(std::span<const std::byte> payload, const limits& bounds) {
+    return {.parts = verified<wire::BatchAck>(kind, payload, bounds).parts()};
 }
 
 frame encode(const ack_request& /*message*/, const limits& bounds) {
@@ -225,39 +187,34 @@ frame encode(const ack_request& /*message*/, const limits& bounds) {
     return out.finish(wire::CreateAckRequest(out.flat()));
 }
 
-template <>
-ack_request decode<ack_request>(std::span<const std::byte> payload, const limits& bounds) {
-    static_cast<void>(verified<wire::AckRequest>(ack_request::kind, payload, bounds));
+ack_request ack_request::read(std::span<const std::byte> payload, const limits& bounds) {
+    static_cast<void>(verified<wire::AckRequest>(kind, payload, bounds));
     return {};
 }
 
 frame encode(const behind& message, const limits& bounds) {
-    check_has("behind.has", message.has, bounds);
+    require_version_vector("behind.has", message.has, bounds);
     message_builder out(behind::kind, bounds, 24 * message.has.size());
-    const auto has = out.rows<wire::VectorEntry>(std::span(message.has));
-    return out.finish(wire::CreateBehind(out.flat(), has));
+    return out.finish(wire::CreateBehind(out.flat(), out.rows<wire::VectorEntry>(message.has)));
 }
 
-template <>
-behind decode<behind>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::Behind>(behind::kind, payload, bounds);
+behind behind::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::Behind>(kind, payload, bounds);
     const auto has = rows<vector_entry>("behind.has", flat.has());
-    check_has("behind.has", has, bounds);
+    require_version_vector("behind.has", has, bounds);
     return {.has = owned(has)};
 }
 
 frame encode(const durable_batches& message, const limits& bounds) {
-    check_has("durable_batches.has", message.has, bounds);
+    require_version_vector("durable_batches.has", message.has, bounds);
     message_builder out(durable_batches::kind, bounds, 24 * message.has.size());
-    const auto has = out.rows<wire::VectorEntry>(std::span(message.has));
-    return out.finish(wire::CreateDurableBatches(out.flat(), has));
+    return out.finish(wire::CreateDurableBatches(out.flat(), out.rows<wire::VectorEntry>(message.has)));
 }
 
-template <>
-durable_batches decode<durable_batches>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::DurableBatches>(durable_batches::kind, payload, bounds);
+durable_batches durable_batches::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::DurableBatches>(kind, payload, bounds);
     const auto has = rows<vector_entry>("durable_batches.has", flat.has());
-    check_has("durable_batches.has", has, bounds);
+    require_version_vector("durable_batches.has", has, bounds);
     return {.has = owned(has)};
 }
 
@@ -266,29 +223,27 @@ frame encode(const sync_request& message, const limits& bounds) {
     return out.finish(wire::CreateSyncRequest(out.flat(), message.last));
 }
 
-template <>
-sync_request decode<sync_request>(std::span<const std::byte> payload, const limits& bounds) {
-    return {.last = verified<wire::SyncRequest>(sync_request::kind, payload, bounds).last()};
+sync_request sync_request::read(std::span<const std::byte> payload, const limits& bounds) {
+    return {.last = verified<wire::SyncRequest>(kind, payload, bounds).last()};
 }
 
 frame encode(const barrier& message, const limits& bounds) {
-    check_has("barrier.answers", message.answers, bounds);
-    detail::require_ascending("barrier.unlinked", message.unlinked);
+    require_version_vector("barrier.answers", message.answers, bounds);
+    require_ascending("barrier.unlinked", message.unlinked);
     message_builder out(barrier::kind, bounds, 24 * message.answers.size() + 8 * message.unlinked.size());
-    const auto unlinked = out.column(std::span(message.unlinked));
-    const auto answers = out.rows<wire::VectorEntry>(std::span(message.answers));
+    const auto unlinked = out.column(message.unlinked);
+    const auto answers = out.rows<wire::VectorEntry>(message.answers);
     return out.finish(wire::CreateBarrier(out.flat(), message.about.node, message.about.incarnation,
                                           message.version, message.asks, answers, message.folds, message.list,
                                           unlinked));
 }
 
-template <>
-barrier decode<barrier>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::Barrier>(barrier::kind, payload, bounds);
+barrier barrier::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::Barrier>(kind, payload, bounds);
     const auto answers = rows<vector_entry>("barrier.answers", flat.answers());
-    check_has("barrier.answers", answers, bounds);
-    const auto unlinked = detail::column("barrier.unlinked", flat.unlinked());
-    detail::require_ascending("barrier.unlinked", unlinked);
+    require_version_vector("barrier.answers", answers, bounds);
+    const auto unlinked = column("barrier.unlinked", flat.unlinked());
+    require_ascending("barrier.unlinked", unlinked);
     return {{flat.node(), flat.incarnation()},
             flat.version(),
             flat.asks(),
@@ -299,17 +254,16 @@ barrier decode<barrier>(std::span<const std::byte> payload, const limits& bounds
 }
 
 frame encode(const watermark& message, const limits& bounds) {
-    check_has("watermark.has", message.has, bounds);
+    require_version_vector("watermark.has", message.has, bounds);
     message_builder out(watermark::kind, bounds, 24 * message.has.size());
-    const auto has = out.rows<wire::VectorEntry>(std::span(message.has));
-    return out.finish(wire::CreateWatermark(out.flat(), has, message.has_more, message.is_stale));
+    return out.finish(wire::CreateWatermark(out.flat(), out.rows<wire::VectorEntry>(message.has),
+                                            message.has_more, message.is_stale));
 }
 
-template <>
-watermark decode<watermark>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::Watermark>(watermark::kind, payload, bounds);
+watermark watermark::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::Watermark>(kind, payload, bounds);
     const auto has = rows<vector_entry>("watermark.has", flat.has());
-    check_has("watermark.has", has, bounds);
+    require_version_vector("watermark.has", has, bounds);
     return {owned(has), flat.has_more(), flat.is_stale()};
 }
 
@@ -319,27 +273,25 @@ frame encode(const transfer_request& message, const limits& bounds) {
                                                   message.since_of.incarnation, message.since));
 }
 
-template <>
-transfer_request decode<transfer_request>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::TransferRequest>(transfer_request::kind, payload, bounds);
+transfer_request transfer_request::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::TransferRequest>(kind, payload, bounds);
     return {.transfer = flat.transfer(),
             .since_of = {flat.since_node(), flat.since_incarnation()},
             .since = flat.since()};
 }
 
 frame encode(const transfer_begin& message, const limits& bounds) {
-    check_has("transfer_begin.has", message.has, bounds);
+    require_version_vector("transfer_begin.has", message.has, bounds);
     message_builder out(transfer_begin::kind, bounds, 24 * message.has.size());
-    const auto has = out.rows<wire::VectorEntry>(std::span(message.has));
-    return out.finish(wire::CreateTransferBegin(out.flat(), message.transfer, has, message.latest.wall_us,
-                                                message.latest.logical, message.objects));
+    return out.finish(
+        wire::CreateTransferBegin(out.flat(), message.transfer, out.rows<wire::VectorEntry>(message.has),
+                                  message.latest.wall_us, message.latest.logical, message.objects));
 }
 
-template <>
-transfer_begin decode<transfer_begin>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::TransferBegin>(transfer_begin::kind, payload, bounds);
+transfer_begin transfer_begin::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::TransferBegin>(kind, payload, bounds);
     const auto has = rows<vector_entry>("transfer_begin.has", flat.has());
-    check_has("transfer_begin.has", has, bounds);
+    require_version_vector("transfer_begin.has", has, bounds);
     return {.transfer = flat.transfer(),
             .has = owned(has),
             .latest = {flat.latest_wall_us(), flat.latest_logical()},
@@ -351,25 +303,22 @@ frame encode(const transfer_ack& message, const limits& bounds) {
     return out.finish(wire::CreateTransferAck(out.flat(), message.transfer, message.messages));
 }
 
-template <>
-transfer_ack decode<transfer_ack>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::TransferAck>(transfer_ack::kind, payload, bounds);
+transfer_ack transfer_ack::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::TransferAck>(kind, payload, bounds);
     return {.transfer = flat.transfer(), .messages = flat.messages()};
 }
 
 frame encode(const transfer_end& message, const limits& bounds) {
-    detail::require_types("transfer_end.left_out", message.left_out, bounds);
+    require_types("transfer_end.left_out", message.left_out, bounds);
     message_builder out(transfer_end::kind, bounds, 8 * message.left_out.size());
-    const auto left_out = out.column(std::span<const std::uint64_t>(message.left_out));
     return out.finish(wire::CreateTransferEnd(out.flat(), message.transfer, message.messages, message.objects,
-                                              message.since, left_out));
+                                              message.since, out.column(message.left_out)));
 }
 
-template <>
-transfer_end decode<transfer_end>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::TransferEnd>(transfer_end::kind, payload, bounds);
+transfer_end transfer_end::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::TransferEnd>(kind, payload, bounds);
     const auto left_out = column("transfer_end.left_out", flat.left_out());
-    detail::require_types("transfer_end.left_out", left_out, bounds);
+    require_types("transfer_end.left_out", left_out, bounds);
     return {.transfer = flat.transfer(),
             .messages = flat.messages(),
             .objects = flat.objects(),
@@ -382,9 +331,8 @@ frame encode(const transfer_cancel& message, const limits& bounds) {
     return out.finish(wire::CreateTransferCancel(out.flat(), message.transfer));
 }
 
-template <>
-transfer_cancel decode<transfer_cancel>(std::span<const std::byte> payload, const limits& bounds) {
-    return {.transfer = verified<wire::TransferCancel>(transfer_cancel::kind, payload, bounds).transfer()};
+transfer_cancel transfer_cancel::read(std::span<const std::byte> payload, const limits& bounds) {
+    return {.transfer = verified<wire::TransferCancel>(kind, payload, bounds).transfer()};
 }
 
 } // namespace phoenix::codec

@@ -53,6 +53,7 @@ struct ack {
     /// True if the sender knows of nodes that it has not reported yet.
     bool tells_more = false;
 
+    [[nodiscard]] static ack read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const ack&, const ack&) = default;
 };
 
@@ -63,6 +64,7 @@ struct batch_prune {
     /// The id of the node that makes these batches.
     std::uint64_t origin = 0;
 
+    [[nodiscard]] static batch_prune read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const batch_prune&, const batch_prune&) = default;
 };
 
@@ -74,6 +76,7 @@ struct batch_ack {
     /// Number of frames of such batches and groups that have arrived on this connection.
     std::uint64_t parts = 0;
 
+    [[nodiscard]] static batch_ack read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const batch_ack&, const batch_ack&) = default;
 };
 
@@ -81,6 +84,7 @@ struct batch_ack {
 struct ack_request {
     static constexpr frame_kind kind = frame_kind::ack_request;
 
+    [[nodiscard]] static ack_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const ack_request&, const ack_request&) = default;
 };
 
@@ -92,6 +96,7 @@ struct behind {
     /// The part of the sender's version vector that the receiver may lack.
     std::vector<vector_entry> has = {};
 
+    [[nodiscard]] static behind read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const behind&, const behind&) = default;
 };
 
@@ -102,6 +107,7 @@ struct durable_batches {
 
     std::vector<vector_entry> has = {};
 
+    [[nodiscard]] static durable_batches read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const durable_batches&, const durable_batches&) = default;
 };
 
@@ -112,6 +118,7 @@ struct sync_request {
     /// The number of the last of these batches.
     std::uint64_t last = 0;
 
+    [[nodiscard]] static sync_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const sync_request&, const sync_request&) = default;
 };
 
@@ -131,6 +138,7 @@ struct transfer_request {
     /// that are unchanged since then, and objects whose changes the requester's version vector already covers.
     std::uint64_t since = 0;
 
+    [[nodiscard]] static transfer_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const transfer_request&, const transfer_request&) = default;
 };
 
@@ -144,6 +152,7 @@ struct transfer_begin {
     /// Approximate number of objects.
     std::uint64_t objects = 0;
 
+    [[nodiscard]] static transfer_begin read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const transfer_begin&, const transfer_begin&) = default;
 };
 
@@ -154,6 +163,7 @@ struct transfer_ack {
     /// Number of `transfer_objects` and `transfer_part` frames that were processed.
     std::uint64_t messages = 0;
 
+    [[nodiscard]] static transfer_ack read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const transfer_ack&, const transfer_ack&) = default;
 };
 
@@ -170,6 +180,7 @@ struct transfer_end {
     /// receiver's limits or need a newer version of the type than the receiver knows.
     std::vector<std::uint64_t> left_out = {};
 
+    [[nodiscard]] static transfer_end read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const transfer_end&, const transfer_end&) = default;
 };
 
@@ -179,6 +190,7 @@ struct transfer_cancel {
 
     std::uint64_t transfer = 0;
 
+    [[nodiscard]] static transfer_cancel read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const transfer_cancel&, const transfer_cancel&) = default;
 };
 
@@ -204,6 +216,7 @@ struct barrier {
     /// Ids of the members to which the node `about` had no link when it answered, ascending.
     std::vector<std::uint64_t> unlinked = {};
 
+    [[nodiscard]] static barrier read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const barrier&, const barrier&) = default;
 };
 
@@ -217,6 +230,7 @@ struct watermark {
     /// True if the sender may still hold removed data, because it lacks batches covered by a watermark of the receiver.
     bool is_stale = false;
 
+    [[nodiscard]] static watermark read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const watermark&, const watermark&) = default;
 };
 
@@ -237,34 +251,5 @@ struct watermark {
 
 /// Decodes a report without checks, and reuses the memory of `message`. Precondition: encode() has made the payload.
 void decode_trusted(std::span<const std::byte> payload, ack& message);
-
-template <>
-ack decode<ack>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-batch_prune decode<batch_prune>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-batch_ack decode<batch_ack>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-barrier decode<barrier>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-watermark decode<watermark>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-ack_request decode<ack_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-behind decode<behind>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-durable_batches decode<durable_batches>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-sync_request decode<sync_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-transfer_request decode<transfer_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-transfer_begin decode<transfer_begin>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-transfer_ack decode<transfer_ack>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-transfer_end decode<transfer_end>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-transfer_cancel decode<transfer_cancel>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

@@ -11,6 +11,104 @@ namespace phoenix::codec {
 
 namespace {
 
+enum class payload_form : std::uint8_t { table, compressed };
+
+struct kind_traits {
+    frame_kind kind = {};
+    std::string_view name = {};
+    lane on = lane::control;
+    payload_form payload = payload_form::table;
+};
+
+constexpr kind_traits known_kinds[] = {
+    {frame_kind::hello, "hello", lane::control},
+    {frame_kind::proof, "proof", lane::control},
+    {frame_kind::welcome, "welcome", lane::control},
+    {frame_kind::bye, "bye", lane::control},
+    {frame_kind::ping, "ping", lane::control},
+    {frame_kind::pong, "pong", lane::control},
+    {frame_kind::ack, "ack", lane::control},
+    {frame_kind::batch, "batch", lane::bulk},
+    {frame_kind::batch_part, "batch_part", lane::bulk},
+    {frame_kind::behind, "behind", lane::control},
+    {frame_kind::transfer_request, "transfer_request", lane::control},
+    {frame_kind::transfer_begin, "transfer_begin", lane::bulk},
+    {frame_kind::transfer_objects, "transfer_objects", lane::bulk},
+    {frame_kind::transfer_part, "transfer_part", lane::bulk},
+    {frame_kind::transfer_ack, "transfer_ack", lane::control},
+    {frame_kind::transfer_end, "transfer_end", lane::bulk},
+    {frame_kind::transfer_cancel, "transfer_cancel", lane::control},
+    {frame_kind::batch_ack, "batch_ack", lane::control},
+    {frame_kind::members, "members", lane::control},
+    {frame_kind::state_digest, "state_digest", lane::control},
+    {frame_kind::merkle_request, "merkle_request", lane::bulk},
+    {frame_kind::merkle_reply, "merkle_reply", lane::bulk},
+    {frame_kind::object_request, "object_request", lane::bulk},
+    {frame_kind::object_copies, "object_copies", lane::bulk},
+    {frame_kind::object_offer, "object_offer", lane::bulk},
+    {frame_kind::packed, "packed", lane::bulk, payload_form::compressed},
+    {frame_kind::durable_batches, "durable_batches", lane::control},
+    {frame_kind::raft_hello, "raft_hello", lane::control},
+    {frame_kind::raft_steps, "raft_steps", lane::control},
+    {frame_kind::raft_snapshot, "raft_snapshot", lane::bulk},
+    {frame_kind::raft_snapshot_ack, "raft_snapshot_ack", lane::control},
+    {frame_kind::packed_batch, "packed_batch", lane::bulk, payload_form::compressed},
+    {frame_kind::packed_objects, "packed_objects", lane::bulk, payload_form::compressed},
+    {frame_kind::ack_request, "ack_request", lane::bulk},
+    {frame_kind::barrier, "barrier", lane::control},
+    {frame_kind::watermark, "watermark", lane::control},
+    {frame_kind::short_batch, "short_batch", lane::bulk, payload_form::compressed},
+    {frame_kind::short_ack, "short_ack", lane::control, payload_form::compressed},
+    {frame_kind::batch_trace, "batch_trace", lane::bulk},
+    {frame_kind::raft_survey, "raft_survey", lane::control},
+    {frame_kind::causal_report, "causal_report", lane::control},
+    {frame_kind::causal_operations, "causal_operations", lane::bulk},
+    {frame_kind::causal_fetch, "causal_fetch", lane::control},
+    {frame_kind::causal_state, "causal_state", lane::bulk},
+    {frame_kind::sync_request, "sync_request", lane::control},
+    {frame_kind::clock_readings, "clock_readings", lane::control},
+    {frame_kind::raft_member_list, "raft_member_list", lane::control},
+    {frame_kind::list_status, "list_status", lane::control},
+    {frame_kind::list_request, "list_request", lane::control},
+    {frame_kind::rpc_request, "rpc_request", lane::control},
+    {frame_kind::rpc_reply, "rpc_reply", lane::control},
+    {frame_kind::rpc_cancel, "rpc_cancel", lane::control},
+    {frame_kind::presence_owners, "presence_owners", lane::control},
+    {frame_kind::presence_neighbours, "presence_neighbours", lane::control},
+    {frame_kind::presence_fetch, "presence_fetch", lane::control},
+    {frame_kind::presence_page, "presence_page", lane::control},
+    {frame_kind::placement_copies, "placement_copies", lane::control},
+    {frame_kind::placement_frames, "placement_frames", lane::control},
+    {frame_kind::placement_request, "placement_request", lane::bulk},
+    {frame_kind::placement_reply, "placement_reply", lane::bulk},
+    {frame_kind::short_envelope, "short_envelope", lane::control, payload_form::compressed},
+    {frame_kind::rpc_value, "rpc_value", lane::bulk},
+    {frame_kind::compact_ack, "compact_ack", lane::control, payload_form::compressed},
+    {frame_kind::batch_prune, "batch_prune", lane::control},
+    {frame_kind::cache_request, "cache_request", lane::bulk},
+    {frame_kind::cache_reply, "cache_reply", lane::bulk},
+    {frame_kind::cache_revocation, "cache_revocation", lane::bulk},
+    {frame_kind::cache_promise, "cache_promise", lane::control},
+    {frame_kind::field_schema, "field_schema", lane::control},
+    {frame_kind::commit_query, "commit_query", lane::control},
+    {frame_kind::commit_reply, "commit_reply", lane::control},
+    {frame_kind::conflict_request, "conflict_request", lane::control},
+    {frame_kind::conflict_reply, "conflict_reply", lane::control},
+    {frame_kind::client_subscribe, "client_subscribe", lane::control},
+    {frame_kind::client_objects, "client_objects", lane::bulk},
+    {frame_kind::client_ack, "client_ack", lane::control},
+    {frame_kind::client_write, "client_write", lane::bulk},
+    {frame_kind::client_result, "client_result", lane::bulk},
+};
+
+constexpr auto traits_by_kind = [] {
+    std::array<kind_traits, 256> all;
+    for (const kind_traits& each : known_kinds) {
+        all[static_cast<std::size_t>(each.kind)] = each;
+    }
+    return all;
+}();
+
 /// Returns the checksum of the frame at `data`, whose payload has `length` bytes.
 [[nodiscard]] std::uint32_t checksum_of(const std::byte* data, std::uint32_t length) noexcept {
     return crc32c(std::span(data, frame_header::size + length).subspan(sizeof(frame_header::crc)));
@@ -19,165 +117,15 @@ namespace {
 } // namespace
 
 std::string_view to_string(frame_kind kind) noexcept {
-    switch (kind) {
-    case frame_kind::hello:
-        return "hello";
-    case frame_kind::proof:
-        return "proof";
-    case frame_kind::welcome:
-        return "welcome";
-    case frame_kind::bye:
-        return "bye";
-    case frame_kind::ping:
-        return "ping";
-    case frame_kind::pong:
-        return "pong";
-    case frame_kind::ack:
-        return "ack";
-    case frame_kind::batch:
-        return "batch";
-    case frame_kind::batch_part:
-        return "batch_part";
-    case frame_kind::behind:
-        return "behind";
-    case frame_kind::transfer_request:
-        return "transfer_request";
-    case frame_kind::transfer_begin:
-        return "transfer_begin";
-    case frame_kind::transfer_objects:
-        return "transfer_objects";
-    case frame_kind::transfer_part:
-        return "transfer_part";
-    case frame_kind::transfer_ack:
-        return "transfer_ack";
-    case frame_kind::transfer_end:
-        return "transfer_end";
-    case frame_kind::transfer_cancel:
-        return "transfer_cancel";
-    case frame_kind::batch_ack:
-        return "batch_ack";
-    case frame_kind::members:
-        return "members";
-    case frame_kind::state_digest:
-        return "state_digest";
-    case frame_kind::merkle_request:
-        return "merkle_request";
-    case frame_kind::merkle_reply:
-        return "merkle_reply";
-    case frame_kind::object_request:
-        return "object_request";
-    case frame_kind::object_copies:
-        return "object_copies";
-    case frame_kind::object_offer:
-        return "object_offer";
-    case frame_kind::packed:
-        return "packed";
-    case frame_kind::durable_batches:
-        return "durable_batches";
-    case frame_kind::sync_request:
-        return "sync_request";
-    case frame_kind::clock_readings:
-        return "clock_readings";
-    case frame_kind::compact_ack:
-        return "compact_ack";
-    case frame_kind::batch_prune:
-        return "batch_prune";
-    case frame_kind::raft_member_list:
-        return "raft_member_list";
-    case frame_kind::list_status:
-        return "list_status";
-    case frame_kind::list_request:
-        return "list_request";
-    case frame_kind::rpc_request:
-        return "rpc_request";
-    case frame_kind::rpc_reply:
-        return "rpc_reply";
-    case frame_kind::rpc_cancel:
-        return "rpc_cancel";
-    case frame_kind::rpc_value:
-        return "rpc_value";
-    case frame_kind::raft_hello:
-        return "raft_hello";
-    case frame_kind::raft_survey:
-        return "raft_survey";
-    case frame_kind::raft_steps:
-        return "raft_steps";
-    case frame_kind::raft_snapshot:
-        return "raft_snapshot";
-    case frame_kind::raft_snapshot_ack:
-        return "raft_snapshot_ack";
-    case frame_kind::packed_batch:
-        return "packed_batch";
-    case frame_kind::packed_objects:
-        return "packed_objects";
-    case frame_kind::ack_request:
-        return "ack_request";
-    case frame_kind::batch_trace:
-        return "batch_trace";
-    case frame_kind::field_schema:
-        return "field_schema";
-    case frame_kind::commit_query:
-        return "commit_query";
-    case frame_kind::commit_reply:
-        return "commit_reply";
-    case frame_kind::conflict_request:
-        return "conflict_request";
-    case frame_kind::conflict_reply:
-        return "conflict_reply";
-    case frame_kind::placement_copies:
-        return "placement_copies";
-    case frame_kind::placement_frames:
-        return "placement_frames";
-    case frame_kind::placement_request:
-        return "placement_request";
-    case frame_kind::placement_reply:
-        return "placement_reply";
-    case frame_kind::cache_request:
-        return "cache_request";
-    case frame_kind::cache_reply:
-        return "cache_reply";
-    case frame_kind::cache_revocation:
-        return "cache_revocation";
-    case frame_kind::cache_promise:
-        return "cache_promise";
-    case frame_kind::client_subscribe:
-        return "client_subscribe";
-    case frame_kind::client_objects:
-        return "client_objects";
-    case frame_kind::client_ack:
-        return "client_ack";
-    case frame_kind::client_write:
-        return "client_write";
-    case frame_kind::client_result:
-        return "client_result";
-    case frame_kind::presence_owners:
-        return "presence_owners";
-    case frame_kind::presence_neighbours:
-        return "presence_neighbours";
-    case frame_kind::presence_fetch:
-        return "presence_fetch";
-    case frame_kind::presence_page:
-        return "presence_page";
-    case frame_kind::causal_report:
-        return "causal_report";
-    case frame_kind::causal_operations:
-        return "causal_operations";
-    case frame_kind::causal_fetch:
-        return "causal_fetch";
-    case frame_kind::causal_state:
-        return "causal_state";
-    case frame_kind::barrier:
-        return "barrier";
-    case frame_kind::watermark:
-        return "watermark";
-    case frame_kind::short_batch:
-        return "short_batch";
-    case frame_kind::short_envelope:
-        return "short_envelope";
-    case frame_kind::short_ack:
-        return "short_ack";
-    }
-    return {};
+    return traits_by_kind[static_cast<std::size_t>(kind)].name;
+}
+
+lane lane_of(frame_kind kind) noexcept {
+    return traits_by_kind[static_cast<std::size_t>(kind)].on;
+}
+
+bool is_compressed(frame_kind kind) noexcept {
+    return traits_by_kind[static_cast<std::size_t>(kind)].payload == payload_form::compressed;
 }
 
 std::string_view to_string(compression method) noexcept {

@@ -27,7 +27,7 @@ static_assert(std::endian::native == std::endian::little,
               "numbers in frames are read in place: expected a little-endian machine");
 
 /// Kinds below 128 are required: a node refuses unknown ones. Kinds from 128 on are optional: a node skips unknown
-/// ones. Applications may use 192 to 255 for their own protocols.
+/// ones. Applications may use 192 to 255 for their own protocols. Each kind has a row in the table in frame.cpp.
 enum class frame_kind : std::uint8_t {
     hello = 1,
     proof = 2,
@@ -118,20 +118,7 @@ inline constexpr frame_kind first_application_kind{192};
 
 /// True for the kinds that are compressed forms of other frames. Only sessions see them. Every other kind of Phoenix has
 /// a FlatBuffers table as its payload.
-[[nodiscard]] constexpr bool is_compressed(frame_kind kind) noexcept {
-    switch (kind) {
-    case frame_kind::packed:
-    case frame_kind::packed_batch:
-    case frame_kind::packed_objects:
-    case frame_kind::short_batch:
-    case frame_kind::short_ack:
-    case frame_kind::compact_ack:
-    case frame_kind::short_envelope:
-        return true;
-    default:
-        return false;
-    }
-}
+[[nodiscard]] bool is_compressed(frame_kind kind) noexcept;
 
 /// Frames of one lane arrive in the order in which they were queued. Control frames may overtake bulk frames.
 enum class lane : std::uint8_t { control = 0, bulk = 1 };
@@ -141,42 +128,7 @@ enum class lane : std::uint8_t { control = 0, bulk = 1 };
 [[nodiscard]] std::string_view to_string(compression method) noexcept;
 
 /// Returns the lane for `kind`. Frames of a required kind must use that lane; optional kinds may use either lane.
-[[nodiscard]] constexpr lane lane_of(frame_kind kind) noexcept {
-    switch (kind) {
-    case frame_kind::batch:
-    case frame_kind::batch_part:
-    case frame_kind::transfer_begin:
-    case frame_kind::transfer_objects:
-    case frame_kind::transfer_part:
-    case frame_kind::transfer_end:
-    case frame_kind::merkle_request:
-    case frame_kind::merkle_reply:
-    case frame_kind::object_request:
-    case frame_kind::object_copies:
-    case frame_kind::object_offer:
-    case frame_kind::client_objects:
-    case frame_kind::client_write:
-    case frame_kind::client_result:
-    case frame_kind::batch_trace:
-    case frame_kind::causal_operations:
-    case frame_kind::causal_state:
-    case frame_kind::raft_snapshot:
-    case frame_kind::packed:
-    case frame_kind::packed_batch:
-    case frame_kind::packed_objects:
-    case frame_kind::ack_request:
-    case frame_kind::short_batch:
-    case frame_kind::placement_request:
-    case frame_kind::placement_reply:
-    case frame_kind::cache_request:
-    case frame_kind::cache_reply:
-    case frame_kind::cache_revocation:
-    case frame_kind::rpc_value:
-        return lane::bulk;
-    default:
-        return lane::control;
-    }
-}
+[[nodiscard]] lane lane_of(frame_kind kind) noexcept;
 
 struct frame_header {
     static constexpr std::size_t size = 16;

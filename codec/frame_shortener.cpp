@@ -113,9 +113,9 @@ frame frame_shortener::shorten_batch(std::span<const std::byte> payload, batch_r
 }
 
 frame frame_shortener::shorten_ack(const frame& original) {
-    decode_trusted(original.payload(), report_);
-    frame shortened = codec::shorten(report_, sender_, receiver_);
-    return shortened.empty() ? acks_.compact(report_, bounds_) : std::move(shortened);
+    decode_trusted(original.payload(), ack_);
+    frame shortened = codec::shorten(ack_, sender_, receiver_);
+    return shortened.empty() ? acks_.compact(ack_, bounds_) : std::move(shortened);
 }
 
 frame frame_shortener::shorten_envelope(const frame& original) {
@@ -134,8 +134,8 @@ frame frame_shortener::shorten_envelope(const frame& original) {
         if (each.header.kind == frame_kind::batch) {
             shortened = shorten_batch(each.payload(), envelopes_.batch(envelope.address));
         } else if (each.header.kind == frame_kind::ack) {
-            decode_trusted(each.payload(), report_);
-            shortened = acks_.compact(report_, bounds_);
+            decode_trusted(each.payload(), ack_);
+            shortened = acks_.compact(ack_, bounds_);
         }
         const frame_kind kind = shortened.empty() ? each.header.kind : shortened.kind();
         const std::span<const std::byte> content = shortened.empty() ? each.payload() : shortened.payload();

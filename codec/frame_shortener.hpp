@@ -98,7 +98,7 @@ private:
     ack_compactor acks_;
     detail::envelope_history envelopes_;
     /// Kept between calls, so that their memory is reused.
-    ack report_;
+    ack ack_;
     std::vector<std::byte> payload_;
 };
 

@@ -2,6 +2,8 @@
 
 #include <phoenix/codec/error.hpp>
 
+#include <fmt/format.h>
+
 #include <string>
 #include <string_view>
 
@@ -11,10 +13,8 @@ namespace {
 
 void require_in_range(std::string_view field, std::uint64_t value, std::uint64_t low, std::uint64_t high) {
     if (value < low || value > high) {
-        std::string what("limits.");
-        what.append(field).append(" is ").append(std::to_string(value));
-        what.append(", expected ").append(std::to_string(low)).append(" to ").append(std::to_string(high));
-        throw_error(errc::invalid_options, what);
+        throw_error(errc::invalid_options,
+                    fmt::format("limits.{} is {}, expected {} to {}", field, value, low, high));
     }
 }
 

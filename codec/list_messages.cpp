@@ -12,6 +12,8 @@
 
 namespace phoenix::codec {
 
+using namespace detail;
+
 namespace {
 
 /// The wire format of a list_row, without its address.
@@ -46,10 +48,10 @@ void check_list_rows(std::string_view where, std::span<const list_row> all, cons
     std::uint64_t previous = 0;
     for (const list_row& each : all) {
         if (each.node <= previous) {
-            detail::refuse(where, "nodes in ascending order, each once, from 1 on", each.node);
+            refuse(where, "nodes in ascending order, each once, from 1 on", each.node);
         }
         previous = each.node;
-        detail::require_at_most("an address in bytes", bounds.name_bytes_max, each.address.size());
+        require_at_most("an address in bytes", bounds.name_bytes_max, each.address.size());
     }
 }
 
@@ -67,59 +69,52 @@ std::uint32_t checksum_of(const raft_member_list& list) noexcept {
 }
 
 frame encode(const raft_member_list& message, const limits& bounds) {
-    detail::require_at_most("raft_member_list.rows", bounds.peers_max, message.rows.size());
+    require_at_most("raft_member_list.rows", bounds.peers_max, message.rows.size());
     check_list_rows("raft_member_list.rows", message.rows, bounds);
     std::vector<flat_list_row> flat;
-    std::vector<std::uint32_t> ends;
-    std::string addresses;
+    lists_writer<std::byte> addresses;
     for (const list_row& each : message.rows) {
         flat.push_back(flatten(each));
-        addresses += each.address;
-        ends.push_back(static_cast<std::uint32_t>(addresses.size()));
+        addresses.add_text(each.address);
     }
-    detail::message_builder out(raft_member_list::kind, bounds,
-                                (sizeof(flat_list_row) + 4) * flat.size() + addresses.size());
-    const auto flat_rows = out.rows<wire::ListRow>(std::span<const flat_list_row>(flat));
-    const auto flat_ends = out.column(std::span<const std::uint32_t>(ends));
-    const auto flat_addresses = out.text(addresses);
+    message_builder out(raft_member_list::kind, bounds,
+                        (sizeof(flat_list_row) + 4) * flat.size() + addresses.values.size());
+    const auto flat_rows = out.rows<wire::ListRow>(flat);
+    const auto flat_ends = out.column(addresses.ends);
+    const auto flat_addresses = out.text(text(addresses.values));
     return out.finish(wire::CreateRaftMemberList(out.flat(), message.cluster_id, message.group,
                                                  message.number, flat_rows, flat_ends, flat_addresses,
                                                  message.checksum));
 }
 
-template <>
-raft_member_list decode<raft_member_list>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = detail::verified<wire::RaftMemberList>(raft_member_list::kind, payload, bounds);
+raft_member_list raft_member_list::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftMemberList>(kind, payload, bounds);
     const auto found = detail::rows<flat_list_row>("raft_member_list.rows", flat.rows());
-    const auto ends = detail::column("raft_member_list.address_ends", flat.address_ends());
-    const std::string_view addresses = detail::text(flat.addresses());
-    detail::require_at_most("raft_member_list.rows", bounds.peers_max, found.size());
-    detail::require_rows("raft_member_list.address_ends", found.size(), ends.size());
-    detail::require_ends("raft_member_list.address_ends", ends, addresses.size());
+    require_at_most("raft_member_list.rows", bounds.peers_max, found.size());
+    const auto addresses = read_lists("raft_member_list.address_ends", found.size(), flat.address_ends(),
+                                      std::as_bytes(std::span<const char>(text(flat.addresses()))));
     raft_member_list message{flat.cluster_id(), flat.group(), flat.number(), {}, flat.checksum()};
     for (std::size_t row = 0; row < found.size(); ++row) {
-        const std::size_t from = row == 0 ? 0 : ends[row - 1];
-        message.rows.push_back(expand(found[row], addresses.substr(from, ends[row] - from)));
+        message.rows.push_back(expand(found[row], text(addresses[row])));
     }
     check_list_rows("raft_member_list.rows", message.rows, bounds);
     return message;
 }
 
 frame encode(const list_status& message, const limits& bounds) {
-    detail::message_builder out(list_status::kind, bounds, 0);
+    message_builder out(list_status::kind, bounds, 0);
     return out.finish(wire::CreateListStatus(out.flat(), message.cluster_id, message.number, message.admits,
                                              message.can_vote));
 }
 
-template <>
-list_status decode<list_status>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = detail::verified<wire::ListStatus>(list_status::kind, payload, bounds);
+list_status list_status::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::ListStatus>(kind, payload, bounds);
     return {flat.cluster_id(), flat.number(), flat.admits(), flat.can_vote()};
 }
 
 frame encode(const list_request& message, const limits& bounds) {
     check_list_rows("list_request.node", {&message.row, 1}, bounds);
-    detail::message_builder out(list_request::kind, bounds, message.row.address.size());
+    message_builder out(list_request::kind, bounds, message.row.address.size());
     const flat_list_row row = flatten(message.row);
     const auto address = out.text(message.row.address);
     return out.finish(wire::CreateListRequest(out.flat(), message.cluster_id, row.node, row.revision,
@@ -127,11 +122,10 @@ frame encode(const list_request& message, const limits& bounds) {
                                               message.row.disks));
 }
 
-template <>
-list_request decode<list_request>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = detail::verified<wire::ListRequest>(list_request::kind, payload, bounds);
+list_request list_request::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::ListRequest>(kind, payload, bounds);
     const flat_list_row row{flat.node(), flat.revision(), flat.listing(), flat.flags()};
-    list_request message{flat.cluster_id(), expand(row, detail::text(flat.address())), flat.is_relayed()};
+    list_request message{flat.cluster_id(), expand(row, text(flat.address())), flat.is_relayed()};
     message.row.disks = flat.disks();
     check_list_rows("list_request.node", {&message.row, 1}, bounds);
     return message;

@@ -53,6 +53,7 @@ struct raft_member_list {
     /// The checksum_of() the list, as computed by its author. Nodes that relay the list leave it unchanged.
     std::uint32_t checksum = 0;
 
+    [[nodiscard]] static raft_member_list read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const raft_member_list&, const raft_member_list&) = default;
 };
 
@@ -67,6 +68,7 @@ struct list_status {
     /// True if the sender has a disk for the Raft group.
     bool can_vote = false;
 
+    [[nodiscard]] static list_status read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const list_status&, const list_status&) = default;
 };
 
@@ -79,6 +81,7 @@ struct list_request {
     /// True if a peer has already relayed the request. Otherwise, the receiver relays it.
     bool is_relayed = false;
 
+    [[nodiscard]] static list_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const list_request&, const list_request&) = default;
 };
 
@@ -88,12 +91,5 @@ struct list_request {
 [[nodiscard]] frame encode(const raft_member_list& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const list_status& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const list_request& message, const limits& bounds = {});
-
-template <>
-raft_member_list decode<raft_member_list>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-list_status decode<list_status>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-list_request decode<list_request>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

@@ -11,14 +11,9 @@
 
 namespace phoenix::codec {
 
-namespace {
+using namespace detail;
 
-using detail::column;
-using detail::message_builder;
-using detail::refuse;
-using detail::require_at_most;
-using detail::rows;
-using detail::verified;
+namespace {
 
 /// The wire format of a member, without its lists.
 struct flat_member {
@@ -35,27 +30,17 @@ struct flat_member {
 constexpr std::uint32_t dismissed_flag = 1;
 constexpr std::uint32_t named_flag = 2;
 
-/// A list of numbers for each member. The lists are concatenated in `numbers`; `ends` holds their end positions.
-struct lists {
-    std::span<const std::uint32_t> ends;
-    std::span<const std::uint64_t> numbers;
+using type_lists = lists<std::uint64_t>;
 
-    [[nodiscard]] std::span<const std::uint64_t> at(std::size_t row) const noexcept {
-        const std::size_t from = row == 0 ? 0 : ends[row - 1];
-        return numbers.subspan(from, ends[row] - from);
-    }
-};
-
-void check_lists(std::string_view where, std::string_view ends, const lists& all, std::size_t count,
+void check_lists(std::string_view where, std::string_view ends, const type_lists& all, std::size_t count,
                  const limits& bounds) {
-    detail::require_rows(ends, count, all.ends.size());
-    detail::require_ends(ends, all.ends, all.numbers.size());
+    all.check(ends, count);
     for (std::size_t row = 0; row < count; ++row) {
-        detail::require_types(where, all.at(row), bounds);
+        require_types(where, all[row], bounds);
     }
 }
 
-void check_members(std::span<const flat_member> members, const lists& types, const lists& skipped,
+void check_members(std::span<const flat_member> members, const type_lists& types, const type_lists& skipped,
                    const limits& bounds) {
     require_at_most("members.members", bounds.peers_max, members.size());
     for (std::size_t row = 0; row < members.size(); ++row) {
@@ -94,10 +79,8 @@ void add_uncovered(std::span<const vector_entry> entries, std::vector<member>& t
 
 frame encode(const members& message, const limits& bounds) {
     std::vector<flat_member> flat;
-    std::vector<std::uint32_t> type_ends;
-    std::vector<std::uint64_t> types;
-    std::vector<std::uint32_t> skipped_ends;
-    std::vector<std::uint64_t> skipped;
+    lists_writer<std::uint64_t> types;
+    lists_writer<std::uint64_t> skipped;
     std::vector<vector_entry> uncovered;
     std::vector<std::uint32_t> exclusions;
     for (const member& each : message.rows) {
@@ -109,39 +92,38 @@ frame encode(const members& message, const limits& bounds) {
             exclusions.resize(message.rows.size());
             exclusions[flat.size() - 1] = each.exclusion;
         }
-        types.insert(types.end(), each.types.begin(), each.types.end());
-        type_ends.push_back(static_cast<std::uint32_t>(types.size()));
-        skipped.insert(skipped.end(), each.skipped.begin(), each.skipped.end());
-        skipped_ends.push_back(static_cast<std::uint32_t>(skipped.size()));
+        types.add(each.types);
+        skipped.add(each.skipped);
         check_uncovered(each);
         uncovered.insert(uncovered.end(), each.uncovered.begin(), each.uncovered.end());
     }
-    check_members(flat, {type_ends, types}, {skipped_ends, skipped}, bounds);
+    check_members(flat, types.view(), skipped.view(), bounds);
     message_builder out(members::kind, bounds,
-                        (sizeof(flat_member) + 8) * flat.size() + 8 * (types.size() + skipped.size()) +
+                        (sizeof(flat_member) + 8) * flat.size() +
+                            8 * (types.values.size() + skipped.values.size()) +
                             sizeof(vector_entry) * uncovered.size() + 4 * exclusions.size());
-    const auto flat_rows = out.rows<wire::Member>(std::span<const flat_member>(flat));
-    const auto flat_type_ends = out.column(std::span<const std::uint32_t>(type_ends));
-    const auto flat_types = out.column(std::span<const std::uint64_t>(types));
-    const auto flat_skipped_ends = out.column(std::span<const std::uint32_t>(skipped_ends));
-    const auto flat_skipped = out.column(std::span<const std::uint64_t>(skipped));
-    const auto flat_uncovered = out.rows<wire::UncoveredEntry>(std::span<const vector_entry>(uncovered));
-    const auto flat_exclusions = out.column(std::span<const std::uint32_t>(exclusions));
+    const auto flat_rows = out.rows<wire::Member>(flat);
+    const auto flat_type_ends = out.column(types.ends);
+    const auto flat_types = out.column(types.values);
+    const auto flat_skipped_ends = out.column(skipped.ends);
+    const auto flat_skipped = out.column(skipped.values);
+    const auto flat_uncovered = out.rows<wire::UncoveredEntry>(uncovered);
+    const auto flat_exclusions = out.column(exclusions);
     return out.finish(wire::CreateMembers(out.flat(), flat_rows, flat_type_ends, flat_types,
                                           flat_skipped_ends, flat_skipped, flat_uncovered, flat_exclusions));
 }
 
-template <>
-members decode<members>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::Members>(members::kind, payload, bounds);
-    const auto found = rows<flat_member>("members.members", flat.members());
-    const lists types{column("members.type_ends", flat.type_ends()), column("members.types", flat.types())};
-    const lists skipped{column("members.skipped_ends", flat.skipped_ends()),
-                        column("members.skipped", flat.skipped())};
+members members::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::Members>(kind, payload, bounds);
+    const auto found = detail::rows<flat_member>("members.members", flat.members());
+    const type_lists types{column("members.type_ends", flat.type_ends()),
+                           column("members.types", flat.types())};
+    const type_lists skipped{column("members.skipped_ends", flat.skipped_ends()),
+                             column("members.skipped", flat.skipped())};
     check_members(found, types, skipped, bounds);
     const auto exclusions = column("members.exclusions", flat.exclusions());
     if (!exclusions.empty()) {
-        detail::require_rows("members.exclusions", found.size(), exclusions.size());
+        require_rows("members.exclusions", found.size(), exclusions.size());
     }
     members message;
     message.rows.reserve(found.size());
@@ -155,14 +137,14 @@ members decode<members>(std::span<const std::byte> payload, const limits& bounds
         made.frame_bytes_max = each.frame_bytes_max;
         made.entries_max = each.entries_max;
         made.key_bytes_max = each.key_bytes_max;
-        made.types.assign(types.at(row).begin(), types.at(row).end());
-        made.skipped.assign(skipped.at(row).begin(), skipped.at(row).end());
+        made.types = owned(types[row]);
+        made.skipped = owned(skipped[row]);
         made.is_dismissed = (each.flags & dismissed_flag) != 0;
         made.is_named = (each.flags & named_flag) != 0;
         made.exclusion = exclusions.empty() ? 0 : exclusions[row];
         require_at_most("members.exclusions", member::exclusion_max, made.exclusion);
     }
-    add_uncovered(rows<vector_entry>("members.uncovered", flat.uncovered()), message.rows);
+    add_uncovered(detail::rows<vector_entry>("members.uncovered", flat.uncovered()), message.rows);
     return message;
 }
 

@@ -52,13 +52,11 @@ struct members {
     /// Sorted by node, without duplicates.
     std::vector<member> rows = {};
 
+    [[nodiscard]] static members read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const members&, const members&) = default;
 };
 
 [[nodiscard]] frame encode(const members& message, const limits& bounds = {});
-
-template <>
-members decode<members>(std::span<const std::byte> payload, const limits& bounds);
 
 /// Returns a copy of `own` whose limits for frames, entries, keys and objects do not exceed the known limits of `to`.
 [[nodiscard]] limits lowered(limits own, const member& to) noexcept;

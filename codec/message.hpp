@@ -14,10 +14,11 @@
 
 namespace phoenix::codec {
 
-/// Precondition: `payload` is aligned to 8 bytes. Specialized for all messages except those of batch.hpp,
-/// which are read in place.
+/// Precondition: `payload` is aligned to 8 bytes. The messages of batch.hpp are views into the payload.
 template <class Message>
-[[nodiscard]] Message decode(std::span<const std::byte> payload, const limits& bounds) = delete;
+[[nodiscard]] Message decode(std::span<const std::byte> payload, const limits& bounds) {
+    return Message::read(payload, bounds);
+}
 
 template <class Message>
 [[nodiscard]] Message decode(const received_frame& received, const limits& bounds) {

@@ -12,12 +12,9 @@
 
 namespace phoenix::codec {
 
-namespace {
+using namespace detail;
 
-using detail::message_builder;
-using detail::refuse;
-using detail::require_at_most;
-using detail::verified;
+namespace {
 
 /// Maximum size of a payload without the contents of `key` and `bytes`.
 constexpr std::size_t part_fixed_bytes = 192;
@@ -25,10 +22,10 @@ constexpr std::size_t part_fixed_bytes = 192;
 template <class Table>
 [[nodiscard]] object_part read_part(const Table& flat) {
     return {.type = flat.type(),
-            .key = detail::bytes(flat.key()),
+            .key = bytes(flat.key()),
             .offset = flat.offset(),
             .total = flat.total(),
-            .bytes = detail::bytes(flat.bytes())};
+            .bytes = bytes(flat.bytes())};
 }
 
 void check_part(std::string_view message, const object_part& part, const limits& bounds) {
@@ -54,7 +51,7 @@ std::size_t part_bytes_max(std::size_t key_bytes, const limits& bounds) noexcept
 
 frame encode(const batch_part& message, const limits& bounds) {
     const object_part& part = message.part;
-    detail::check_head("batch_part", message.head);
+    check_head("batch_part", message.head);
     check_part("batch_part", part, bounds);
     message_builder out(batch_part::kind, bounds, part.key.size() + part.bytes.size());
     const auto bytes = out.column(part.bytes);
@@ -65,11 +62,10 @@ frame encode(const batch_part& message, const limits& bounds) {
                                             key, part.offset, part.total, bytes, head.group_last));
 }
 
-template <>
-batch_part decode<batch_part>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::BatchPart>(batch_part::kind, payload, bounds);
-    const batch_part message{.head = detail::read_head(flat), .part = read_part(flat)};
-    detail::check_head("batch_part", message.head);
+batch_part batch_part::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::BatchPart>(kind, payload, bounds);
+    const batch_part message{.head = read_head(flat), .part = read_part(flat)};
+    check_head("batch_part", message.head);
     check_part("batch_part", message.part, bounds);
     return message;
 }
@@ -84,9 +80,8 @@ frame encode(const transfer_part& message, const limits& bounds) {
                                                part.offset, part.total, bytes));
 }
 
-template <>
-transfer_part decode<transfer_part>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::TransferPart>(transfer_part::kind, payload, bounds);
+transfer_part transfer_part::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::TransferPart>(kind, payload, bounds);
     const transfer_part message{
         .transfer = flat.transfer(), .part = read_part(flat), .sequence = flat.sequence()};
     check_part("transfer_part", message.part, bounds);

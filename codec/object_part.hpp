@@ -36,6 +36,8 @@ struct batch_part {
 
     batch_head head = {};
     object_part part = {};
+
+    [[nodiscard]] static batch_part read(std::span<const std::byte> payload, const limits& bounds);
 };
 
 /// A part of an object in a state transfer; a view into the payload.
@@ -46,6 +48,8 @@ struct transfer_part {
     object_part part = {};
     /// Position among the `transfer_objects` and `transfer_part` frames of the transfer, from 0.
     std::uint64_t sequence = 0;
+
+    [[nodiscard]] static transfer_part read(std::span<const std::byte> payload, const limits& bounds);
 };
 
 /// Returns the size of the largest part that fits into a frame beside a key of `key_bytes` bytes; 0 if none fits.
@@ -53,10 +57,5 @@ struct transfer_part {
 
 [[nodiscard]] frame encode(const batch_part& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const transfer_part& message, const limits& bounds = {});
-
-template <>
-batch_part decode<batch_part>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-transfer_part decode<transfer_part>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

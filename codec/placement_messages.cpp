@@ -11,25 +11,26 @@
 
 namespace phoenix::codec {
 
+using namespace detail;
+
 namespace {
 
 void check_placement(const placement_copies& message) {
     for (const placement_copy& each : message.copies) {
         if (each.group >= message.groups) {
-            detail::refuse("placement_copies.copies", fmt::format("a group below {}", message.groups),
-                           each.group);
+            refuse("placement_copies.copies", fmt::format("a group below {}", message.groups), each.group);
         }
     }
 }
 
 void check_placement(const placement_request& message, const limits& bounds) {
-    detail::require_at_most("placement_request.key", bounds.key_bytes_max, message.key.size());
+    require_at_most("placement_request.key", bounds.key_bytes_max, message.key.size());
 }
 
 void check_placement(const placement_reply& message, const limits& bounds) {
-    detail::require_ascending("placement_reply.nodes", message.nodes);
-    detail::require_ascending("placement_reply.missing", message.missing);
-    detail::require_at_most("placement_reply.error", bounds.text_bytes_max, message.error.size());
+    require_ascending("placement_reply.nodes", message.nodes);
+    require_ascending("placement_reply.missing", message.missing);
+    require_at_most("placement_reply.error", bounds.text_bytes_max, message.error.size());
 }
 
 } // namespace
@@ -42,20 +43,19 @@ frame encode(const placement_copies& message, const limits& bounds) {
         rows.emplace_back(each.incarnation, each.offer, each.group, static_cast<std::uint8_t>(each.stage),
                           each.is_holder ? 1 : 0, each.serves ? 1 : 0);
     }
-    detail::message_builder out(placement_copies::kind, bounds, std::span(rows).size_bytes());
-    const auto copies = out.rows<wire::PlacementCopy, wire::PlacementCopy>(rows);
+    message_builder out(placement_copies::kind, bounds, std::span(rows).size_bytes());
     return out.finish(wire::CreatePlacementCopies(out.flat(), message.space, message.groups, message.factor,
-                                                  message.view, copies, message.is_leaving));
+                                                  message.view, out.rows<wire::PlacementCopy>(rows),
+                                                  message.is_leaving));
 }
 
-template <>
-placement_copies decode<placement_copies>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = detail::verified<wire::PlacementCopies>(placement_copies::kind, payload, bounds);
+placement_copies placement_copies::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::PlacementCopies>(kind, payload, bounds);
     placement_copies message{flat.space(), flat.groups(), flat.factor(), flat.view(), {}, flat.is_leaving()};
-    for (const auto& row : detail::rows<wire::PlacementCopy>("placement_copies.copies", flat.copies())) {
-        message.copies.push_back(
-            {row.group(), detail::read_enum("placement_copies.stage", row.stage(), copy_stage::loaded),
-             row.is_holder() != 0, row.serves() != 0, row.incarnation(), row.offer()});
+    for (const auto& row : rows<wire::PlacementCopy>("placement_copies.copies", flat.copies())) {
+        message.copies.push_back({row.group(),
+                                  read_enum("placement_copies.stage", row.stage(), copy_stage::loaded),
+                                  row.is_holder() != 0, row.serves() != 0, row.incarnation(), row.offer()});
     }
     check_placement(message);
     return message;
@@ -63,27 +63,23 @@ placement_copies decode<placement_copies>(std::span<const std::byte> payload, co
 
 frame encode(const placement_request& message, const limits& bounds) {
     check_placement(message, bounds);
-    detail::message_builder out(placement_request::kind, bounds,
-                                message.key.size() + message.argument.size());
+    message_builder out(placement_request::kind, bounds, message.key.size() + message.argument.size());
     const auto key = out.column(std::as_bytes(std::span(message.key)));
-    const auto argument = out.column(std::span(message.argument));
+    const auto argument = out.column(message.argument);
     return out.finish(wire::CreatePlacementRequest(out.flat(), message.space,
                                                    static_cast<std::uint8_t>(message.action), message.target,
                                                    key, argument, message.copies));
 }
 
-template <>
-placement_request decode<placement_request>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = detail::verified<wire::PlacementRequest>(placement_request::kind, payload, bounds);
-    const auto key = detail::bytes(flat.key());
-    const auto argument = detail::bytes(flat.argument());
+placement_request placement_request::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::PlacementRequest>(kind, payload, bounds);
     placement_request message{
 
         .space = flat.space(),
-        .action = detail::read_enum("placement_request.action", flat.action(), placement_action::remove),
+        .action = read_enum("placement_request.action", flat.action(), placement_action::remove),
         .target = flat.target(),
-        .key = std::string(std::string_view(reinterpret_cast<const char*>(key.data()), key.size())),
-        .argument = {argument.begin(), argument.end()},
+        .key = std::string(text(bytes(flat.key()))),
+        .argument = owned(bytes(flat.argument())),
         .copies = flat.copies()};
     check_placement(message, bounds);
     return message;
@@ -93,29 +89,25 @@ frame encode(const placement_reply& message, const limits& bounds) {
     check_placement(message, bounds);
     const std::span nodes(message.nodes);
     const std::span missing(message.missing);
-    detail::message_builder out(placement_reply::kind, bounds,
-                                nodes.size_bytes() + missing.size_bytes() + message.state.size() +
-                                    message.error.size());
+    message_builder out(placement_reply::kind, bounds,
+                        nodes.size_bytes() + missing.size_bytes() + message.state.size() +
+                            message.error.size());
     const auto flat_nodes = out.column(nodes);
     const auto flat_missing = out.column(missing);
-    const auto state = out.column(std::span(message.state));
+    const auto state = out.column(message.state);
     const auto error = out.text(message.error);
     return out.finish(wire::CreatePlacementReply(out.flat(), static_cast<std::uint8_t>(message.status),
                                                  flat_nodes, flat_missing, state, error));
 }
 
-template <>
-placement_reply decode<placement_reply>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = detail::verified<wire::PlacementReply>(placement_reply::kind, payload, bounds);
-    const auto nodes = detail::column("placement_reply.nodes", flat.nodes());
-    const auto missing = detail::column("placement_reply.missing", flat.missing());
-    const auto state = detail::bytes(flat.state());
-    placement_reply message{
-        .status = detail::read_enum("placement_reply.status", flat.status(), reply_status::failed),
-        .nodes = {nodes.begin(), nodes.end()},
-        .missing = {missing.begin(), missing.end()},
-        .state = {state.begin(), state.end()},
-        .error = std::string(detail::text(flat.error()))};
+placement_reply placement_reply::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::PlacementReply>(kind, payload, bounds);
+    placement_reply message{.status =
+                                read_enum("placement_reply.status", flat.status(), reply_status::failed),
+                            .nodes = owned(column("placement_reply.nodes", flat.nodes())),
+                            .missing = owned(column("placement_reply.missing", flat.missing())),
+                            .state = owned(bytes(flat.state())),
+                            .error = std::string(text(flat.error()))};
     check_placement(message, bounds);
     return message;
 }
@@ -128,8 +120,8 @@ frame encode_envelope(const channel_address& address, std::span<const frame> fra
                        each.kind());
         length += each.bytes().size();
     }
-    detail::require_at_most("placement_frames in bytes", bounds.frame_bytes_max, length);
-    detail::message_builder out(frame_kind::placement_frames, bounds, length);
+    require_at_most("placement_frames in bytes", bounds.frame_bytes_max, length);
+    message_builder out(frame_kind::placement_frames, bounds, length);
     out.set_lane(frames.front().on());
     // The first vector ends with the payload. So its frames are aligned, and the receiver reads them in place.
     std::uint8_t* content = nullptr;
@@ -143,10 +135,10 @@ frame encode_envelope(const channel_address& address, std::span<const frame> fra
 }
 
 placement_envelope read_envelope(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = detail::verified<wire::PlacementFrames>(frame_kind::placement_frames, payload, bounds);
-    const std::span<const std::byte> frames = detail::bytes(flat.frames());
+    const auto& flat = verified<wire::PlacementFrames>(frame_kind::placement_frames, payload, bounds);
+    const std::span<const std::byte> frames = bytes(flat.frames());
     if (frames.size() < frame_header::size) {
-        detail::refuse("placement_frames.frames", "a frame, at least 16 bytes", frames.size());
+        refuse("placement_frames.frames", "a frame, at least 16 bytes", frames.size());
     }
     return {{flat.space(), flat.group(), flat.sender_offer(), flat.receiver_offer()}, frames};
 }

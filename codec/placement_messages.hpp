@@ -58,6 +58,7 @@ struct placement_copies {
     /// `view` is 0.
     bool is_leaving = false;
 
+    [[nodiscard]] static placement_copies read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const placement_copies&, const placement_copies&) = default;
 };
 
@@ -97,6 +98,7 @@ struct placement_request {
     /// The number of holders that must acknowledge the request.
     std::uint32_t copies = 0;
 
+    [[nodiscard]] static placement_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const placement_request&, const placement_request&) = default;
 };
 
@@ -118,19 +120,13 @@ struct placement_reply {
     std::vector<std::byte> state = {};
     std::string error = {};
 
+    [[nodiscard]] static placement_reply read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const placement_reply&, const placement_reply&) = default;
 };
 
 [[nodiscard]] frame encode(const placement_copies& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const placement_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const placement_reply& message, const limits& bounds = {});
-
-template <>
-placement_copies decode<placement_copies>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-placement_request decode<placement_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-placement_reply decode<placement_reply>(std::span<const std::byte> payload, const limits& bounds);
 
 /// Returns a `placement_frames` frame that contains `frames`, and travels in their lane. Throws errc::limit_exceeded.
 /// Precondition: there is at least one frame, and all have the same lane.

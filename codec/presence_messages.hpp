@@ -49,6 +49,7 @@ struct presence_owners {
 
     std::vector<presence_owner> rows = {};
 
+    [[nodiscard]] static presence_owners read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const presence_owners&, const presence_owners&) = default;
 };
 
@@ -59,6 +60,7 @@ struct presence_neighbours {
     /// Ascending.
     std::vector<identity> processes = {};
 
+    [[nodiscard]] static presence_neighbours read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const presence_neighbours&, const presence_neighbours&) = default;
 };
 
@@ -76,6 +78,7 @@ struct presence_fetch {
     /// The receiver may answer only if its copy has at least this version.
     std::uint64_t target = 0;
 
+    [[nodiscard]] static presence_fetch read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const presence_fetch&, const presence_fetch&) = default;
 };
 
@@ -109,6 +112,7 @@ struct presence_page {
     /// In ascending order of their versions, which do not exceed `last`.
     std::vector<presence_change> changes = {};
 
+    [[nodiscard]] static presence_page read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const presence_page&, const presence_page&) = default;
 };
 
@@ -116,14 +120,5 @@ struct presence_page {
 [[nodiscard]] frame encode(const presence_neighbours& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const presence_fetch& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const presence_page& message, const limits& bounds = {});
-
-template <>
-presence_owners decode<presence_owners>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-presence_neighbours decode<presence_neighbours>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-presence_fetch decode<presence_fetch>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-presence_page decode<presence_page>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

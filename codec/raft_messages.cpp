@@ -11,13 +11,9 @@
 
 namespace phoenix::codec {
 
-namespace {
+using namespace detail;
 
-using detail::message_builder;
-using detail::refuse;
-using detail::require_at_most;
-using detail::rows;
-using detail::verified;
+namespace {
 
 /// An entry on the wire.
 struct flat_entry {
@@ -45,10 +41,6 @@ void check_steps(const raft_steps& message) {
     }
 }
 
-[[nodiscard]] std::vector<std::byte> copy_of(std::span<const std::byte> bytes) {
-    return {bytes.begin(), bytes.end()};
-}
-
 } // namespace
 
 frame encode(const raft_hello& message, const limits& bounds) {
@@ -57,9 +49,8 @@ frame encode(const raft_hello& message, const limits& bounds) {
                                             message.has_directory, message.is_leaving));
 }
 
-template <>
-raft_hello decode<raft_hello>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::RaftHello>(raft_hello::kind, payload, bounds);
+raft_hello raft_hello::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftHello>(kind, payload, bounds);
     return {flat.disk(), flat.entry_kind_max(), flat.doubted(), flat.has_directory(), flat.is_leaving()};
 }
 
@@ -71,9 +62,8 @@ frame encode(const raft_survey& message, const limits& bounds) {
                                              message.is_bootstrapping, message.has_damaged_files));
 }
 
-template <>
-raft_survey decode<raft_survey>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::RaftSurvey>(raft_survey::kind, payload, bounds);
+raft_survey raft_survey::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftSurvey>(kind, payload, bounds);
     return {.group = flat.group(),
             .number = flat.number(),
             .disk = flat.disk(),
@@ -109,18 +99,17 @@ frame encode(const raft_steps& message, const limits& bounds) {
             to = std::copy(each.data.begin(), each.data.end(), to);
         }
     }
-    const auto flat_entries = out.rows<wire::RaftEntry>(std::span(std::as_const(entries)));
-    const auto steps = out.rows<wire::RaftStep>(std::span(message.steps));
+    const auto flat_entries = out.rows<wire::RaftEntry>(entries);
+    const auto steps = out.rows<wire::RaftStep>(message.steps);
     return out.finish(wire::CreateRaftSteps(out.flat(), steps, flat_entries, data));
 }
 
-template <>
-raft_steps decode<raft_steps>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::RaftSteps>(raft_steps::kind, payload, bounds);
+raft_steps raft_steps::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftSteps>(kind, payload, bounds);
     const auto steps = rows<raft_step>("raft_steps.steps", flat.steps());
     const auto entries = rows<flat_entry>("raft_steps.entries", flat.entries());
-    const std::span<const std::byte> data = detail::bytes(flat.data());
-    raft_steps message{{steps.begin(), steps.end()}, {}};
+    const std::span<const std::byte> data = bytes(flat.data());
+    raft_steps message{owned(steps), {}};
     message.entries.reserve(entries.size());
     std::uint32_t from = 0;
     for (const flat_entry& each : entries) {
@@ -139,21 +128,20 @@ raft_steps decode<raft_steps>(std::span<const std::byte> payload, const limits& 
 
 frame encode(const raft_snapshot& message, const limits& bounds) {
     message_builder out(raft_snapshot::kind, bounds, message.data.size());
-    const auto data = out.column(std::span(message.data));
     return out.finish(wire::CreateRaftSnapshot(out.flat(), message.group, message.from_disk, message.to_disk,
-                                               message.session, message.index, message.offset, data));
+                                               message.session, message.index, message.offset,
+                                               out.column(message.data)));
 }
 
-template <>
-raft_snapshot decode<raft_snapshot>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::RaftSnapshot>(raft_snapshot::kind, payload, bounds);
+raft_snapshot raft_snapshot::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftSnapshot>(kind, payload, bounds);
     return {.group = flat.group(),
             .from_disk = flat.from_disk(),
             .to_disk = flat.to_disk(),
             .session = flat.session(),
             .index = flat.index(),
             .offset = flat.offset(),
-            .data = copy_of(detail::bytes(flat.data()))};
+            .data = owned(bytes(flat.data()))};
 }
 
 frame encode(const raft_snapshot_ack& message, const limits& bounds) {
@@ -162,9 +150,8 @@ frame encode(const raft_snapshot_ack& message, const limits& bounds) {
                                                   message.offset));
 }
 
-template <>
-raft_snapshot_ack decode<raft_snapshot_ack>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::RaftSnapshotAck>(raft_snapshot_ack::kind, payload, bounds);
+raft_snapshot_ack raft_snapshot_ack::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftSnapshotAck>(kind, payload, bounds);
     return {flat.group(), flat.to_disk(), flat.session(), flat.offset()};
 }
 

@@ -33,6 +33,7 @@ struct raft_hello {
     /// True if the sender is about to leave the cluster, and wants to give up its votes.
     bool is_leaving = false;
 
+    [[nodiscard]] static raft_hello read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const raft_hello&, const raft_hello&) = default;
 };
 
@@ -59,6 +60,7 @@ struct raft_survey {
     bool is_bootstrapping = false;
     bool has_damaged_files = false;
 
+    [[nodiscard]] static raft_survey read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const raft_survey&, const raft_survey&) = default;
 };
 
@@ -114,6 +116,8 @@ struct raft_steps {
     std::vector<raft_step> steps = {};
     /// The entries of all steps, in the order of the steps.
     std::vector<raft_entry> entries = {};
+
+    [[nodiscard]] static raft_steps read(std::span<const std::byte> payload, const limits& bounds);
 };
 
 /// A part of a snapshot. The receiver answers each part.
@@ -130,6 +134,7 @@ struct raft_snapshot {
     std::uint64_t offset = 0;
     std::vector<std::byte> data = {};
 
+    [[nodiscard]] static raft_snapshot read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const raft_snapshot&, const raft_snapshot&) = default;
 };
 
@@ -144,6 +149,7 @@ struct raft_snapshot_ack {
     /// The receiver has all bytes before this position, and expects the next part there.
     std::uint64_t offset = 0;
 
+    [[nodiscard]] static raft_snapshot_ack read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const raft_snapshot_ack&, const raft_snapshot_ack&) = default;
 };
 
@@ -153,17 +159,5 @@ struct raft_snapshot_ack {
 [[nodiscard]] frame encode(const raft_steps& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_snapshot& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_snapshot_ack& message, const limits& bounds = {});
-
-template <>
-[[nodiscard]] raft_hello decode<raft_hello>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-[[nodiscard]] raft_survey decode<raft_survey>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-[[nodiscard]] raft_steps decode<raft_steps>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-[[nodiscard]] raft_snapshot decode<raft_snapshot>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-[[nodiscard]] raft_snapshot_ack decode<raft_snapshot_ack>(std::span<const std::byte> payload,
-                                                          const limits& bounds);
 
 } // namespace phoenix::codec

@@ -14,6 +14,8 @@
 
 namespace phoenix::codec {
 
+using namespace detail;
+
 namespace {
 
 constexpr std::uint32_t recording_format = 1;
@@ -55,27 +57,24 @@ void redact_inner_frames(std::span<const std::byte> frames, std::span<std::byte>
 template <class Table>
 [[nodiscard]] const Table& recording_table(frame_kind kind, const received_frame& received) {
     if (received.kind() != kind) {
-        detail::refuse("recording", fmt::format("a frame of kind {}", static_cast<int>(kind)),
-                       static_cast<std::uint64_t>(received.kind()));
+        refuse("recording", fmt::format("a frame of kind {}", static_cast<int>(kind)),
+               static_cast<std::uint64_t>(received.kind()));
     }
-    return detail::verified<Table>(kind, received.payload(), recording_limits);
+    return verified<Table>(kind, received.payload(), recording_limits);
 }
 
 [[nodiscard]] recording_start read_recording_start(const received_frame& received) {
     const auto& flat = recording_table<wire::RecordingStart>(recording_start::kind, received);
     if (flat.format() != recording_format) {
-        detail::refuse("recording.format", std::to_string(recording_format),
-                       fmt::format("{}: read the file with the release that wrote it", flat.format()));
+        refuse("recording.format", std::to_string(recording_format),
+               fmt::format("{}: read the file with the release that wrote it", flat.format()));
     }
-    const auto ids = detail::column("recording.type_ids", flat.type_ids());
-    const auto ends = detail::column("recording.type_name_ends", flat.type_name_ends());
-    const auto names = detail::bytes(flat.type_names());
-    detail::require_rows("recording.type_name_ends", ids.size(), ends.size());
-    detail::require_ends("recording.type_name_ends", ends, names.size());
+    const auto ids = column("recording.type_ids", flat.type_ids());
+    const auto names =
+        read_lists("recording.type_name_ends", ids.size(), flat.type_name_ends(), bytes(flat.type_names()));
     recording_start start{flat.node()};
-    const std::string_view text(reinterpret_cast<const char*>(names.data()), names.size());
-    for (std::size_t index = 0, begin = 0; index < ids.size(); begin = ends[index++]) {
-        start.types[ids[index]] = text.substr(begin, ends[index] - begin);
+    for (std::size_t row = 0; row < ids.size(); ++row) {
+        start.types[ids[row]] = text(names[row]);
     }
     return start;
 }
@@ -83,7 +82,7 @@ template <class Table>
 [[nodiscard]] recording_note read_recording_note(const received_frame& received) {
     const auto& flat = recording_table<wire::RecordingNote>(recording_note::kind, received);
     return {flat.wall_us(), flat.link(),        flat.peer(),
-            flat.is_sent(), flat.is_redacted(), std::string(detail::text(flat.address())),
+            flat.is_sent(), flat.is_redacted(), std::string(text(flat.address())),
             flat.dropped()};
 }
 
@@ -91,27 +90,24 @@ template <class Table>
 
 frame encode(const recording_start& message) {
     std::vector<std::uint64_t> ids;
-    std::vector<std::uint32_t> ends;
-    std::string names;
+    lists_writer<std::byte> names;
     for (const auto& [id, name] : message.types) {
-        names += name;
+        names.add_text(name);
         ids.push_back(id);
-        ends.push_back(static_cast<std::uint32_t>(names.size()));
     }
-    detail::message_builder out(recording_start::kind, recording_limits, 12 * ids.size() + names.size());
-    const auto id_column = out.column<std::uint64_t>(ids);
-    const auto end_column = out.column<std::uint32_t>(ends);
-    const auto name_column = out.column(std::as_bytes(std::span(names)));
+    message_builder out(recording_start::kind, recording_limits, 12 * ids.size() + names.values.size());
+    const auto id_column = out.column(ids);
+    const auto end_column = out.column(names.ends);
+    const auto name_column = out.column(names.values);
     return out.finish(wire::CreateRecordingStart(out.flat(), recording_format, message.node, id_column,
                                                  end_column, name_column));
 }
 
 frame encode(const recording_note& message) {
-    detail::message_builder out(recording_note::kind, recording_limits, message.address.size());
-    const auto address = out.text(message.address);
+    message_builder out(recording_note::kind, recording_limits, message.address.size());
     return out.finish(wire::CreateRecordingNote(out.flat(), message.wall_us, message.link, message.peer,
-                                                message.is_sent, message.is_redacted, address,
-                                                message.dropped));
+                                                message.is_sent, message.is_redacted,
+                                                out.text(message.address), message.dropped));
 }
 
 bool depends_on_secret(frame_kind kind, std::string_view field) noexcept {

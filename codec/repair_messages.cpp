@@ -12,15 +12,9 @@
 
 namespace phoenix::codec {
 
-namespace {
+using namespace detail;
 
-using detail::column;
-using detail::message_builder;
-using detail::refuse;
-using detail::require_at_most;
-using detail::require_rows;
-using detail::rows;
-using detail::verified;
+namespace {
 
 void check_hashes(std::string_view where, std::span<const std::uint64_t> numbers) {
     if (!numbers.empty()) {
@@ -35,11 +29,6 @@ void check_names(std::string_view where, std::span<const std::uint64_t> names) {
     }
 }
 
-void check_digest(const state_digest& message, const limits& bounds) {
-    require_at_most("state_digest.has", bounds.vector_entries_max, message.has.size());
-    detail::require_version_vector("state_digest.has", message.has);
-}
-
 void check_merkle_ranges(const merkle_request& message) {
     const bool wants_children = message.query == merkle_query::children;
     require_at_most("merkle_request.bits", wants_children ? 56 : 60, message.bits);
@@ -51,7 +40,7 @@ void check_merkle_ranges(const merkle_request& message) {
     }
     require_at_most("merkle_request.prefixes in number",
                     message.query == merkle_query::end ? 1 : merkle_ranges_max, message.prefixes.size());
-    detail::require_ascending("merkle_request.prefixes", message.prefixes);
+    require_ascending("merkle_request.prefixes", message.prefixes);
     require_at_most("merkle_request.prefixes", (std::uint64_t{1} << message.bits) - 1,
                     message.prefixes.back());
 }
@@ -77,7 +66,7 @@ void check_merkle_request(const merkle_request& message) {
     check_hashes("merkle_request.power_sums", message.power_sums);
 
     check_names("merkle_request.names", message.names);
-    detail::require_ascending("merkle_request.names", message.names);
+    require_ascending("merkle_request.names", message.names);
     for (const std::uint64_t name : message.names) {
         if (message.query != merkle_query::list ||
             !std::ranges::binary_search(message.prefixes, name >> (name_bits - message.bits))) [[unlikely]] {
@@ -90,8 +79,8 @@ void check_merkle_request(const merkle_request& message) {
 
 void check_merkle_reply(const merkle_reply& message) {
     check_names("merkle_reply.names", message.names);
-    detail::require_ascending("merkle_reply.names", message.names);
-    detail::require_ascending("merkle_reply.overflowed", message.overflowed);
+    require_ascending("merkle_reply.names", message.names);
+    require_ascending("merkle_reply.overflowed", message.overflowed);
 }
 
 void check_requested(std::span<const std::uint64_t> names) {
@@ -103,45 +92,12 @@ void check_requested(std::span<const std::uint64_t> names) {
 
 void check_offer(const object_offer& message) {
     check_names("object_offer.names", message.names);
-    detail::require_ascending("object_offer.names", message.names);
+    require_ascending("object_offer.names", message.names);
     check_hashes("object_offer.correct", message.correct);
     if (!message.correct.empty()) {
         require_rows("object_offer.correct", message.names.size(), message.correct.size());
     }
 }
-
-template <class Number>
-[[nodiscard]] std::vector<Number> copy_of(std::span<const Number> values) {
-    return {values.begin(), values.end()};
-}
-
-/// A column of byte strings: their bytes, one after the other, and the end of each.
-struct strings {
-    std::span<const std::uint32_t> ends;
-    std::span<const std::byte> bytes;
-
-    [[nodiscard]] std::span<const std::byte> at(std::size_t row) const noexcept {
-        const std::size_t from = row == 0 ? 0 : ends[row - 1];
-        return bytes.subspan(from, ends[row] - from);
-    }
-
-    void check(std::string_view where, std::size_t rows) const {
-        require_rows(where, rows, ends.size());
-        detail::require_ends(where, ends, bytes.size());
-    }
-};
-
-struct strings_writer {
-    std::vector<std::uint32_t> ends = {};
-    std::vector<std::byte> bytes = {};
-
-    void add(std::span<const std::byte> text) {
-        bytes.insert(bytes.end(), text.begin(), text.end());
-        ends.push_back(static_cast<std::uint32_t>(bytes.size()));
-    }
-
-    [[nodiscard]] strings view() const noexcept { return {ends, bytes}; }
-};
 
 void check_copies(const object_copies& message, const limits& bounds) {
     if (message.copies.empty()) [[unlikely]] {
@@ -171,31 +127,30 @@ void check_copies(const object_copies& message, const limits& bounds) {
 } // namespace
 
 frame encode(const state_digest& message, const limits& bounds) {
-    check_digest(message, bounds);
+    require_version_vector("state_digest.has", message.has, bounds);
     message_builder out(state_digest::kind, bounds, 24 * message.has.size() + message.root.size());
-    const auto root = out.column(std::span<const std::byte>(message.root));
-    const auto has = message.has.empty() ? 0 : out.rows<wire::JoinedBatches>(std::span(message.has));
+    const auto root = out.column(message.root);
+    const auto has = out.rows<wire::JoinedBatches>(message.has);
     return out.finish(wire::CreateStateDigest(out.flat(), message.round, message.scope, message.objects, root,
                                               has, message.is_thorough, message.is_pairwise,
                                               message.checks_memory));
 }
 
-template <>
-state_digest decode<state_digest>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::StateDigest>(state_digest::kind, payload, bounds);
+state_digest state_digest::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::StateDigest>(kind, payload, bounds);
     state_digest message{.round = flat.round(),
                          .scope = flat.scope(),
                          .objects = flat.objects(),
-                         .has = copy_of(rows<vector_entry>("state_digest.has", flat.has())),
+                         .has = owned(rows<vector_entry>("state_digest.has", flat.has())),
                          .is_thorough = flat.is_thorough(),
                          .is_pairwise = flat.is_pairwise(),
                          .checks_memory = flat.checks_memory()};
     // A request for a digest may leave out the root.
-    if (const auto root = detail::bytes(flat.root()); !root.empty()) {
+    if (const auto root = bytes(flat.root()); !root.empty()) {
         require_rows("state_digest.root", message.root.size(), root.size());
         std::ranges::copy(root, message.root.begin());
     }
-    check_digest(message, bounds);
+    require_version_vector("state_digest.has", message.has, bounds);
     return message;
 }
 
@@ -204,28 +159,27 @@ frame encode(const merkle_request& message, const limits& bounds) {
     message_builder out(merkle_request::kind, bounds,
                         9 * message.prefixes.size() + 8 * message.power_sums.size() +
                             16 * message.names.size());
-    const auto states = out.column(std::span(message.states));
-    const auto names = out.column(std::span(message.names));
-    const auto power_sums = out.column(std::span(message.power_sums));
-    const auto prefixes = out.column(std::span(message.prefixes));
-    const auto capacities = out.column(std::span(message.capacities));
+    const auto states = out.column(message.states);
+    const auto names = out.column(message.names);
+    const auto power_sums = out.column(message.power_sums);
+    const auto prefixes = out.column(message.prefixes);
+    const auto capacities = out.column(message.capacities);
     return out.finish(wire::CreateMerkleRequest(
         out.flat(), message.request, static_cast<std::uint8_t>(message.query), message.bits, prefixes,
         message.hash_bytes, capacities, power_sums, names, states));
 }
 
-template <>
-merkle_request decode<merkle_request>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::MerkleRequest>(merkle_request::kind, payload, bounds);
+merkle_request merkle_request::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::MerkleRequest>(kind, payload, bounds);
     merkle_request message{.request = flat.request(),
                            .query = merkle_query{flat.query()},
                            .bits = flat.bits(),
-                           .prefixes = copy_of(column("merkle_request.prefixes", flat.prefixes())),
+                           .prefixes = owned(column("merkle_request.prefixes", flat.prefixes())),
                            .hash_bytes = flat.hash_bytes(),
-                           .capacities = copy_of(column("merkle_request.capacities", flat.capacities())),
-                           .power_sums = copy_of(column("merkle_request.power_sums", flat.power_sums())),
-                           .names = copy_of(column("merkle_request.names", flat.names())),
-                           .states = copy_of(column("merkle_request.states", flat.states()))};
+                           .capacities = owned(column("merkle_request.capacities", flat.capacities())),
+                           .power_sums = owned(column("merkle_request.power_sums", flat.power_sums())),
+                           .names = owned(column("merkle_request.names", flat.names())),
+                           .states = owned(column("merkle_request.states", flat.states()))};
     check_merkle_request(message);
     return message;
 }
@@ -234,52 +188,49 @@ frame encode(const merkle_reply& message, const limits& bounds) {
     check_merkle_reply(message);
     message_builder out(merkle_reply::kind, bounds,
                         8 * (message.names.size() + message.overflowed.size()) + message.hashes.size());
-    const auto names = out.column(std::span(message.names));
-    const auto overflowed = out.column(std::span(message.overflowed));
-    const auto hashes = out.column(std::span(message.hashes));
+    const auto names = out.column(message.names);
+    const auto overflowed = out.column(message.overflowed);
+    const auto hashes = out.column(message.hashes);
     return out.finish(
         wire::CreateMerkleReply(out.flat(), message.request, hashes, names, overflowed, message.left_out));
 }
 
-template <>
-merkle_reply decode<merkle_reply>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::MerkleReply>(merkle_reply::kind, payload, bounds);
+merkle_reply merkle_reply::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::MerkleReply>(kind, payload, bounds);
     merkle_reply message{.request = flat.request(),
-                         .hashes = copy_of(detail::bytes(flat.hashes())),
-                         .names = copy_of(column("merkle_reply.names", flat.names())),
-                         .overflowed = copy_of(column("merkle_reply.overflowed", flat.overflowed())),
+                         .hashes = owned(bytes(flat.hashes())),
+                         .names = owned(column("merkle_reply.names", flat.names())),
+                         .overflowed = owned(column("merkle_reply.overflowed", flat.overflowed())),
                          .left_out = flat.left_out()};
     check_merkle_reply(message);
     return message;
 }
 
 frame encode(const object_request& message, const limits& bounds) {
-    strings_writer digests;
+    lists_writer<std::byte> digests;
     for (const std::vector<std::byte>& each : message.digests) {
         digests.add(each);
     }
     check_requested(message.names);
     digests.view().check("object_request.digest_ends", message.names.size());
-    message_builder out(object_request::kind, bounds, 12 * message.names.size() + digests.bytes.size());
-    const auto names = out.column(std::span(message.names));
-    const auto ends = out.column(std::span(std::as_const(digests.ends)));
-    const auto bytes = out.column(std::span(std::as_const(digests.bytes)));
+    message_builder out(object_request::kind, bounds, 12 * message.names.size() + digests.values.size());
+    const auto names = out.column(message.names);
+    const auto ends = out.column(digests.ends);
+    const auto bytes = out.column(digests.values);
     return out.finish(
         wire::CreateObjectRequest(out.flat(), message.request, names, ends, bytes, message.offset));
 }
 
-template <>
-object_request decode<object_request>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::ObjectRequest>(object_request::kind, payload, bounds);
+object_request object_request::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::ObjectRequest>(kind, payload, bounds);
     const auto names = column("object_request.names", flat.names());
-    const strings digests{column("object_request.digest_ends", flat.digest_ends()),
-                          detail::bytes(flat.digests())};
     check_requested(names);
-    digests.check("object_request.digest_ends", names.size());
+    const auto digests =
+        read_lists("object_request.digest_ends", names.size(), flat.digest_ends(), bytes(flat.digests()));
     object_request message{
-        .request = flat.request(), .names = copy_of(names), .digests = {}, .offset = flat.offset()};
+        .request = flat.request(), .names = owned(names), .digests = {}, .offset = flat.offset()};
     for (std::size_t row = 0; row < names.size(); ++row) {
-        message.digests.push_back(copy_of(digests.at(row)));
+        message.digests.push_back(owned(digests[row]));
     }
     return message;
 }
@@ -287,8 +238,8 @@ object_request decode<object_request>(std::span<const std::byte> payload, const 
 frame encode(const object_copies& message, const limits& bounds) {
     check_copies(message, bounds);
     std::vector<std::uint64_t> types;
-    strings_writer keys;
-    strings_writer states;
+    lists_writer<std::byte> keys;
+    lists_writer<std::byte> states;
     std::vector<std::uint64_t> hashes;
     for (const object_copy& each : message.copies) {
         types.push_back(each.type);
@@ -297,34 +248,30 @@ frame encode(const object_copies& message, const limits& bounds) {
         hashes.push_back(each.hash);
     }
     message_builder out(object_copies::kind, bounds,
-                        24 * types.size() + keys.bytes.size() + states.bytes.size());
-    const auto add = [&out](const strings_writer& all) {
-        const auto bytes = out.column(std::span(all.bytes));
-        return std::pair(out.column(std::span(all.ends)), bytes);
-    };
-    const auto [state_ends, state_bytes] = add(states);
-    const auto [key_ends, key_bytes] = add(keys);
-    const auto flat_hashes = out.column(std::span(std::as_const(hashes)));
-    const auto type_ids = out.column(std::span(std::as_const(types)));
+                        24 * types.size() + keys.values.size() + states.values.size());
+    const auto state_bytes = out.column(states.values);
+    const auto state_ends = out.column(states.ends);
+    const auto key_bytes = out.column(keys.values);
+    const auto key_ends = out.column(keys.ends);
+    const auto flat_hashes = out.column(hashes);
+    const auto type_ids = out.column(types);
     return out.finish(wire::CreateObjectCopies(out.flat(), message.request, type_ids, key_ends, key_bytes,
                                                state_ends, state_bytes, flat_hashes, message.offset,
                                                message.total));
 }
 
-template <>
-object_copies decode<object_copies>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::ObjectCopies>(object_copies::kind, payload, bounds);
+object_copies object_copies::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::ObjectCopies>(kind, payload, bounds);
     const auto types = column("object_copies.types", flat.types());
-    const strings keys{column("object_copies.key_ends", flat.key_ends()), detail::bytes(flat.keys())};
-    const strings states{column("object_copies.state_ends", flat.state_ends()), detail::bytes(flat.states())};
+    const auto keys = read_lists("object_copies.key_ends", types.size(), flat.key_ends(), bytes(flat.keys()));
+    const auto states =
+        read_lists("object_copies.state_ends", types.size(), flat.state_ends(), bytes(flat.states()));
     const auto hashes = column("object_copies.hashes", flat.hashes());
-    keys.check("object_copies.key_ends", types.size());
-    states.check("object_copies.state_ends", types.size());
     require_rows("object_copies.hashes", types.size(), hashes.size());
     object_copies message{
         .request = flat.request(), .copies = {}, .offset = flat.offset(), .total = flat.total()};
     for (std::size_t row = 0; row < types.size(); ++row) {
-        message.copies.push_back({types[row], keys.at(row), states.at(row), hashes[row]});
+        message.copies.push_back({types[row], keys[row], states[row], hashes[row]});
     }
     check_copies(message, bounds);
     return message;
@@ -333,16 +280,15 @@ object_copies decode<object_copies>(std::span<const std::byte> payload, const li
 frame encode(const object_offer& message, const limits& bounds) {
     check_offer(message);
     message_builder out(object_offer::kind, bounds, 8 * (message.names.size() + message.correct.size()));
-    const auto names = out.column(std::span(message.names));
-    const auto correct = out.column(std::span(message.correct));
+    const auto names = out.column(message.names);
+    const auto correct = out.column(message.correct);
     return out.finish(wire::CreateObjectOffer(out.flat(), names, correct));
 }
 
-template <>
-object_offer decode<object_offer>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::ObjectOffer>(object_offer::kind, payload, bounds);
-    object_offer message{copy_of(column("object_offer.names", flat.names())),
-                         copy_of(column("object_offer.correct", flat.correct()))};
+object_offer object_offer::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::ObjectOffer>(kind, payload, bounds);
+    object_offer message{owned(column("object_offer.names", flat.names())),
+                         owned(column("object_offer.correct", flat.correct()))};
     check_offer(message);
     return message;
 }

@@ -51,6 +51,7 @@ struct state_digest {
     /// True if each node rehashes even its unchanged objects before it sends its digest. This detects damaged memory.
     bool checks_memory = false;
 
+    [[nodiscard]] static state_digest read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const state_digest&, const state_digest&) = default;
 };
 
@@ -82,6 +83,7 @@ struct merkle_request {
     std::vector<std::uint64_t> names = {};
     std::vector<std::uint64_t> states = {};
 
+    [[nodiscard]] static merkle_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const merkle_request&, const merkle_request&) = default;
 };
 
@@ -98,6 +100,7 @@ struct merkle_reply {
     /// Number of differing objects that were left out of `names` because changes to them are still in flight.
     std::uint32_t left_out = 0;
 
+    [[nodiscard]] static merkle_reply read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const merkle_reply&, const merkle_reply&) = default;
 };
 
@@ -114,6 +117,7 @@ struct object_request {
     /// The position from which to continue sending the first object, if that object is larger than a frame.
     std::uint64_t offset = 0;
 
+    [[nodiscard]] static object_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const object_request&, const object_request&) = default;
 };
 
@@ -140,6 +144,8 @@ struct object_copies {
     /// `offset` is the position of the part, and `total` is the size of the whole object. Otherwise, both are 0.
     std::uint64_t offset = 0;
     std::uint64_t total = 0;
+
+    [[nodiscard]] static object_copies read(std::span<const std::byte> payload, const limits& bounds);
 };
 
 /// Suggests that the receiver request objects from the sender.
@@ -152,6 +158,7 @@ struct object_offer {
     /// have. Empty if the receiver's copies are merely incomplete.
     std::vector<std::uint64_t> correct = {};
 
+    [[nodiscard]] static object_offer read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const object_offer&, const object_offer&) = default;
 };
 
@@ -161,18 +168,5 @@ struct object_offer {
 [[nodiscard]] frame encode(const object_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const object_copies& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const object_offer& message, const limits& bounds = {});
-
-template <>
-state_digest decode<state_digest>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-merkle_request decode<merkle_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-merkle_reply decode<merkle_reply>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-object_request decode<object_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-object_copies decode<object_copies>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-object_offer decode<object_offer>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

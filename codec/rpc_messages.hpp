@@ -25,6 +25,8 @@ struct rpc_request {
     /// The time for which the caller waits. Not negative.
     std::chrono::nanoseconds timeout{0};
     frame body = {};
+
+    [[nodiscard]] static rpc_request read(std::span<const std::byte> payload, const limits& bounds);
 };
 
 enum class rpc_outcome : std::uint8_t { ok, unconfirmed, rejected, unknown };
@@ -42,6 +44,8 @@ struct rpc_reply {
     std::string reason = {};
     /// Empty if the outcome is `rejected` or `unknown`.
     frame body = {};
+
+    [[nodiscard]] static rpc_reply read(std::span<const std::byte> payload, const limits& bounds);
 };
 
 /// Tells the receiver that the caller no longer waits for a reply.
@@ -49,6 +53,8 @@ struct rpc_cancel {
     static constexpr frame_kind kind = frame_kind::rpc_cancel;
 
     std::uint64_t id = 0;
+
+    [[nodiscard]] static rpc_cancel read(std::span<const std::byte> payload, const limits& bounds);
 };
 
 /// The body of the requests and replies of an application's methods.
@@ -56,6 +62,8 @@ struct rpc_value {
     static constexpr frame_kind kind = frame_kind::rpc_value;
 
     std::vector<std::byte> value = {};
+
+    [[nodiscard]] static rpc_value read(std::span<const std::byte> payload, const limits& bounds);
 };
 
 [[nodiscard]] frame encode(const rpc_request& message, const limits& bounds = {});
@@ -63,15 +71,6 @@ struct rpc_value {
 [[nodiscard]] frame encode(const rpc_reply& message, const limits& bounds = {}, lane on = lane::control);
 [[nodiscard]] frame encode(const rpc_cancel& message, const limits& bounds = {}, lane on = lane::control);
 [[nodiscard]] frame encode(const rpc_value& message, const limits& bounds = {});
-
-template <>
-rpc_request decode<rpc_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-rpc_reply decode<rpc_reply>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-rpc_cancel decode<rpc_cancel>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-rpc_value decode<rpc_value>(std::span<const std::byte> payload, const limits& bounds);
 
 /// Throws errc::malformed_message if the body is empty, or has another kind.
 void require_body(const frame& body, frame_kind kind);

@@ -12,15 +12,9 @@
 
 namespace phoenix::codec {
 
-namespace {
+using namespace detail;
 
-using detail::bytes;
-using detail::column;
-using detail::message_builder;
-using detail::refuse;
-using detail::require_at_most;
-using detail::text;
-using detail::verified;
+namespace {
 
 /// Marks the beginning of a connection in captures. No schema declares it, since some generators would then demand it
 /// of every message.
@@ -50,14 +44,10 @@ void check_hello(std::uint16_t wire_min, std::uint16_t wire_max, std::string_vie
 }
 
 struct type_columns {
-    std::span<const std::byte> names;
-    std::span<const std::uint32_t> name_ends;
+    lists<std::byte> names;
     std::span<const std::uint64_t> fingerprints;
 
-    [[nodiscard]] std::string_view name(std::size_t index) const noexcept {
-        const std::size_t from = index == 0 ? 0 : name_ends[index - 1];
-        return {reinterpret_cast<const char*>(names.data()) + from, name_ends[index] - from};
-    }
+    [[nodiscard]] std::string_view name(std::size_t index) const noexcept { return text(names[index]); }
 };
 
 void check_welcome(std::string_view software, std::uint32_t frame_bytes_max, std::uint64_t window_bytes,
@@ -72,8 +62,7 @@ void check_welcome(std::string_view software, std::uint32_t frame_bytes_max, std
                window_bytes);
     }
     require_at_most("welcome.types", bounds.types_max, types.fingerprints.size());
-    detail::require_rows("welcome.type_name_ends", types.fingerprints.size(), types.name_ends.size());
-    detail::require_ends("welcome.type_name_ends", types.name_ends, types.names.size());
+    types.names.check("welcome.type_name_ends", types.fingerprints.size());
     for (std::size_t i = 0; i < types.fingerprints.size(); ++i) {
         require_at_most("welcome.type_names in bytes", bounds.name_bytes_max, types.name(i).size());
         if (types.name(i).empty()) {
@@ -85,15 +74,11 @@ void check_welcome(std::string_view software, std::uint32_t frame_bytes_max, std
     }
 }
 
-void check_packing(std::uint32_t compressions, std::uint32_t window_bytes) {
+void check_compression(std::uint32_t compressions, std::uint32_t window_bytes) {
     if ((compressions & ~short_forms_bit) != 0 && window_bytes < compression_window_min) {
         refuse("welcome.compression_window_bytes", fmt::format("{} or more", compression_window_min),
                window_bytes);
     }
-}
-
-void check_text(std::string_view where, std::string_view value, const limits& bounds) {
-    require_at_most(where, bounds.text_bytes_max, value.size());
 }
 
 } // namespace
@@ -102,16 +87,15 @@ frame encode(const hello& message, const limits& bounds) {
     check_hello(message.wire_min, message.wire_max, message.cluster, bounds);
     message_builder out(hello::kind, bounds, message.cluster.size() + message.nonce.size());
     const auto cluster = out.text(message.cluster);
-    const auto nonce = out.column(std::span(message.nonce));
+    const auto nonce = out.column(message.nonce);
     return out.finish(wire::CreateHello(out.flat(), message.wire_min, message.wire_max, cluster,
                                         message.self.node, message.self.incarnation, message.wall_us, nonce,
                                         message.features),
                       hello_identifier);
 }
 
-template <>
-hello decode<hello>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::Hello>(hello::kind, payload, bounds);
+hello hello::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::Hello>(kind, payload, bounds);
     check_hello(flat.wire_min(), flat.wire_max(), text(flat.cluster()), bounds);
     return {.wire_min = flat.wire_min(),
             .wire_max = flat.wire_max(),
@@ -124,43 +108,39 @@ hello decode<hello>(std::span<const std::byte> payload, const limits& bounds) {
 
 frame encode(const proof& message, const limits& bounds) {
     message_builder out(proof::kind, bounds, message.mac.size());
-    const auto mac = out.column(std::span(message.mac));
-    return out.finish(wire::CreateProof(out.flat(), mac));
+    return out.finish(wire::CreateProof(out.flat(), out.column(message.mac)));
 }
 
-template <>
-proof decode<proof>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::Proof>(proof::kind, payload, bounds);
+proof proof::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::Proof>(kind, payload, bounds);
     return {.mac = exactly<32>("proof.mac", flat.mac())};
 }
 
 frame encode(const welcome& message, const limits& bounds) {
-    std::string names;
-    std::vector<std::uint32_t> name_ends;
+    lists_writer<std::byte> names;
     std::vector<std::uint64_t> fingerprints;
     for (const type_entry& each : message.types) {
-        names += each.name;
-        name_ends.push_back(static_cast<std::uint32_t>(names.size()));
+        names.add_text(each.name);
         fingerprints.push_back(each.fingerprint);
     }
-    const type_columns types{std::as_bytes(std::span(names)), name_ends, fingerprints};
+    const type_columns types{names.view(), fingerprints};
     check_welcome(message.software, message.frame_bytes_max, message.window_bytes, types, bounds);
-    detail::require_types("welcome.type_ids", message.type_ids, bounds);
-    check_packing(message.compressions, message.compression_window_bytes);
+    require_types("welcome.type_ids", message.type_ids, bounds);
+    check_compression(message.compressions, message.compression_window_bytes);
     const admission_terms& terms = message.terms;
-    detail::require_types("welcome.written_type_ids", terms.written_types, bounds);
-    detail::require_types("welcome.shared_type_ids", terms.shared.types, bounds);
+    require_types("welcome.written_type_ids", terms.written_types, bounds);
+    require_types("welcome.shared_type_ids", terms.shared.types, bounds);
     message_builder out(
         welcome::kind, bounds,
-        message.software.size() + names.size() + 12 * message.types.size() +
+        message.software.size() + names.values.size() + 12 * message.types.size() +
             8 * (message.type_ids.size() + terms.written_types.size() + terms.shared.types.size()));
     const auto software = out.text(message.software);
-    const auto flat_names = out.column(types.names);
-    const auto flat_ends = out.column(types.name_ends);
+    const auto flat_names = out.column(names.values);
+    const auto flat_ends = out.column(names.ends);
     const auto flat_fingerprints = out.column(types.fingerprints);
-    const auto type_ids = out.column(std::span<const std::uint64_t>(message.type_ids));
-    const auto written = out.column(std::span<const std::uint64_t>(terms.written_types));
-    const auto shared = out.column(std::span<const std::uint64_t>(terms.shared.types));
+    const auto type_ids = out.column(message.type_ids);
+    const auto written = out.column(terms.written_types);
+    const auto shared = out.column(terms.shared.types);
     return out.finish(wire::CreateWelcome(
         out.flat(), software, message.features, message.frame_bytes_max, message.window_bytes, flat_names,
         flat_ends, flat_fingerprints, message.entries_max, message.key_bytes_max, message.object_bytes_max,
@@ -169,16 +149,15 @@ frame encode(const welcome& message, const limits& bounds) {
         terms.shared.key_bytes_max));
 }
 
-template <>
-welcome decode<welcome>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::Welcome>(welcome::kind, payload, bounds);
-    const type_columns types{bytes(flat.type_names()),
-                             column("welcome.type_name_ends", flat.type_name_ends()),
-                             column("welcome.type_fingerprints", flat.type_fingerprints())};
+welcome welcome::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::Welcome>(kind, payload, bounds);
+    const type_columns types{
+        {column("welcome.type_name_ends", flat.type_name_ends()), bytes(flat.type_names())},
+        column("welcome.type_fingerprints", flat.type_fingerprints())};
     check_welcome(text(flat.software()), flat.frame_bytes_max(), flat.window_bytes(), types, bounds);
     const auto type_ids = column("welcome.type_ids", flat.type_ids());
-    detail::require_types("welcome.type_ids", type_ids, bounds);
-    check_packing(flat.compressions(), flat.compression_window_bytes());
+    require_types("welcome.type_ids", type_ids, bounds);
+    check_compression(flat.compressions(), flat.compression_window_bytes());
     welcome message{.software = std::string(text(flat.software())),
                     .features = flat.features(),
                     .frame_bytes_max = flat.frame_bytes_max(),
@@ -187,16 +166,16 @@ welcome decode<welcome>(std::span<const std::byte> payload, const limits& bounds
                     .entries_max = flat.entries_max(),
                     .key_bytes_max = flat.key_bytes_max(),
                     .object_bytes_max = flat.object_bytes_max(),
-                    .type_ids = {type_ids.begin(), type_ids.end()},
+                    .type_ids = owned(type_ids),
                     .compressions = flat.compressions(),
                     .compression_window_bytes = flat.compression_window_bytes()};
     const auto written = column("welcome.written_type_ids", flat.written_type_ids());
-    detail::require_types("welcome.written_type_ids", written, bounds);
+    require_types("welcome.written_type_ids", written, bounds);
     const auto shared = column("welcome.shared_type_ids", flat.shared_type_ids());
-    detail::require_types("welcome.shared_type_ids", shared, bounds);
+    require_types("welcome.shared_type_ids", shared, bounds);
     message.terms = {.flags = flat.admission(),
-                     .written_types = {written.begin(), written.end()},
-                     .shared = {.types = {shared.begin(), shared.end()},
+                     .written_types = owned(written),
+                     .shared = {.types = owned(shared),
                                 .object_bytes_max = flat.shared_object_bytes_max(),
                                 .frame_bytes_max = flat.shared_frame_bytes_max(),
                                 .entries_max = flat.shared_entries_max(),
@@ -209,19 +188,17 @@ welcome decode<welcome>(std::span<const std::byte> payload, const limits& bounds
 }
 
 frame encode(const bye& message, const limits& bounds) {
-    check_text("bye.text in bytes", message.text, bounds);
+    require_at_most("bye.text in bytes", bounds.text_bytes_max, message.text.size());
     message_builder out(bye::kind, bounds, message.text.size());
-    const auto reason = out.text(message.text);
-    return out.finish(wire::CreateBye(out.flat(), message.code, reason, message.highest_incarnation));
+    return out.finish(
+        wire::CreateBye(out.flat(), message.code, out.text(message.text), message.highest_incarnation));
 }
 
-template <>
-bye decode<bye>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::Bye>(bye::kind, payload, bounds);
-    check_text("bye.text in bytes", text(flat.text()), bounds);
-    return {.code = flat.code(),
-            .text = std::string(text(flat.text())),
-            .highest_incarnation = flat.highest_incarnation()};
+bye bye::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::Bye>(kind, payload, bounds);
+    const std::string_view reason = detail::text(flat.text());
+    require_at_most("bye.text in bytes", bounds.text_bytes_max, reason.size());
+    return {flat.code(), std::string(reason), flat.highest_incarnation()};
 }
 
 frame encode(const ping& message, const limits& bounds) {
@@ -229,9 +206,8 @@ frame encode(const ping& message, const limits& bounds) {
     return out.finish(wire::CreatePing(out.flat(), message.token));
 }
 
-template <>
-ping decode<ping>(std::span<const std::byte> payload, const limits& bounds) {
-    return {.token = verified<wire::Ping>(ping::kind, payload, bounds).token()};
+ping ping::read(std::span<const std::byte> payload, const limits& bounds) {
+    return {.token = verified<wire::Ping>(kind, payload, bounds).token()};
 }
 
 frame encode(const pong& message, const limits& bounds) {
@@ -239,9 +215,8 @@ frame encode(const pong& message, const limits& bounds) {
     return out.finish(wire::CreatePong(out.flat(), message.token));
 }
 
-template <>
-pong decode<pong>(std::span<const std::byte> payload, const limits& bounds) {
-    return {.token = verified<wire::Pong>(pong::kind, payload, bounds).token()};
+pong pong::read(std::span<const std::byte> payload, const limits& bounds) {
+    return {.token = verified<wire::Pong>(kind, payload, bounds).token()};
 }
 
 } // namespace phoenix::codec

@@ -18,8 +18,8 @@
 namespace phoenix::codec {
 
 /// The lowest and the highest version of WIRE.md that this library supports.
-inline constexpr std::uint16_t wire_version_min = 3;
-inline constexpr std::uint16_t wire_version_max = 3;
+inline constexpr std::uint16_t wire_version_min = 4;
+inline constexpr std::uint16_t wire_version_max = 4;
 
 /// Bits of hello::features. Unlike those of a welcome, they are covered by the proofs.
 namespace hello_feature {
@@ -44,6 +44,7 @@ struct hello {
     std::array<std::byte, 32> nonce{};
     std::uint64_t features = 0;
 
+    [[nodiscard]] static hello read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const hello&, const hello&) = default;
 };
 
@@ -53,6 +54,7 @@ struct proof {
 
     std::array<std::byte, 32> mac{};
 
+    [[nodiscard]] static proof read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const proof&, const proof&) = default;
 };
 
@@ -147,6 +149,7 @@ struct welcome {
     std::uint32_t compression_window_bytes = 0;
     admission_terms terms = {};
 
+    [[nodiscard]] static welcome read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const welcome&, const welcome&) = default;
 };
 
@@ -159,6 +162,7 @@ struct bye {
     /// The highest known incarnation of the receiver's node, if the receiver's incarnation was too low; 0 otherwise.
     std::uint64_t highest_incarnation = 0;
 
+    [[nodiscard]] static bye read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const bye&, const bye&) = default;
 };
 
@@ -167,6 +171,7 @@ struct ping {
 
     std::uint64_t token = 0;
 
+    [[nodiscard]] static ping read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const ping&, const ping&) = default;
 };
 
@@ -176,6 +181,7 @@ struct pong {
 
     std::uint64_t token = 0;
 
+    [[nodiscard]] static pong read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const pong&, const pong&) = default;
 };
 
@@ -185,18 +191,5 @@ struct pong {
 [[nodiscard]] frame encode(const bye& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const ping& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const pong& message, const limits& bounds = {});
-
-template <>
-hello decode<hello>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-proof decode<proof>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-welcome decode<welcome>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-bye decode<bye>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-ping decode<ping>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-pong decode<pong>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

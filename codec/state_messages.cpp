@@ -11,57 +11,38 @@
 
 namespace phoenix::codec {
 
+using namespace detail;
+
 namespace {
 
 /// A field has a name, a type and a policy. A conflict has a field, an agent and a reason.
 constexpr std::size_t texts_per_row = 3;
-
-/// Builds the columns `text_ends` and `texts`.
-struct text_column_writer {
-    void add(std::string_view text) {
-        detail::require_at_most("texts in bytes", bytes_max, texts.size() + text.size());
-        texts += text;
-        ends.push_back(static_cast<std::uint32_t>(texts.size()));
-    }
-
-    std::size_t bytes_max;
-    std::vector<std::uint32_t> ends = {};
-    std::string texts = {};
-};
 
 /// Reads the columns `text_ends` and `texts`, which must contain `count` texts.
 class text_column_reader {
 public:
     template <class Table>
     text_column_reader(std::string_view where, const Table& flat, std::size_t count)
-        : ends_(detail::column(where, flat.text_ends())), texts_(detail::bytes(flat.texts())) {
-        detail::require_rows(where, count, ends_.size());
-        detail::require_ends(where, ends_, texts_.size());
-    }
+        : texts_(read_lists(where, count, flat.text_ends(), bytes(flat.texts()))) {}
 
-    [[nodiscard]] std::string next() {
-        const auto* const letters = reinterpret_cast<const char*>(texts_.data());
-        const std::uint32_t begin = row_ > 0 ? ends_[row_ - 1] : 0;
-        return {letters + begin, letters + ends_[row_++]};
-    }
+    [[nodiscard]] std::string next() { return std::string(text(texts_[row_++])); }
 
 private:
-    std::span<const std::uint32_t> ends_;
-    std::span<const std::byte> texts_;
+    lists<std::byte> texts_;
     std::size_t row_ = 0;
 };
 
 void check_declared_fields(std::span<const declared_field> fields) {
-    detail::require_at_most("field_schema.fields", field_schema::fields_max, fields.size());
+    require_at_most("field_schema.fields", field_schema::fields_max, fields.size());
     std::size_t bytes = 0;
     for (std::size_t row = 0; row < fields.size(); ++row) {
         if (row > 0 && fields[row].name <= fields[row - 1].name) {
-            detail::refuse("field_schema.fields", "ascending names",
-                           fmt::format("a name out of order in row {}", row));
+            refuse("field_schema.fields", "ascending names",
+                   fmt::format("a name out of order in row {}", row));
         }
         bytes += fields[row].name.size() + fields[row].type.size() + fields[row].policy.size();
     }
-    detail::require_at_most("field_schema.texts", field_schema::text_bytes_max, bytes);
+    require_at_most("field_schema.texts", field_schema::text_bytes_max, bytes);
 }
 
 } // namespace
@@ -71,27 +52,27 @@ void check_declared_fields(std::span<const declared_field> fields) {
 frame encode(const field_schema& message, const limits& bounds) {
     check_declared_fields(message.fields);
     std::vector<std::uint8_t> is_local;
-    text_column_writer column{bounds.frame_bytes_max};
+    lists_writer<std::byte> column;
     for (const declared_field& each : message.fields) {
         is_local.push_back(each.is_local ? 1 : 0);
-        column.add(each.name);
-        column.add(each.type);
-        column.add(each.policy);
+        column.add_text(each.name);
+        column.add_text(each.type);
+        column.add_text(each.policy);
     }
-    detail::message_builder out(field_schema::kind, bounds,
-                                is_local.size() + std::span(column.ends).size_bytes() + column.texts.size());
-    const auto flat_is_local = out.column<std::uint8_t>(is_local);
-    const auto text_ends = out.column<std::uint32_t>(column.ends);
-    const auto texts = out.column(std::as_bytes(std::span(column.texts)));
+    require_at_most("texts in bytes", bounds.frame_bytes_max, column.values.size());
+    message_builder out(field_schema::kind, bounds,
+                        is_local.size() + std::span(column.ends).size_bytes() + column.values.size());
+    const auto flat_is_local = out.column(is_local);
+    const auto text_ends = out.column(column.ends);
+    const auto texts = out.column(column.values);
     return out.finish(wire::CreateFieldSchema(out.flat(), message.has_group, message.has_disk, flat_is_local,
                                               text_ends, texts));
 }
 
-template <>
-field_schema decode<field_schema>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = detail::verified<wire::FieldSchema>(field_schema::kind, payload, bounds);
-    const auto is_local = detail::bytes(flat.is_local());
-    detail::require_at_most("field_schema.fields", field_schema::fields_max, is_local.size());
+field_schema field_schema::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::FieldSchema>(kind, payload, bounds);
+    const auto is_local = bytes(flat.is_local());
+    require_at_most("field_schema.fields", field_schema::fields_max, is_local.size());
     text_column_reader texts("field_schema.text_ends", flat, texts_per_row * is_local.size());
     field_schema message{.has_group = flat.has_group(), .has_disk = flat.has_disk()};
     for (const std::byte each : is_local) {
@@ -104,23 +85,21 @@ field_schema decode<field_schema>(std::span<const std::byte> payload, const limi
 // --- Commits.
 
 frame encode(const commit_query& message, const limits& bounds) {
-    detail::message_builder out(commit_query::kind, bounds, 0);
+    message_builder out(commit_query::kind, bounds, 0);
     return out.finish(wire::CreateCommitQuery(out.flat(), message.index));
 }
 
-template <>
-commit_query decode<commit_query>(std::span<const std::byte> payload, const limits& bounds) {
-    return {detail::verified<wire::CommitQuery>(commit_query::kind, payload, bounds).index()};
+commit_query commit_query::read(std::span<const std::byte> payload, const limits& bounds) {
+    return {verified<wire::CommitQuery>(kind, payload, bounds).index()};
 }
 
 frame encode(const commit_reply& message, const limits& bounds) {
-    detail::message_builder out(commit_reply::kind, bounds, 0);
+    message_builder out(commit_reply::kind, bounds, 0);
     return out.finish(wire::CreateCommitReply(out.flat(), message.applied, message.is_durable));
 }
 
-template <>
-commit_reply decode<commit_reply>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = detail::verified<wire::CommitReply>(commit_reply::kind, payload, bounds);
+commit_reply commit_reply::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::CommitReply>(kind, payload, bounds);
     return {flat.applied(), flat.is_durable()};
 }
 
@@ -128,20 +107,18 @@ commit_reply decode<commit_reply>(std::span<const std::byte> payload, const limi
 
 frame encode(const conflict_request& message, const limits& bounds) {
     const std::size_t bytes = message.field.size() + message.agent.size();
-    detail::require_at_most("conflict_request in bytes", bounds.frame_bytes_max, bytes);
-    detail::message_builder out(conflict_request::kind, bounds, bytes);
+    require_at_most("conflict_request in bytes", bounds.frame_bytes_max, bytes);
+    message_builder out(conflict_request::kind, bounds, bytes);
     const auto field = out.text(message.field);
     const auto agent = out.text(message.agent);
     return out.finish(wire::CreateConflictRequest(out.flat(), static_cast<std::uint8_t>(message.action),
                                                   field, agent, message.ticket, message.write));
 }
 
-template <>
-conflict_request decode<conflict_request>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = detail::verified<wire::ConflictRequest>(conflict_request::kind, payload, bounds);
-    return {detail::read_enum("conflict_request.action", flat.action(), conflict_action::resolve),
-            std::string(detail::text(flat.field())), std::string(detail::text(flat.agent())), flat.ticket(),
-            flat.write()};
+conflict_request conflict_request::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::ConflictRequest>(kind, payload, bounds);
+    return {read_enum("conflict_request.action", flat.action(), conflict_action::resolve),
+            std::string(text(flat.field())), std::string(text(flat.agent())), flat.ticket(), flat.write()};
 }
 
 std::size_t listed_conflict::bytes() const noexcept {
@@ -158,46 +135,43 @@ frame encode(const conflict_reply& message, const limits& bounds) {
     std::vector<std::uint64_t> tickets;
     std::vector<std::uint32_t> write_ends;
     std::vector<wire::ConflictingWrite> writes;
-    text_column_writer column{bounds.frame_bytes_max};
+    lists_writer<std::byte> column;
     std::size_t bytes = 0;
     for (const listed_conflict& each : message.conflicts) {
         bytes += each.bytes();
-        detail::require_at_most("conflict_reply in bytes", bounds.frame_bytes_max, bytes);
-        column.add(each.field);
-        column.add(each.agent);
-        column.add(each.reason);
+        require_at_most("conflict_reply in bytes", bounds.frame_bytes_max, bytes);
+        column.add_text(each.field);
+        column.add_text(each.agent);
+        column.add_text(each.reason);
         for (const conflicting_write& write : each.writes) {
             writes.emplace_back(write.node, write.time.wall_us, write.time.logical);
-            column.add(write.value);
+            column.add_text(write.value);
         }
         tickets.push_back(each.ticket);
         write_ends.push_back(static_cast<std::uint32_t>(writes.size()));
     }
-    detail::message_builder out(conflict_reply::kind, bounds, bytes);
-    const auto flat_tickets = out.column<std::uint64_t>(tickets);
-    const auto flat_write_ends = out.column<std::uint32_t>(write_ends);
-    const auto flat_writes = out.rows<wire::ConflictingWrite, wire::ConflictingWrite>(writes);
-    const auto text_ends = out.column<std::uint32_t>(column.ends);
-    const auto texts = out.column(std::as_bytes(std::span(column.texts)));
+    message_builder out(conflict_reply::kind, bounds, bytes);
+    const auto flat_tickets = out.column(tickets);
+    const auto flat_write_ends = out.column(write_ends);
+    const auto flat_writes = out.rows<wire::ConflictingWrite>(writes);
+    const auto text_ends = out.column(column.ends);
+    const auto texts = out.column(column.values);
     return out.finish(wire::CreateConflictReply(out.flat(), message.omitted, flat_tickets, flat_write_ends,
                                                 flat_writes, text_ends, texts));
 }
 
-template <>
-conflict_reply decode<conflict_reply>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = detail::verified<wire::ConflictReply>(conflict_reply::kind, payload, bounds);
-    const auto tickets = detail::column("conflict_reply.tickets", flat.tickets());
-    const auto write_ends = detail::column("conflict_reply.write_ends", flat.write_ends());
-    const auto writes = detail::rows<wire::ConflictingWrite>("conflict_reply.writes", flat.writes());
-    detail::require_rows("conflict_reply.write_ends", tickets.size(), write_ends.size());
-    detail::require_ends("conflict_reply.write_ends", write_ends, writes.size());
+conflict_reply conflict_reply::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::ConflictReply>(kind, payload, bounds);
+    const auto tickets = column("conflict_reply.tickets", flat.tickets());
+    const auto writes = read_lists("conflict_reply.write_ends", tickets.size(), flat.write_ends(),
+                                   rows<wire::ConflictingWrite>("conflict_reply.writes", flat.writes()));
     text_column_reader texts("conflict_reply.text_ends", flat,
-                             texts_per_row * tickets.size() + writes.size());
+                             texts_per_row * tickets.size() + writes.values.size());
 
     conflict_reply message{.omitted = flat.omitted()};
     for (std::size_t row = 0; row < tickets.size(); ++row) {
         listed_conflict conflict{texts.next(), texts.next(), tickets[row], texts.next()};
-        for (const auto& each : writes.first(write_ends[row]).subspan(row > 0 ? write_ends[row - 1] : 0)) {
+        for (const auto& each : writes[row]) {
             conflict.writes.push_back({each.node(), {each.wall_us(), each.logical()}, texts.next()});
         }
         message.conflicts.push_back(std::move(conflict));

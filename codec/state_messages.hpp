@@ -38,6 +38,7 @@ struct field_schema {
     /// True if the sender can keep fields on disk.
     bool has_disk = false;
 
+    [[nodiscard]] static field_schema read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const field_schema&, const field_schema&) = default;
 };
 
@@ -47,6 +48,7 @@ struct commit_query {
 
     std::uint64_t index = 0;
 
+    [[nodiscard]] static commit_query read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const commit_query&, const commit_query&) = default;
 };
 
@@ -58,6 +60,7 @@ struct commit_reply {
     /// True if the sender has all these entries on disk.
     bool is_durable = false;
 
+    [[nodiscard]] static commit_reply read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const commit_reply&, const commit_reply&) = default;
 };
 
@@ -74,6 +77,7 @@ struct conflict_request {
     /// The index of the write to keep.
     std::uint32_t write = 0;
 
+    [[nodiscard]] static conflict_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const conflict_request&, const conflict_request&) = default;
 };
 
@@ -108,6 +112,7 @@ struct conflict_reply {
     /// The number of conflicts that did not fit into the message.
     std::uint64_t omitted = 0;
 
+    [[nodiscard]] static conflict_reply read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const conflict_reply&, const conflict_reply&) = default;
 };
 
@@ -116,16 +121,5 @@ struct conflict_reply {
 [[nodiscard]] frame encode(const commit_reply& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const conflict_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const conflict_reply& message, const limits& bounds = {});
-
-template <>
-field_schema decode<field_schema>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-commit_query decode<commit_query>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-commit_reply decode<commit_reply>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-conflict_request decode<conflict_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-conflict_reply decode<conflict_reply>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

@@ -31,12 +31,10 @@ struct batch_trace {
     /// The value of `tracestate`. Only its size is checked here.
     std::string state = {};
 
+    [[nodiscard]] static batch_trace read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const batch_trace&, const batch_trace&) = default;
 };
 
 [[nodiscard]] frame encode(const batch_trace& message, const limits& bounds = {});
-
-template <>
-batch_trace decode<batch_trace>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

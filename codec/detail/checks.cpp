@@ -23,9 +23,7 @@ namespace {
 } // namespace
 
 void refuse(std::string_view where, std::string_view expected, std::string_view found) {
-    std::string what(where);
-    what.append(": expected ").append(expected).append(", found ").append(found);
-    throw_error(errc::malformed_message, what);
+    throw_error(errc::malformed_message, fmt::format("{}: expected {}, found {}", where, expected, found));
 }
 
 void refuse(std::string_view where, std::string_view expected, std::uint64_t found) {

@@ -13,7 +13,7 @@
 
 namespace phoenix::codec::detail {
 
-/// Throws errc::malformed_message: "place: expected ..., found ...".
+/// Throws errc::malformed_message: "where: expected ..., found ...".
 [[noreturn, gnu::cold]] void refuse(std::string_view where, std::string_view expected,
                                     std::string_view found);
 [[noreturn, gnu::cold]] void refuse(std::string_view where, std::string_view expected, std::uint64_t found);
@@ -63,5 +63,12 @@ void require_types(std::string_view where, std::span<const std::uint64_t> ids, c
 
 /// Requires entries sorted by origin, each origin at most once, and numbers of at least 1.
 void require_version_vector(std::string_view where, std::span<const vector_entry> has);
+
+/// Also requires at most `bounds.vector_entries_max` entries.
+inline void require_version_vector(std::string_view where, std::span<const vector_entry> has,
+                                   const limits& bounds) {
+    require_at_most(where, bounds.vector_entries_max, has.size());
+    require_version_vector(where, has);
+}
 
 } // namespace phoenix::codec::detail

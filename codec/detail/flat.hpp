@@ -11,6 +11,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include <flatbuffers/flatbuffers.h>
 
@@ -53,8 +54,13 @@ public:
         return column(std::span(reinterpret_cast<const std::uint8_t*>(values.data()), values.size()));
     }
 
-    template <class Struct, class Row>
-    [[nodiscard]] flatbuffers::Offset<flatbuffers::Vector<const Struct*>> rows(std::span<const Row> values) {
+    template <class Element>
+    [[nodiscard]] auto column(const std::vector<Element>& values) {
+        return column(std::span(values));
+    }
+
+    template <class Struct, class Rows, class Row = typename Rows::value_type>
+    [[nodiscard]] flatbuffers::Offset<flatbuffers::Vector<const Struct*>> rows(const Rows& values) {
         static_assert(sizeof(Struct) == sizeof(Row) && alignof(Struct) == alignof(Row));
         return values.empty() ? 0
                               : builder_.CreateVectorOfStructs(reinterpret_cast<const Struct*>(values.data()),
@@ -125,5 +131,57 @@ template <class Row, class Struct>
 [[nodiscard]] std::span<const std::byte> bytes(const flatbuffers::Vector<std::uint8_t>* values) noexcept;
 
 [[nodiscard]] std::string_view text(const flatbuffers::String* value) noexcept;
+
+[[nodiscard]] inline std::string_view text(std::span<const std::byte> value) noexcept {
+    return {reinterpret_cast<const char*>(value.data()), value.size()};
+}
+
+template <class Element>
+[[nodiscard]] std::vector<Element> owned(std::span<const Element> values) {
+    return {values.begin(), values.end()};
+}
+
+/// A list for each row of a message, in two columns: the end position of each list, and the elements of all lists.
+template <class Element>
+struct lists {
+    std::span<const std::uint32_t> ends;
+    std::span<const Element> values;
+
+    /// `where` names the column of end positions.
+    void check(std::string_view where, std::size_t row_count) const {
+        require_rows(where, row_count, ends.size());
+        require_ends(where, ends, values.size());
+    }
+
+    /// Precondition: check() has passed.
+    [[nodiscard]] std::span<const Element> operator[](std::size_t row) const noexcept {
+        return values.first(ends[row]).subspan(row == 0 ? 0 : ends[row - 1]);
+    }
+};
+
+/// Returns checked lists. `where` names the column of end positions.
+template <class Element>
+[[nodiscard]] lists<Element> read_lists(std::string_view where, std::size_t row_count,
+                                        const flatbuffers::Vector<std::uint32_t>* ends,
+                                        std::span<const Element> values) {
+    const lists<Element> all{column(where, ends), values};
+    all.check(where, row_count);
+    return all;
+}
+
+template <class Element>
+struct lists_writer {
+    std::vector<std::uint32_t> ends = {};
+    std::vector<Element> values = {};
+
+    void add(std::span<const Element> list) {
+        values.insert(values.end(), list.begin(), list.end());
+        ends.push_back(static_cast<std::uint32_t>(values.size()));
+    }
+
+    void add_text(std::string_view value) { add(std::as_bytes(std::span(value))); }
+
+    [[nodiscard]] lists<Element> view() const noexcept { return {ends, values}; }
+};
 
 } // namespace phoenix::codec::detail

@@ -14,16 +14,16 @@ namespace phoenix::codec::detail {
 
 namespace {
 
-/// The place of a column of 32-bit numbers: its byte offset in the payload, and the number of its elements.
-struct column_index {
+/// The location of a column of 32-bit numbers: its byte offset in the payload, and the number of its elements.
+struct column_location {
     std::size_t offset = 0;
     std::size_t count = 0;
 
-    friend bool operator==(const column_index&, const column_index&) = default;
+    friend bool operator==(const column_location&, const column_location&) = default;
 };
 
 /// The locations of the columns `key_ends` and `delta_ends`.
-using end_columns = std::array<column_index, 2>;
+using end_columns = std::array<column_location, 2>;
 
 template <class Table>
 [[nodiscard]] std::optional<end_columns> find_ends(frame_kind kind, std::span<const std::byte> payload) {
@@ -32,7 +32,7 @@ template <class Table>
     if (!make_verifier(kind, payload, bounds).VerifyBuffer<Table>(nullptr)) {
         return std::nullopt;
     }
-    const auto index_of = [&](const flatbuffers::Vector<std::uint32_t>* column) -> column_index {
+    const auto locate = [&](const flatbuffers::Vector<std::uint32_t>* column) -> column_location {
         if (column == nullptr) {
             return {};
         }
@@ -40,7 +40,7 @@ template <class Table>
         return {static_cast<std::size_t>(first - payload.data()), column->size()};
     };
     const Table& flat = *flatbuffers::GetRoot<Table>(payload.data());
-    return end_columns{index_of(flat.key_ends()), index_of(flat.delta_ends())};
+    return end_columns{locate(flat.key_ends()), locate(flat.delta_ends())};
 }
 
 [[nodiscard]] std::optional<end_columns> find_ends(const received_frame& of) {
@@ -57,7 +57,7 @@ template <class Change>
     auto words = std::make_shared_for_overwrite<std::uint64_t[]>(frame_bytes(payload.size()) / 8);
     std::byte* const copy = reinterpret_cast<std::byte*>(words.get()) + frame_header::size;
     std::memcpy(copy, payload.data(), payload.size());
-    for (const column_index& each : columns) {
+    for (const column_location& each : columns) {
         change(std::span(reinterpret_cast<std::uint32_t*>(copy + each.offset), each.count));
     }
     return frame::seal(std::move(words), kind, lane::bulk, original.header().length);

@@ -31,8 +31,8 @@ inline constexpr std::size_t spare_bytes = 8;
 [[nodiscard]] std::unique_ptr<compressor> make_lz4_compressor(std::uint32_t window_bytes);
 [[nodiscard]] std::unique_ptr<decompressor> make_lz4_decompressor(std::uint32_t window_bytes);
 
-[[nodiscard]] std::unique_ptr<compressor> make_snappy_compressor();
-[[nodiscard]] std::unique_ptr<decompressor> make_snappy_decompressor();
+[[nodiscard]] std::unique_ptr<compressor> make_snappy_compressor(std::uint32_t window_bytes);
+[[nodiscard]] std::unique_ptr<decompressor> make_snappy_decompressor(std::uint32_t window_bytes);
 
 [[nodiscard]] std::unique_ptr<compressor> make_zstd_compressor(std::uint32_t window_bytes);
 [[nodiscard]] std::unique_ptr<decompressor> make_zstd_decompressor(std::uint32_t window_bytes);

@@ -49,11 +49,11 @@ private:
 
 } // namespace
 
-std::unique_ptr<compressor> make_snappy_compressor() {
+std::unique_ptr<compressor> make_snappy_compressor(std::uint32_t /*window_bytes*/) {
     return std::make_unique<snappy_compressor>();
 }
 
-std::unique_ptr<decompressor> make_snappy_decompressor() {
+std::unique_ptr<decompressor> make_snappy_decompressor(std::uint32_t /*window_bytes*/) {
     return std::make_unique<snappy_decompressor>();
 }
 
