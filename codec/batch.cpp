@@ -8,8 +8,6 @@
 
 #include <algorithm>
 #include <cstring>
-#include <string>
-#include <string_view>
 
 #include <delta_generated.h>
 

@@ -35,7 +35,7 @@ struct batch_head {
     std::uint64_t last = 0;
     /// Not earlier than any timestamp in the deltas.
     stamp latest = {};
-    /// The number of the last batch in this batch's group, or 0 if none. A group's batches become visible together.
+    /// The number of the last batch in this atomic batch, or 0 if none. All its batches become visible together.
     std::uint64_t group_last = 0;
 
     friend bool operator==(const batch_head&, const batch_head&) = default;

@@ -4,8 +4,6 @@
 
 #include <fmt/format.h>
 
-#include <string_view>
-
 #include <causal_generated.h>
 
 namespace phoenix::codec {

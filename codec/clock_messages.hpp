@@ -1,6 +1,6 @@
 // The message with which nodes compare their clocks.
 //
-//   const frame question = encode(clock_readings{.asks = 1});
+//   const frame probe = encode(clock_readings{.asks = 1});
 //   const frame answer = encode(clock_readings{.answers = 1, .rows = {{.node = 7, .time_us = now}}});
 #pragma once
 
@@ -46,7 +46,7 @@ struct clock_readings {
         return (frame_bytes - 128) / sizeof(clock_reading);
     }
 
-    /// The number of a question, and of the question that this message answers; 0 for none.
+    /// The number of a probe, and of the probe that this message answers; 0 for none.
     std::uint64_t asks = 0;
     std::uint64_t answers = 0;
     /// Sorted by node, without duplicates.

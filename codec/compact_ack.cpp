@@ -5,7 +5,6 @@
 #include <fmt/format.h>
 
 #include <limits>
-#include <string>
 
 namespace phoenix::codec {
 

@@ -1,14 +1,14 @@
-// The compact form of reports, in which each identity is spelled out only once on a connection.
+// The compact form of acks, in which each identity is spelled out only once on a connection.
 //
 //   ack_compactor compactor;                                       // one for each direction of a connection
 //   const frame sent = compactor.compact(message, bounds);
 //
 //   ack_expander expander;
-//   const report restored = expander.expand(received.payload(), bounds);
+//   const ack restored = expander.expand(received.payload(), bounds);
 //
-// In a partial mesh, every node's version vector travels over every link, so reports outweigh small batches. An entry
-// of a vector takes 24 bytes in a `ack`, and two to four bytes in a `compact_ack`. Unlike a `short_ack`
-// (short_frames.hpp), this form can express every report. WIRE.md specifies the format. Not thread-safe.
+// In a partial mesh, every node's version vector travels over every link, so acks outweigh small batches. An entry
+// of a vector takes 24 bytes in an `ack`, and two to four bytes in a `compact_ack`. Unlike a `short_ack`
+// (short_frames.hpp), this form can express every ack. WIRE.md specifies the format. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -42,7 +42,7 @@ struct ack_slot {
 
 class ack_compactor {
 public:
-    /// Returns the `compact_ack` for a report. The peer must receive all results, in order. Throws
+    /// Returns the `compact_ack` for an ack. The peer must receive all results, in order. Throws
     /// errc::limit_exceeded if the frame is too large; the connection must then be closed.
     [[nodiscard]] frame compact(const ack& message, const limits& bounds);
 
@@ -61,7 +61,7 @@ private:
 
 class ack_expander {
 public:
-    /// Returns the report for the payload of a `compact_ack`, checked like the result of decode<report>(). Throws
+    /// Returns the ack for the payload of a `compact_ack`, checked like the result of decode<ack>(). Throws
     /// std::system_error (errc::malformed_message or errc::limit_exceeded); the connection must then be closed.
     [[nodiscard]] ack expand(std::span<const std::byte> payload, const limits& bounds);
 

@@ -38,8 +38,8 @@ public:
     compressor& operator=(const compressor&) = delete;
     virtual ~compressor() = default;
 
-    /// Compresses a block into `out`, and returns the compressed size. `raw` must have 1 to `compressed_block_max` bytes,
-    /// and `out` must have room for `compressed_bytes_max(raw.size())` bytes.
+    /// Compresses a block into `out`, and returns the compressed size. `raw` must have 1 to `compressed_block_max`
+    /// bytes, and `out` must have room for `compressed_bytes_max(raw.size())` bytes.
     [[nodiscard]] virtual std::size_t compress(std::span<const std::byte> raw, std::span<std::byte> out) = 0;
 };
 

@@ -1,10 +1,10 @@
-// Reports, which list the batches that each node has joined (merged), and the messages that control a state transfer.
+// Acks, which list the batches that each node has joined (merged), and the messages that control a state transfer.
 //
-//   report mine;
+//   ack mine;
 //   mine.peers.push_back({.about = here, .has = vector});
 //   const frame sent = encode(mine, bounds);
 //
-// A version vector has at most one entry per origin, and is sorted by origin. WIRE.md explains reports and transfers.
+// A version vector has at most one entry per origin, and is sorted by origin. WIRE.md explains acks and transfers.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -15,7 +15,7 @@
 
 namespace phoenix::codec {
 
-/// A row of a report: the batches that the node `about` has joined, as far as the sender of the report knows.
+/// A row of an ack: the batches that the node `about` has joined, as far as the sender of the ack knows.
 struct peer_ack {
     identity about = {};
     /// The node's version vector, or a part of it, such as the entries that have changed.
@@ -45,10 +45,10 @@ struct ack {
     /// Not earlier than any timestamp in the sender's state.
     stamp latest = {};
     node_phase phase = node_phase::open;
-    /// The number of a question (a request for a report); 0 for none. The numbers ascend on each connection.
+    /// The number of a probe (a request for an ack); 0 for none. The numbers ascend on each connection.
     std::uint64_t asks = 0;
-    /// Number of the question that this report answers; 0 for none. This report and the earlier ones together cover all
-    /// batches that the sender had joined when the question arrived.
+    /// Number of the probe that this ack answers; 0 for none. This report and the earlier ones together cover all
+    /// batches that the sender had joined when the probe arrived.
     std::uint64_t answers = 0;
     /// True if the sender knows of nodes that it has not reported yet.
     bool tells_more = false;
@@ -68,19 +68,19 @@ struct batch_prune {
     friend bool operator==(const batch_prune&, const batch_prune&) = default;
 };
 
-/// Acknowledges progress within a batch that arrives in parts, or within a group (batches that become visible
-/// together). Reports acknowledge such a batch or group only when it is complete.
+/// Acknowledges progress within a batch that arrives in parts, or within an atomic batch (batches that become visible
+/// together). An ack covers either only when it is complete.
 struct batch_ack {
     static constexpr frame_kind kind = frame_kind::batch_ack;
 
-    /// Number of frames of such batches and groups that have arrived on this connection.
+    /// Number of frames of either kind that have arrived on this connection.
     std::uint64_t parts = 0;
 
     [[nodiscard]] static batch_ack read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const batch_ack&, const batch_ack&) = default;
 };
 
-/// Asks for an immediate report that acknowledges all batches sent before this message.
+/// Asks for an immediate ack that acknowledges all batches sent before this message.
 struct ack_request {
     static constexpr frame_kind kind = frame_kind::ack_request;
 
@@ -209,7 +209,7 @@ struct barrier {
     /// confirms that it has joined everything that the requester had at the time of the request.
     std::vector<vector_entry> answers = {};
     /// The number of times that the node `about` has folded counters, that is, merged the shares of its former
-    /// incarnations into one. When this number rises, receivers look for shares that they can forget.
+    /// incarnations into one. When this number rises, receivers look for shares that they can collect.
     std::uint64_t folds = 0;
     /// The number of the agreed member list that the node `about` used when it answered; 0 if it had none.
     std::uint64_t list = 0;
@@ -220,7 +220,7 @@ struct barrier {
     friend bool operator==(const barrier&, const barrier&) = default;
 };
 
-/// A part of a watermark. The sender has forgotten the removals in all batches that this version vector covers.
+/// A part of a watermark. The sender has collected the removals in all batches that this version vector covers.
 struct watermark {
     static constexpr frame_kind kind = frame_kind::watermark;
 
@@ -249,7 +249,7 @@ struct watermark {
 [[nodiscard]] frame encode(const transfer_end& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const transfer_cancel& message, const limits& bounds = {});
 
-/// Decodes a report without checks, and reuses the memory of `message`. Precondition: encode() has made the payload.
+/// Decodes an ack without checks, and reuses the memory of `message`. Precondition: encode() has made the payload.
 void decode_trusted(std::span<const std::byte> payload, ack& message);
 
 } // namespace phoenix::codec

@@ -116,8 +116,8 @@ inline constexpr frame_kind first_application_kind{192};
     return kind >= first_optional_kind;
 }
 
-/// True for the kinds that are compressed forms of other frames. Only sessions see them. Every other kind of Phoenix has
-/// a FlatBuffers table as its payload.
+/// True for the kinds that are compressed forms of other frames. Only sessions see them. Every other kind of Phoenix
+/// has a FlatBuffers table as its payload.
 [[nodiscard]] bool is_compressed(frame_kind kind) noexcept;
 
 /// Frames of one lane arrive in the order in which they were queued. Control frames may overtake bulk frames.

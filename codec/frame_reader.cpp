@@ -154,7 +154,8 @@ void frame_reader::gather(std::span<const std::byte>& data, std::size_t until) {
     }
 }
 
-/// Makes room for at least `wanted` bytes. The capacity doubles, but only up to `most`, the size of the header or frame being read.
+/// Makes room for at least `wanted` bytes. The capacity doubles, but only up to `most`, the size of the header or frame
+/// being read.
 void frame_reader::reserve(std::size_t wanted, std::size_t most) {
     if (wanted <= capacity_) {
         return;

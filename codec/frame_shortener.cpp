@@ -4,7 +4,6 @@
 #include <phoenix/codec/detail/checks.hpp>
 #include <phoenix/codec/detail/sparse_words.hpp>
 
-#include <string>
 #include <utility>
 
 namespace phoenix::codec {
@@ -73,7 +72,7 @@ frame frame_shortener::find_short_form(const frame& original) {
     if (header.kind == frame_kind::batch) {
         return cache_ != nullptr ? shorten_cached(original) : shorten_if_intact(original);
     }
-    // A report with very large numbers grows in its compact form, though to less than twice its size.
+    // An ack with very large numbers grows in its compact form, though to less than twice its size.
     if (header.length > bounds_.frame_bytes_max / 2) {
         return {};
     }

@@ -6,9 +6,10 @@
 //   frame_expander in(peer, self, bounds);                            // at the receiver
 //   handle(in.expand(received));                                      // the same bytes that encode() returned
 //
-// Batches become `short_batch` (short_frames.hpp), reports `short_ack` or `compact_ack` (compact_ack.hpp), and
-// the envelopes of placement `short_envelope`. All other frames pass unchanged. A short form refers to earlier frames of
-// its lane, so the expander must get every frame of each lane, in order. WIRE.md specifies the formats. Not thread-safe.
+// Batches become `short_batch` (short_frames.hpp), acks `short_ack` or `compact_ack` (compact_ack.hpp), and the
+// envelopes of placement `short_envelope`. All other frames pass unchanged. A short form refers to earlier frames of
+// its lane, so the expander must get every frame of each lane, in order. WIRE.md specifies the formats. Not
+// thread-safe.
 #pragma once
 
 #include <phoenix/codec/compact_ack.hpp>

@@ -44,7 +44,7 @@ struct raft_member_list {
 
     /// Identifies the cluster's sequence of lists. Never changes.
     std::uint64_t cluster_id = 0;
-    /// The founding id of the Raft group that has committed this list. Changes if the group is recovered.
+    /// The cluster id of the Raft group that has committed this list. Changes if the group is recovered.
     std::uint64_t group = 0;
     /// Increases with each change; 0 if there is no list yet.
     std::uint64_t number = 0;

@@ -40,7 +40,7 @@ struct member {
     std::vector<vector_entry> uncovered = {};
     /// True once another node has reached this node at an address that it was told to dial.
     bool is_named = false;
-    /// A counter that is odd while the other members forget data without waiting for this one. Never decreases.
+    /// A counter that is odd while the other members collect garbage without waiting for this one. Never decreases.
     std::uint32_t exclusion = 0;
 
     friend bool operator==(const member&, const member&) = default;

@@ -1,10 +1,10 @@
-// The messages of placement: which node has which key group, the frames of a group, and forwarded reads and writes.
+// The messages of placement: which node has which shard, the frames of a shard, and forwarded reads and writes.
 //
-//   const frame told = encode(placement_copies{.space = id, .groups = 64, .factor = 3, .view = view});
+//   const frame sent = encode(placement_copies{.space = id, .groups = 64, .factor = 3, .view = view});
 //   const frame wrapped = encode_envelope(address, frames_of_one_lane, bounds);
 //   const placement_envelope opened = read_envelope(received.payload(), bounds);
 //
-// Except for placement_copies, send these messages only to a peer that has announced a copy of the group.
+// Except for placement_copies, send these messages only to a peer that has announced a replica of the shard.
 #pragma once
 
 #include <phoenix/codec/message.hpp>
@@ -17,44 +17,44 @@
 
 namespace phoenix::codec {
 
-/// The progress of a node's copy of a key group.
+/// The progress of a node's replica of a shard.
 enum class copy_stage : std::uint8_t {
-    absent,  ///< the node has no copy
-    empty,   ///< the copy waits for its first data, or is receiving that data from a single node
-    loading, ///< the copy is catching up with all other copies
-    loaded,  ///< the copy has caught up
+    absent,  ///< the node has no replica
+    empty,   ///< the replica waits for its first data, or is receiving that data from a single node
+    loading, ///< the replica is catching up with all other replicas
+    loaded,  ///< the replica has caught up
 };
 
-/// One node's copy of one key group.
+/// One node's replica of one shard.
 struct placement_copy {
     std::uint32_t group = 0;
     copy_stage stage = copy_stage::absent;
-    /// True if the sender's member list assigns the group to the sender, and the sender intends to keep it.
+    /// True if the sender's member list assigns the shard to the sender, and the sender intends to keep it.
     bool is_holder = false;
-    /// True if the copy accepts requests.
+    /// True if the replica accepts requests.
     bool serves = false;
-    /// The incarnation in which the copy writes.
+    /// The incarnation in which the replica writes.
     std::uint64_t incarnation = 0;
-    /// Not 0 if the sender wants a channel to the receiver's copy. The sender never uses a number twice.
+    /// Not 0 if the sender wants a channel to the receiver's replica. The sender never uses a number twice.
     std::uint64_t offer = 0;
 
     friend bool operator==(const placement_copy&, const placement_copy&) = default;
 };
 
-/// The sender's copies in one key space that have changed since the previous message on this connection.
+/// The sender's replicas in one key space that have changed since the previous message on this connection.
 struct placement_copies {
     static constexpr frame_kind kind = frame_kind::placement_copies;
-    /// The number of copies that fit into a frame of the smallest permitted size.
+    /// The number of replicas that fit into a frame of the smallest permitted size.
     static constexpr std::size_t page_size = 32;
 
     std::uint64_t space = 0;
     std::uint32_t groups = 0;
     std::uint32_t factor = 0;
-    /// A hash of the nodes among which the sender chooses the holders; 0 if further messages follow at once.
+    /// A hash of the nodes among which the sender chooses the assigned replicas; 0 if further messages follow at once.
     std::uint64_t view = 0;
-    /// Each group is below `groups`.
+    /// Each shard is below `groups`.
     std::vector<placement_copy> copies = {};
-    /// True if the sender is about to leave the member list, and wants other members to hold its groups. Ignored if
+    /// True if the sender is about to leave the member list, and wants other members to hold its shards. Ignored if
     /// `view` is 0.
     bool is_leaving = false;
 
@@ -62,7 +62,7 @@ struct placement_copies {
     friend bool operator==(const placement_copies&, const placement_copies&) = default;
 };
 
-/// Identifies a channel: the link between two copies of a group.
+/// Identifies a channel: the link between two replicas of a shard.
 struct channel_address {
     std::uint64_t space = 0;
     std::uint64_t group = 0;
@@ -95,7 +95,7 @@ struct placement_request {
     std::uint64_t target = 0;
     std::string key = {};
     std::vector<std::byte> argument = {};
-    /// The number of holders that must acknowledge the request.
+    /// The number of assigned replicas that must acknowledge the request.
     std::uint32_t copies = 0;
 
     [[nodiscard]] static placement_request read(std::span<const std::byte> payload, const limits& bounds);
@@ -103,7 +103,7 @@ struct placement_request {
 };
 
 enum class reply_status : std::uint8_t {
-    done,      ///< the request was carried out, whether enough holders have acknowledged it or not
+    done,      ///< the request was carried out, whether enough assigned replicas have acknowledged it or not
     elsewhere, ///< nothing was done; another node may accept the request
     refused,   ///< nothing was done, because the request is invalid
     failed,    ///< a write may have been applied, wholly or in part
@@ -113,7 +113,7 @@ struct placement_reply {
     static constexpr frame_kind kind = frame_kind::placement_reply;
 
     reply_status status = reply_status::done;
-    /// Ids of the holders that have acknowledged the request, and of those that have not; both ascending.
+    /// Ids of the assigned replicas that have acknowledged the request, and of those that have not; both ascending.
     std::vector<std::uint64_t> nodes = {};
     std::vector<std::uint64_t> missing = {};
     /// The encoded object that was read; empty if there is no such object.

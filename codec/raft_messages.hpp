@@ -45,18 +45,18 @@ struct raft_survey {
     /// Chosen by the asking node, and repeated in the answer. A question with 0 gets no answer: it comes from a member
     /// without a leader, and makes the leader send its log if that member was removed.
     std::uint64_t number = 0;
-    /// The sender's directory, and the founding id of its group; 0 if unknown.
+    /// The sender's directory, and the cluster id of its group; 0 if unknown.
     std::uint64_t disk = 0;
     std::uint64_t cluster_id = 0;
-    /// The number of nodes that found groups automatically, by the sender's options.
+    /// The number of nodes that bootstrap groups automatically, by the sender's options.
     std::uint64_t initial_members = 0;
-    /// The founding id that follows from the founders' disks as the sender sees them, and the one that the sender has
-    /// promised; 0 if there is none.
+    /// The cluster id that follows from the initial members' disks as the sender sees them, and the one that the sender
+    /// has promised; 0 if there is none.
     std::uint64_t proposed = 0;
     std::uint64_t promised = 0;
     bool is_answer = false;
     bool has_group = false;
-    /// True if the sender is about to found the group at an operator's request.
+    /// True if the sender is about to bootstrap the group at an operator's request.
     bool is_bootstrapping = false;
     bool has_damaged_files = false;
 
@@ -89,7 +89,7 @@ struct raft_step {
     std::uint64_t index = 0;
     std::uint64_t index_term = 0;
     std::uint64_t committed = 0;
-    /// Chosen at random when the group was founded; 0 if the sender does not know it yet.
+    /// Chosen at random when the group was bootstrapped; 0 if the sender does not know it yet.
     std::uint64_t cluster_id = 0;
     /// The number of elements of `raft_steps::entries` that belong to this message.
     std::uint32_t entries = 0;

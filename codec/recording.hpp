@@ -81,8 +81,8 @@ struct recorded_frame {
 
 class recording_reader {
 public:
-    /// Removes the next record from the front of `data`. If it is incomplete, buffers all of `data` and returns nothing.
-    /// Throws like frame_reader for damaged bytes, and errc::malformed_message for a file in another format.
+    /// Removes the next record from the front of `data`. If it is incomplete, buffers all of `data` and returns
+    /// nothing. Throws like frame_reader for damaged bytes, and errc::malformed_message for a file in another format.
     [[nodiscard]] std::optional<recorded_frame> next(std::span<const std::byte>& data);
 
     /// Has a value once next() has returned a record.

@@ -42,7 +42,7 @@ struct state_digest {
     std::uint64_t objects = 0;
     /// The root of the Merkle tree of these objects.
     std::array<std::byte, 32> root{};
-    /// The batches that the sender has joined. Only in digests for visitors.
+    /// The batches that the sender has joined. Only in digests for admin clients.
     std::vector<vector_entry> has = {};
     /// True if the round includes large objects that have changed recently.
     bool is_thorough = false;
@@ -62,8 +62,8 @@ enum class merkle_query : std::uint8_t {
     end,      ///< names the one range that the sender has compared; has no reply
 };
 
-/// One step of a descent in the receiver's Merkle tree. A range consists of all objects whose names have a given prefix.
-/// It is a subtree if the prefix has a multiple of 4 bits.
+/// One step of a descent in the receiver's Merkle tree. A range consists of all objects whose names have a given
+/// prefix. It is a subtree if the prefix has a multiple of 4 bits.
 struct merkle_request {
     static constexpr frame_kind kind = frame_kind::merkle_request;
 

@@ -66,12 +66,13 @@ struct type_entry {
     friend bool operator==(const type_entry&, const type_entry&) = default;
 };
 
-/// The node id that all visitors use. A visitor is a program that only inspects objects.
+/// The node id that all admin clients use. An admin client is a program that only inspects objects.
 inline constexpr std::uint64_t admin_node = ~std::uint64_t{0};
-/// The node id that all clients use. A client is a visitor that may also subscribe and write (client_messages.hpp).
+/// The node id that all clients use. A client is an admin client that may also subscribe and write
+/// (client_messages.hpp).
 inline constexpr std::uint64_t client_node = admin_node - 1;
 
-/// True for the ids of visitors, including clients. No member has such an id.
+/// True for the ids of admin clients, including clients. No member has such an id.
 [[nodiscard]] constexpr bool is_admin_client(std::uint64_t node) noexcept {
     return node >= client_node;
 }

@@ -10,7 +10,6 @@
 #include <bit>
 #include <cstring>
 #include <limits>
-#include <string>
 #include <utility>
 
 namespace phoenix::codec {

@@ -1,4 +1,4 @@
-// Short forms of the two most frequent frames: batches of small changes, and the reports that acknowledge them.
+// Short forms of the two most frequent frames: batches of small changes, and the acks for them.
 //
 //   const frame sent = shortener.shorten(head, entries, previous);    // empty if the batch has no short form
 //   const frame restored = expander.expand(sent.payload(), previous);
@@ -54,7 +54,7 @@ struct batch_reference {
 class batch_shortener {
 public:
     /// Returns the `short_batch` for a batch, relative to the batch `before` it. Returns an empty frame if the
-    /// new batch is not the direct successor, belongs to a group, or has entries that are too large to benefit.
+    /// new batch is not the direct successor, belongs to an atomic batch, or has entries that are too large to benefit.
     [[nodiscard]] frame shorten(const batch_head& head, const entries_view& entries, batch_reference before);
 
 private:
@@ -66,8 +66,8 @@ class batch_expander {
 public:
     explicit batch_expander(const limits& bounds) noexcept : bounds_(bounds) {}
 
-    /// Returns the `batch` frame for the payload of a `short_batch`, and makes it the `previous` one. The result must be
-    /// verified by batch_view::read(), like any received batch. Throws std::system_error (errc::malformed_message or
+    /// Returns the `batch` frame for the payload of a `short_batch`, and makes it the `previous` one. The result must
+    /// be verified by batch_view::read(), like any received batch. Throws std::system_error (errc::malformed_message or
     /// errc::limit_exceeded).
     [[nodiscard]] frame expand(std::span<const std::byte> payload, batch_reference& previous);
 
@@ -82,11 +82,11 @@ private:
     std::vector<std::byte> deltas_;
 };
 
-/// Returns the `short_ack` for a report that `sender` sends to `receiver`. Returns an empty frame if the sender is
-/// not in node_phase::open, or if the report does more than acknowledge batches of these two processes.
+/// Returns the `short_ack` for an ack that `sender` sends to `receiver`. Returns an empty frame if the sender is
+/// not in node_phase::open, or if the ack does more than acknowledge batches of these two processes.
 [[nodiscard]] frame shorten(const ack& message, const identity& sender, const identity& receiver);
 
-/// Returns the report for the payload of a `short_ack`. Throws std::system_error (errc::malformed_message).
+/// Returns the ack for the payload of a `short_ack`. Throws std::system_error (errc::malformed_message).
 [[nodiscard]] ack expand_ack(std::span<const std::byte> payload, const identity& sender,
                              const identity& receiver);
 

@@ -3,8 +3,8 @@
 //   const std::vector<std::byte> stored = compress_state(state, select_compression_algorithm(state));
 //   const std::vector<std::byte> again = decompress_state(stored, 64 * 1024 * 1024);
 //
-// replication/state_compression.hpp has the same functions for CRDTs. No function yields, and zlib takes up to 30 ms for
-// a megabyte. On an event loop, compress a large state in pieces, as snapshots do. All functions are thread-safe.
+// replication/state_compression.hpp has the same functions for CRDTs. No function yields, and zlib takes up to 30 ms
+// for a megabyte. On an event loop, compress a large state in pieces, as snapshots do. All functions are thread-safe.
 //
 // The format, with little-endian numbers:
 //

@@ -1,6 +1,6 @@
 // The messages of fields with policies: the fields of a node, the progress of their Raft group, and their conflicts.
 //
-//   const frame told = encode(field_schema{.fields = {{"worker.owner", "string", "crdt, manual"}}});
+//   const frame sent = encode(field_schema{.fields = {{"worker.owner", "string", "crdt, manual"}}});
 //   const commit_query asked = decode<commit_query>(received, bounds);
 #pragma once
 
@@ -66,7 +66,7 @@ struct commit_reply {
 
 enum class conflict_action : std::uint8_t { list, resolve };
 
-/// A visitor's request. All fields but `action` are used only for `resolve`.
+/// An admin client's request. All fields but `action` are used only for `resolve`.
 struct conflict_request {
     static constexpr frame_kind kind = frame_kind::conflict_request;
 

@@ -39,9 +39,6 @@ public:
         }
     }
 
-    zlib_compressor(const zlib_compressor&) = delete;
-    zlib_compressor& operator=(const zlib_compressor&) = delete;
-
     ~zlib_compressor() override { deflateEnd(&state_); }
 
     [[nodiscard]] std::size_t compress(std::span<const std::byte> raw, std::span<std::byte> out) override {
@@ -65,9 +62,6 @@ public:
             throw std::bad_alloc();
         }
     }
-
-    zlib_decompressor(const zlib_decompressor&) = delete;
-    zlib_decompressor& operator=(const zlib_decompressor&) = delete;
 
     ~zlib_decompressor() override { inflateEnd(&state_); }
 

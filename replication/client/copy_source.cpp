@@ -95,12 +95,12 @@ copy_source::encoding copy_source::delta_since(const stored_object& object, std:
     crdt::byte_writer out(crdt::large_strings::shared);
     object.write_pending(out);
     const std::unique_ptr<stored_object> sum = object.type().create({});
-    // Without `news`, each join would replace the state of an object that is in no store.
-    const std::unique_ptr<object_delta> news = object.type().create_delta();
-    sum->join_if_new(out.split_off(), news.get());
+    // Without `delta`, each join would replace the state of an object that is in no store.
+    const std::unique_ptr<object_delta> delta = object.type().create_delta();
+    sum->join_if_new(out.split_off(), delta.get());
     for (auto each = deltas_.upper_bound({object.index(), number});
          each != deltas_.end() && each->first.first == object.index(); ++each) {
-        sum->join(each->second, news.get());
+        sum->join(each->second, delta.get());
     }
     object_store::write_state(*sum, version, out);
     return std::make_shared<const crdt::byte_rope>(out.split_off());
