@@ -1,6 +1,6 @@
 // The message with which nodes compare their clocks.
 //
-//   const frame question = encode(clock_readings{.asks = 1});
+//   const frame probe = encode(clock_readings{.asks = 1});
 //   const frame answer = encode(clock_readings{.answers = 1, .rows = {{.node = 7, .time_us = now}}});
 #pragma once
 
@@ -46,18 +46,16 @@ struct clock_readings {
         return (frame_bytes - 128) / sizeof(clock_reading);
     }
 
-    /// The number of a question, and of the question that this message answers; 0 for none.
+    /// The number of a probe, and of the probe that this message answers; 0 for none.
     std::uint64_t asks = 0;
     std::uint64_t answers = 0;
     /// Sorted by node, without duplicates.
     std::vector<clock_reading> rows = {};
 
+    [[nodiscard]] static clock_readings read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const clock_readings&, const clock_readings&) = default;
 };
 
 [[nodiscard]] frame encode(const clock_readings& message, const limits& bounds = {});
-
-template <>
-clock_readings decode<clock_readings>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

@@ -40,7 +40,7 @@ struct member {
     std::vector<vector_entry> uncovered = {};
     /// True once another node has reached this node at an address that it was told to dial.
     bool is_named = false;
-    /// A counter that is odd while the other members forget data without waiting for this one. Never decreases.
+    /// A counter that is odd while the other members collect garbage without waiting for this one. Never decreases.
     std::uint32_t exclusion = 0;
 
     friend bool operator==(const member&, const member&) = default;
@@ -52,13 +52,11 @@ struct members {
     /// Sorted by node, without duplicates.
     std::vector<member> rows = {};
 
+    [[nodiscard]] static members read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const members&, const members&) = default;
 };
 
 [[nodiscard]] frame encode(const members& message, const limits& bounds = {});
-
-template <>
-members decode<members>(std::span<const std::byte> payload, const limits& bounds);
 
 /// Returns a copy of `own` whose limits for frames, entries, keys and objects do not exceed the known limits of `to`.
 [[nodiscard]] limits lowered(limits own, const member& to) noexcept;

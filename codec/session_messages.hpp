@@ -18,8 +18,8 @@
 namespace phoenix::codec {
 
 /// The lowest and the highest version of WIRE.md that this library supports.
-inline constexpr std::uint16_t wire_version_min = 3;
-inline constexpr std::uint16_t wire_version_max = 3;
+inline constexpr std::uint16_t wire_version_min = 4;
+inline constexpr std::uint16_t wire_version_max = 4;
 
 /// Bits of hello::features. Unlike those of a welcome, they are covered by the proofs.
 namespace hello_feature {
@@ -44,6 +44,7 @@ struct hello {
     std::array<std::byte, 32> nonce{};
     std::uint64_t features = 0;
 
+    [[nodiscard]] static hello read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const hello&, const hello&) = default;
 };
 
@@ -53,6 +54,7 @@ struct proof {
 
     std::array<std::byte, 32> mac{};
 
+    [[nodiscard]] static proof read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const proof&, const proof&) = default;
 };
 
@@ -64,12 +66,13 @@ struct type_entry {
     friend bool operator==(const type_entry&, const type_entry&) = default;
 };
 
-/// The node id that all visitors use. A visitor is a program that only inspects objects.
+/// The node id that all admin clients use. An admin client is a program that only inspects objects.
 inline constexpr std::uint64_t admin_node = ~std::uint64_t{0};
-/// The node id that all clients use. A client is a visitor that may also subscribe and write (client_messages.hpp).
+/// The node id that all clients use. A client is an admin client that may also subscribe and write
+/// (client_messages.hpp).
 inline constexpr std::uint64_t client_node = admin_node - 1;
 
-/// True for the ids of visitors, including clients. No member has such an id.
+/// True for the ids of admin clients, including clients. No member has such an id.
 [[nodiscard]] constexpr bool is_admin_client(std::uint64_t node) noexcept {
     return node >= client_node;
 }
@@ -147,6 +150,7 @@ struct welcome {
     std::uint32_t compression_window_bytes = 0;
     admission_terms terms = {};
 
+    [[nodiscard]] static welcome read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const welcome&, const welcome&) = default;
 };
 
@@ -159,6 +163,7 @@ struct bye {
     /// The highest known incarnation of the receiver's node, if the receiver's incarnation was too low; 0 otherwise.
     std::uint64_t highest_incarnation = 0;
 
+    [[nodiscard]] static bye read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const bye&, const bye&) = default;
 };
 
@@ -167,6 +172,7 @@ struct ping {
 
     std::uint64_t token = 0;
 
+    [[nodiscard]] static ping read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const ping&, const ping&) = default;
 };
 
@@ -176,6 +182,7 @@ struct pong {
 
     std::uint64_t token = 0;
 
+    [[nodiscard]] static pong read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const pong&, const pong&) = default;
 };
 
@@ -185,18 +192,5 @@ struct pong {
 [[nodiscard]] frame encode(const bye& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const ping& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const pong& message, const limits& bounds = {});
-
-template <>
-hello decode<hello>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-proof decode<proof>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-welcome decode<welcome>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-bye decode<bye>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-ping decode<ping>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-pong decode<pong>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec
