@@ -3,6 +3,7 @@
 #include <phoenix/crdt/causal_context.hpp>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <charconv>
 #include <iterator>
@@ -11,8 +12,6 @@
 namespace phoenix::crdt {
 
 namespace {
-
-constexpr char hex_digits[] = "0123456789abcdef";
 
 std::string joined(const std::vector<std::string>& parts) {
     std::string text;
@@ -105,9 +104,7 @@ std::string quoted_text(std::string_view value) {
             text += '\\';
             text += each;
         } else if (code < 0x20 || code == 0x7f) {
-            text += "\\u00";
-            text += hex_digits[code >> 4];
-            text += hex_digits[code & 15];
+            text += fmt::format("\\u{:04x}", code);
         } else {
             text += each;
         }
@@ -161,12 +158,8 @@ std::string real_text(float number) {
 }
 
 std::string hex_text(std::span<const std::byte> bytes) {
-    std::string text = "0x";
-    for (const std::byte each : bytes) {
-        text += hex_digits[static_cast<unsigned>(each) >> 4];
-        text += hex_digits[static_cast<unsigned>(each) & 15];
-    }
-    return text;
+    const std::span numbers(reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size());
+    return fmt::format("0x{:02x}", fmt::join(numbers, ""));
 }
 
 } // namespace phoenix::crdt

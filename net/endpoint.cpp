@@ -2,11 +2,12 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/parse_number.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
+#include <bit>
 #include <cstring>
 
 #include <arpa/inet.h>
@@ -17,20 +18,6 @@ namespace phoenix::net {
 namespace {
 
 constexpr std::size_t unix_header_bytes = offsetof(sockaddr_un, sun_path);
-
-/// Parses a decimal number without sign, blanks or leading zeros.
-template <typename Number>
-std::optional<Number> decimal(std::string_view text) noexcept {
-    if (text.empty() || (text.size() > 1 && text.front() == '0')) {
-        return std::nullopt;
-    }
-    Number value = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-    if (error != std::errc{} || end != text.data() + text.size()) {
-        return std::nullopt;
-    }
-    return value;
-}
 
 std::string in_quotes(std::string_view text) {
     constexpr std::size_t limit = 160;
@@ -73,7 +60,7 @@ struct endpoint::reader {
         if (const std::size_t percent = address.find('%'); percent != std::string_view::npos) {
             const std::string_view zone = address.substr(percent + 1);
             char name[IF_NAMESIZE];
-            if (const auto index = decimal<std::uint32_t>(zone)) {
+            if (const auto index = try_parse_number<std::uint32_t>(zone)) {
                 scope = *index;
             } else if (copy_terminated(zone, name)) {
                 scope = ::if_nametoindex(name);
@@ -123,7 +110,7 @@ struct endpoint::reader {
         if (colon == std::string_view::npos || (bracketed && text.rfind(']') + 1 != colon)) {
             return "expected ADDRESS:PORT, [IPV6]:PORT, unix:PATH or unix:@NAME, found no port";
         }
-        const auto port = decimal<std::uint16_t>(text.substr(colon + 1));
+        const auto port = try_parse_number<std::uint16_t>(text.substr(colon + 1));
         if (!port) {
             return "expected a port from 0 to 65535 in decimal digits after the last ':'";
         }
@@ -225,15 +212,13 @@ endpoint endpoint::from_native(const sockaddr* address, socklen_t size) {
     if (family == AF_INET && size >= sizeof(sockaddr_in)) {
         sockaddr_in v4;
         std::memcpy(&v4, address, sizeof v4);
-        std::array<std::uint8_t, 4> bytes;
-        std::memcpy(bytes.data(), &v4.sin_addr, bytes.size());
+        const auto bytes = std::bit_cast<std::array<std::uint8_t, 4>>(v4.sin_addr);
         return tcp_v4(bytes, ntohs(v4.sin_port));
     }
     if (family == AF_INET6 && size >= sizeof(sockaddr_in6)) {
         sockaddr_in6 v6;
         std::memcpy(&v6, address, sizeof v6);
-        std::array<std::uint8_t, 16> bytes;
-        std::memcpy(bytes.data(), &v6.sin6_addr, bytes.size());
+        const auto bytes = std::bit_cast<std::array<std::uint8_t, 16>>(v6.sin6_addr);
         return tcp_v6(bytes, ntohs(v6.sin6_port), v6.sin6_scope_id);
     }
     if (family == AF_UNIX) {
@@ -320,31 +305,17 @@ std::string endpoint::to_string() const {
     case address_family::v4: {
         char text[INET_ADDRSTRLEN];
         ::inet_ntop(AF_INET, &storage_.v4.sin_addr, text, sizeof text);
-        std::string out = text;
-        out.append(":").append(std::to_string(port()));
-        return out;
+        return fmt::format("{}:{}", text, port());
     }
     case address_family::v6: {
         char text[INET6_ADDRSTRLEN];
         ::inet_ntop(AF_INET6, &storage_.v6.sin6_addr, text, sizeof text);
-        std::string out = "[";
-        out.append(text);
-        if (scope() != 0) {
-            out.append("%").append(std::to_string(scope()));
-        }
-        out.append("]:").append(std::to_string(port()));
-        return out;
+        return fmt::format("[{}{}]:{}", text, scope() != 0 ? fmt::format("%{}", scope()) : "", port());
     }
     case address_family::local: {
         const std::string_view name = unix_name();
-        std::string out = "unix:";
-        if (is_abstract()) {
-            out += '@';
-        } else if (name.starts_with('@')) {
-            out += "./"; // otherwise, the path would be parsed as an abstract name
-        }
-        out += name;
-        return out;
+        // Without "./", a path that begins with "@" would be parsed as an abstract name.
+        return fmt::format("unix:{}{}", is_abstract() ? "@" : name.starts_with('@') ? "./" : "", name);
     }
     case address_family::none:
         break;

@@ -1,5 +1,6 @@
 #include <phoenix/net/error.hpp>
 
+#include <algorithm>
 #include <cerrno>
 
 namespace phoenix::net {
@@ -97,12 +98,8 @@ constexpr row table[] = {
 };
 
 const row* find(int value) noexcept {
-    for (const row& r : table) {
-        if (r.number == value) {
-            return &r;
-        }
-    }
-    return nullptr;
+    const row* const found = std::ranges::find(table, value, &row::number);
+    return found != std::end(table) ? found : nullptr;
 }
 
 class net_category final : public std::error_category {

@@ -2,22 +2,14 @@
 
 #include <phoenix/net/detail/require_option.hpp>
 
-#include <charconv>
+#include <fmt/format.h>
+
 #include <cstdint>
 #include <iterator>
 #include <string>
 #include <string_view>
 
 namespace phoenix::net {
-
-namespace {
-
-std::string octal(std::uint32_t value) {
-    char digits[16] = "0";
-    return {digits, std::to_chars(digits + 1, std::end(digits), value, 8).ptr};
-}
-
-} // namespace
 
 void file_options::validate() const {
     constexpr std::string_view owner = "file_options";
@@ -38,7 +30,7 @@ void file_options::validate() const {
     }
     constexpr std::uint32_t permissions_max = 0777;
     if (permissions > permissions_max) {
-        detail::refuse_option(owner, "permissions", octal(permissions), "0 to 0777");
+        detail::refuse_option(owner, "permissions", fmt::format("{:#o}", permissions), "0 to 0777");
     }
 }
 

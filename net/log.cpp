@@ -97,43 +97,24 @@ std::string to_rfc3339(wall_time time) {
     const auto day = std::chrono::floor<std::chrono::days>(time);
     const std::chrono::year_month_day date(day);
     const std::chrono::hh_mm_ss since(std::chrono::floor<std::chrono::microseconds>(time - day));
-    std::array<char, 40> text;
-    const int size = std::snprintf(
-        text.data(), text.size(), "%04d-%02u-%02uT%02d:%02d:%02d.%06dZ", static_cast<int>(date.year()),
-        static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()),
-        static_cast<int>(since.hours().count()), static_cast<int>(since.minutes().count()),
-        static_cast<int>(since.seconds().count()), static_cast<int>(since.subseconds().count()));
-    return {text.data(), static_cast<std::size_t>(size)};
+    return fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}.{:06}Z", static_cast<int>(date.year()),
+                       static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()),
+                       since.hours().count(), since.minutes().count(), since.seconds().count(),
+                       since.subseconds().count());
 }
 
 std::string_view to_string(log_level level) noexcept {
-    switch (level) {
-    case log_level::trace:
-        return "trace";
-    case log_level::debug:
-        return "debug";
-    case log_level::info:
-        return "info";
-    case log_level::warning:
-        return "warning";
-    case log_level::error:
-        return "error";
-    case log_level::off:
-        break;
-    }
-    return "off";
+    static constexpr std::array names{"trace", "debug", "info", "warning", "error", "off"};
+    static_assert(names.size() == static_cast<std::size_t>(log_level::off) + 1);
+    const auto index = static_cast<std::size_t>(level);
+    return index < names.size() ? names[index] : "off";
 }
 
 void log_to_stderr(const log_record& record) noexcept {
     const int saved_errno = errno;
     try {
         std::string line = record.time != wall_time() ? to_rfc3339(record.time) + ' ' : std::string();
-        line.append("phoenix ")
-            .append(to_string(record.level))
-            .append(" ")
-            .append(record.component)
-            .append(": ");
-        line.append(record.message);
+        line += fmt::format("phoenix {} {}: {}", to_string(record.level), record.component, record.message);
         std::replace_if(
             line.begin(), line.end(),
             [](char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7f; }, '?');

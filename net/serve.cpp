@@ -9,7 +9,6 @@
 #include <cerrno>
 #include <new>
 #include <string>
-#include <utility>
 
 namespace phoenix::net {
 

@@ -14,8 +14,6 @@
 #include <cerrno>
 #include <csignal>
 #include <cstdint>
-#include <optional>
-#include <string>
 #include <utility>
 
 #include <sched.h>

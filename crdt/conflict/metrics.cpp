@@ -78,7 +78,7 @@ verdict sum(const std::vector<const metric_counter*>& counters, const metric_cou
 }
 
 /// Returns the histogram `grown` minus `ancestor`. If the histogram was reset in between, returns all its counts.
-metric_histogram news(const metric_histogram& grown, const metric_histogram& ancestor) {
+metric_histogram growth_of(const metric_histogram& grown, const metric_histogram& ancestor) {
     metric_histogram more = grown;
     if (grown.bounds != ancestor.bounds) {
         return more;
@@ -100,7 +100,7 @@ verdict merge(const std::vector<const metric_histogram*>& histograms, const metr
     }
     for (const metric_histogram* const each : histograms) {
         each->validate();
-        parts.push_back(ancestor != nullptr ? news(*each, *ancestor) : *each);
+        parts.push_back(ancestor != nullptr ? growth_of(*each, *ancestor) : *each);
     }
     return verdict::resolved(merged(parts), fmt::format("the total of {} histograms", histograms.size()));
 }

@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <limits>
 #include <utility>
 
@@ -159,23 +160,10 @@ value value::read(byte_reader& in, std::size_t depth) {
 }
 
 const char* name(value::kind kind) noexcept {
-    switch (kind) {
-    case value::kind::integer:
-        return "integer";
-    case value::kind::real:
-        return "real";
-    case value::kind::text:
-        return "text";
-    case value::kind::bytes:
-        return "bytes";
-    case value::kind::list:
-        return "list";
-    case value::kind::set:
-        return "set";
-    case value::kind::map:
-        return "map";
-    }
-    return "unknown";
+    static constexpr std::array names{"integer", "real", "text", "bytes", "list", "set", "map"};
+    static_assert(names.size() == static_cast<std::size_t>(value::kind::map) + 1);
+    const auto index = static_cast<std::size_t>(kind);
+    return index < names.size() ? names[index] : "unknown";
 }
 
 std::string to_string(const value& shown) {

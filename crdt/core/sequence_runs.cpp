@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <string>
 
 namespace phoenix::crdt::detail {
 
@@ -141,8 +140,8 @@ sequence_run read_run(byte_reader& in, replica_slot slot, std::uint64_t before, 
         return run;
     }
     run.stretches.push_back(in.read_varint(length - 1, "a length of live elements"));
-    for (std::uint64_t told = run.stretches[0]; told < length; told += run.stretches.back()) {
-        run.stretches.push_back(1 + in.read_varint(length - told - 1, "a length of the next stretch"));
+    for (std::uint64_t covered = run.stretches[0]; covered < length; covered += run.stretches.back()) {
+        run.stretches.push_back(1 + in.read_varint(length - covered - 1, "a length of the next stretch"));
     }
     return run;
 }

@@ -1,6 +1,9 @@
 #include <phoenix/crdt/laws.hpp>
 
+#include <phoenix/crdt/explain.hpp>
+
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <exception>
@@ -177,13 +180,9 @@ finding judge_order_of(const std::vector<std::size_t>& order, state expected, of
     if (reached == expected) {
         return std::nullopt;
     }
-    std::string text =
-        "  expected: the same state for every order of the deltas, found another state for order";
-    for (const std::size_t index : order) {
-        text += fmt::format(" {}", index);
-    }
-    return fmt::format("{}\n{}{}", text, shown("in the original order", expected),
-                       shown("in that order", reached));
+    return fmt::format(
+        "  expected: the same state for every order of the deltas, found another state for order {}\n{}{}",
+        fmt::join(order, " "), shown("in the original order", expected), shown("in that order", reached));
 }
 
 finding judge_every_order(of_type of, const outcome& states, random_source& random) {
@@ -252,13 +251,7 @@ finding judge_damaged(of_type /*of*/, const outcome& states, random_source& rand
 } // namespace
 
 std::string hex(std::span<const std::byte> bytes) {
-    static constexpr char digits[] = "0123456789abcdef";
-    std::string text;
-    for (const std::byte each : bytes) {
-        text += digits[static_cast<unsigned>(each) >> 4];
-        text += digits[static_cast<unsigned>(each) & 15];
-    }
-    return text;
+    return hex_text(bytes).substr(2);
 }
 
 std::vector<law> lattice_laws(const any_subject& of) {

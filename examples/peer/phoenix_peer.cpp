@@ -17,7 +17,6 @@
 #include <peer/commands/executor.hpp>
 #include <peer/commands/heap.hpp>
 #include <peer/commands/operation_commands.hpp>
-#include <peer/config/maintenance.hpp>
 #include <peer/config/options.hpp>
 #include <peer/server/descriptor_limit.hpp>
 #include <peer/server/metrics_server.hpp>
@@ -40,7 +39,6 @@
 #include <utility>
 #include <vector>
 
-#include <fcntl.h>
 #include <unistd.h>
 
 namespace {
@@ -301,16 +299,6 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     co_await serve_metrics(&here, &self, &options, cpus, &metrics);
     co_await net::with_scope(&run_all, &self, &doors, &run, &here, &service, &agreed, listed, &around,
                              options.clients);
-}
-
-/// Opens /dev/null in place of each standard stream that is closed. Otherwise, a socket could become standard error and
-/// receive log output.
-void keep_standard_streams() {
-    int opened = 0;
-    while (opened >= 0 && opened <= STDERR_FILENO) {
-        opened = ::open("/dev/null", O_RDWR);
-    }
-    ::close(opened);
 }
 
 int run_program(peer_options options) {

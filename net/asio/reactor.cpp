@@ -11,7 +11,6 @@
 #include <cerrno>
 #include <exception>
 #include <optional>
-#include <string>
 #include <system_error>
 #include <utility>
 

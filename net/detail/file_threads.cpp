@@ -10,7 +10,6 @@
 #include <cstddef>
 #include <mutex>
 #include <thread>
-#include <utility>
 #include <vector>
 
 #include <unistd.h>

@@ -4,8 +4,6 @@
 
 #include <fmt/format.h>
 
-#include <array>
-#include <cstdio>
 #include <ostream>
 #include <string_view>
 
@@ -19,9 +17,7 @@ std::string script_string(std::string_view text) {
     for (const char each : text) {
         const auto code = static_cast<unsigned char>(each);
         if (code < 0x20 || code == 0x7f || each == '<') {
-            std::array<char, 8> escaped;
-            std::snprintf(escaped.data(), escaped.size(), "\\u%04x", code);
-            out += escaped.data();
+            out += fmt::format("\\u{:04x}", code);
         } else {
             if (each == '"' || each == '\\') {
                 out += '\\';
@@ -30,10 +26,6 @@ std::string script_string(std::string_view text) {
         }
     }
     return out + '"';
-}
-
-std::string number(std::uint64_t value) {
-    return fmt::format(",{}", value);
 }
 
 } // namespace
@@ -54,16 +46,11 @@ diagram::diagram(std::ostream& out, const diagram_heading& heading) : out_(out) 
     out_ << "<script type=\"text/plain\" id=\"journal\">\n";
 }
 
-void diagram::add(const journal_entry& told) {
-    std::string row =
-        fmt::format("[{},{}{}{}{},{}", told.at.count(), script_string(to_string(told.what)),
-                    number(told.node), number(told.peer), number(told.number), told.duration.count());
-    if (told.is_message()) {
-        row += number(told.bytes) + number(told.connection);
-    } else {
-        row += "," + script_string(details_of(told));
-    }
-    out_ << row + "]\n";
+void diagram::add(const journal_entry& entry) {
+    const std::string details = entry.is_message() ? fmt::format("{},{}", entry.bytes, entry.connection)
+                                                   : script_string(details_of(entry));
+    out_ << fmt::format("[{},{},{},{},{},{},{}]\n", entry.at.count(), script_string(to_string(entry.what)),
+                        entry.node, entry.peer, entry.number, entry.duration.count(), details);
 }
 
 } // namespace phoenix::net::sim

@@ -32,7 +32,7 @@ public:
     /// `out` must outlive the diagram.
     diagram(std::ostream& out, const diagram_heading& heading);
 
-    void add(const journal_entry& told);
+    void add(const journal_entry& entry);
 
 private:
     std::ostream& out_;

@@ -7,10 +7,7 @@
 namespace phoenix::net::sim {
 
 std::string disk_statistics::describe_faults_since(const disk_statistics& before) const {
-    struct named {
-        const char* name;
-        std::uint64_t disk_statistics::* count;
-    };
+    using named = std::pair<const char*, std::uint64_t disk_statistics::*>;
 
     static constexpr std::array all{named{"stalls", &disk_statistics::stalls},
                                     named{"interruptions", &disk_statistics::interruptions},
@@ -29,9 +26,9 @@ std::string disk_statistics::describe_faults_since(const disk_statistics& before
                                     named{"kept names", &disk_statistics::kept_names},
                                     named{"lost names", &disk_statistics::lost_names}};
     std::string text;
-    for (const named& each : all) {
-        if (const std::uint64_t more = this->*each.count - before.*each.count; more > 0) {
-            text += fmt::format("{}{}: {}", text.empty() ? "" : ", ", each.name, more);
+    for (const auto& [name, count] : all) {
+        if (const std::uint64_t more = this->*count - before.*count; more > 0) {
+            text += fmt::format("{}{}: {}", text.empty() ? "" : ", ", name, more);
         }
     }
     return text;

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <array>
-#include <cstdio>
 
 namespace phoenix::net::sim {
 
@@ -17,10 +16,7 @@ constexpr std::array<std::string_view, static_cast<std::size_t>(happening::note)
 static_assert(names.back() == "note");
 
 std::string in_milliseconds(nanoseconds time) {
-    std::array<char, 40> text;
-    const int size = std::snprintf(text.data(), text.size(), "%.3f ms",
-                                   std::chrono::duration<double, std::milli>(time).count());
-    return {text.data(), static_cast<std::size_t>(size)};
+    return fmt::format("{:.3f} ms", std::chrono::duration<double, std::milli>(time).count());
 }
 
 std::string connection_of(std::uint64_t number) {
@@ -33,39 +29,39 @@ std::string_view to_string(happening what) noexcept {
     return names.at(static_cast<std::size_t>(what));
 }
 
-std::string details_of(const journal_entry& told) {
-    const std::string number = std::to_string(told.number);
-    const std::string text(told.text);
-    switch (told.what) {
+std::string details_of(const journal_entry& entry) {
+    const std::string number = std::to_string(entry.number);
+    const std::string text(entry.text);
+    switch (entry.what) {
     case happening::started:
         return "process " + number;
     case happening::paused:
-        return "for " + in_milliseconds(told.duration);
+        return "for " + in_milliseconds(entry.duration);
     case happening::slow_reader:
-        return told.duration == nanoseconds(0) ? "ended" : "for " + in_milliseconds(told.duration);
+        return entry.duration == nanoseconds(0) ? "ended" : "for " + in_milliseconds(entry.duration);
     case happening::clock_jumped:
-        return "by " + in_milliseconds(told.duration);
+        return "by " + in_milliseconds(entry.duration);
     case happening::cut:
     case happening::clogged:
-        return told.number > 1 ? "active faults of this kind: " + number : "";
+        return entry.number > 1 ? "active faults of this kind: " + number : "";
     case happening::healed:
     case happening::unclogged:
-        return told.number > 0 ? "faults of this kind that are still active: " + number : "";
+        return entry.number > 0 ? "faults of this kind that are still active: " + number : "";
     case happening::connected:
     case happening::closed:
     case happening::reset:
     case happening::silenced:
-        return connection_of(told.number);
+        return connection_of(entry.number);
     case happening::broken:
         // A failed connection request has no number.
-        return (told.number == 0 ? "" : connection_of(told.number) + ": ") + text;
+        return (entry.number == 0 ? "" : connection_of(entry.number) + ": ") + text;
     case happening::sent:
     case happening::arrived:
     case happening::lost:
-        return fmt::format("message {}, {} bytes, {}{}", number, told.bytes, connection_of(told.connection),
-                           told.what == happening::sent ? "" : ", after " + in_milliseconds(told.duration));
+        return fmt::format("message {}, {} bytes, {}{}", number, entry.bytes, connection_of(entry.connection),
+                           entry.what == happening::sent ? "" : ", after " + in_milliseconds(entry.duration));
     case happening::file:
-        return text + ", after " + in_milliseconds(told.duration);
+        return text + ", after " + in_milliseconds(entry.duration);
     case happening::calm:
         return "no random faults from now on";
     default:
@@ -73,17 +69,15 @@ std::string details_of(const journal_entry& told) {
     }
 }
 
-std::string to_line(const journal_entry& told) {
-    const std::string who = told.node == 0   ? ""
-                            : told.peer == 0 ? std::to_string(told.node)
-                                             : fmt::format("{} > {}", told.node, told.peer);
-    std::array<char, 80> columns;
-    const int size = std::snprintf(columns.data(), columns.size(), "%12.6f  %-7s %-12s  ",
-                                   std::chrono::duration<double>(told.at).count(), who.c_str(),
-                                   std::string(to_string(told.what)).c_str());
-    std::string line(columns.data(), static_cast<std::size_t>(size));
+std::string to_line(const journal_entry& entry) {
+    const std::string who = entry.node == 0   ? ""
+                            : entry.peer == 0 ? std::to_string(entry.node)
+                                              : fmt::format("{} > {}", entry.node, entry.peer);
+    std::string line =
+        fmt::format("{:12.6f}  {:<7} {:<12}  ", std::chrono::duration<double>(entry.at).count(), who,
+                    to_string(entry.what));
     const std::string indent(line.size(), ' ');
-    for (const char each : details_of(told)) {
+    for (const char each : details_of(entry)) {
         const auto code = static_cast<unsigned char>(each);
         if (each == '\n') {
             line += each + indent;

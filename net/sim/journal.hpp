@@ -90,9 +90,9 @@ struct journal_entry {
 using journal_sink = std::function<void(const journal_entry&)>;
 
 /// Returns the details of the event, such as "message 7, 120 bytes, connection 1".
-[[nodiscard]] std::string details_of(const journal_entry& told);
+[[nodiscard]] std::string details_of(const journal_entry& entry);
 
 /// Returns the entry as text, with a final line break. Control characters other than line breaks become '?'.
-[[nodiscard]] std::string to_line(const journal_entry& told);
+[[nodiscard]] std::string to_line(const journal_entry& entry);
 
 } // namespace phoenix::net::sim

@@ -139,11 +139,11 @@ void node::crash() {
     });
 }
 
-void node::end_soon(std::function<void()> options) {
+void node::end_soon(std::function<void()> action) {
     // The process ends in a separate event, since the program may return while start() still uses the loop.
-    at(around_.now(), [this, process = starts(), options = std::move(options)] {
+    at(around_.now(), [this, process = starts(), action = std::move(action)] {
         if (is_up() && !is_ending_ && starts() == process) {
-            options();
+            action();
         }
     });
 }
@@ -166,13 +166,13 @@ loop_options node::adapted(loop_options options) {
     return options;
 }
 
-void node::journal(log_options& said) {
-    if (!said.sink) {
+void node::journal(log_options& options) {
+    if (!options.sink) {
         // Without a sink, the log goes only to the journal, so everything can be logged.
-        said.level = log_level::trace;
-        said.messages_per_window = std::max(said.messages_per_window, 10'000U);
+        options.level = log_level::trace;
+        options.messages_per_window = std::max(options.messages_per_window, 10'000U);
     }
-    said.sink = [this, own = std::move(said.sink)](const log_record& record) {
+    options.sink = [this, own = std::move(options.sink)](const log_record& record) {
         if (own) {
             own(record);
         }

@@ -89,11 +89,11 @@ private:
     /// Ends the process after the current event, and starts it again after plan::restart_after.
     void crash();
     /// Calls `options` after the current event, unless the process has ended by then.
-    void end_soon(std::function<void()> options);
+    void end_soon(std::function<void()> action);
     /// Calls `what` at the time `when`, between two events.
     void at(monotonic_time when, std::function<void()> what);
     /// Copies the loop's log to the world's journal.
-    void journal(log_options& said);
+    void journal(log_options& options);
     [[nodiscard]] loop_options adapted(loop_options options);
 
     world_core& around_;

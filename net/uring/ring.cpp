@@ -5,11 +5,8 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <bit>
 #include <cerrno>
-#include <cstring>
-#include <system_error>
 #include <utility>
 
 #include <sys/mman.h>

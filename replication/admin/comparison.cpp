@@ -17,7 +17,6 @@
 #include <map>
 #include <memory>
 #include <set>
-#include <span>
 #include <tuple>
 #include <utility>
 
@@ -77,7 +76,7 @@ public:
         std::vector<std::byte> parts;
         while (!left.empty()) {
             codec::object_request question{
-                .request = ++probes_, .names = {}, .digests = {}, .offset = parts.size()};
+                .request = ++requests_, .names = {}, .digests = {}, .offset = parts.size()};
             const std::size_t count = parts.empty() ? std::min(left.size(), names_a_request) : 1;
             question.names.assign(left.rbegin(), left.rbegin() + static_cast<std::ptrdiff_t>(count));
             question.digests.resize(count);
@@ -103,7 +102,7 @@ public:
 
 private:
     admin_client& node_;
-    std::uint64_t probes_ = 0;
+    std::uint64_t requests_ = 0;
 };
 
 class comparer {
@@ -128,13 +127,13 @@ public:
             co_await search();
             co_await fetch();
         }
-        if (!first_copies().empty()) {
+        if (!first_copies_.empty()) {
             co_await net::sleep_for(std::chrono::seconds(1));
             co_await fetch();
         }
-        for (const auto& [name, copy] : first_copies()) {
-            if (copy.hash != second_copies().at(name).hash) {
-                result.differing.push_back(judge(copy, second_copies().at(name)));
+        for (const auto& [name, copy] : first_copies_) {
+            if (copy.hash != second_copies_.at(name).hash) {
+                result.differing.push_back(judge(copy, second_copies_.at(name)));
             }
         }
         std::ranges::sort(result.differing, {}, &differing_object::key);
@@ -178,25 +177,21 @@ private:
     }
 
     [[nodiscard]] net::task<> fetch() {
-        std::get<0>(copies_).clear();
-        std::get<1>(copies_).clear();
+        first_copies_.clear();
+        second_copies_.clear();
         for (auto from = names_.begin(); from != names_.end();) {
             source::names next;
             for (; from != names_.end() && next.size() < source::names_a_request; ++from) {
                 next.insert(next.end(), *from);
             }
             auto fetched = co_await net::when_all(first_.fetch(&next), second_.fetch(&next));
-            std::get<0>(copies_).merge(std::get<0>(fetched));
-            std::get<1>(copies_).merge(std::get<1>(fetched));
+            first_copies_.merge(std::get<0>(fetched));
+            second_copies_.merge(std::get<1>(fetched));
         }
         std::erase_if(names_, [&](std::uint64_t name) {
-            return first_copies().at(name).hash == second_copies().at(name).hash;
+            return first_copies_.at(name).hash == second_copies_.at(name).hash;
         });
     }
-
-    [[nodiscard]] const source::objects& first_copies() const noexcept { return std::get<0>(copies_); }
-
-    [[nodiscard]] const source::objects& second_copies() const noexcept { return std::get<1>(copies_); }
 
     [[nodiscard]] differing_object judge(const object_state& first, const object_state& second) const {
         const object_state& known = first.type != 0 ? first : second;
@@ -227,7 +222,8 @@ private:
     const type_registry& types_;
     std::uint64_t objects_ = 0;
     source::names names_;
-    std::tuple<source::objects, source::objects> copies_;
+    source::objects first_copies_;
+    source::objects second_copies_;
 };
 
 } // namespace

@@ -1,6 +1,6 @@
 // Finds the objects that differ between two running nodes, and tells for each object which node is behind.
 //
-//   visitor first(loop, options), second(loop, options);     // both connected
+//   admin_client first(loop, options), second(loop, options);     // both connected
 //   const comparison found = co_await compare_nodes(&first, &second, &types);
 //   for (const differing_object& each : found.differing) { ... }
 //
@@ -59,7 +59,7 @@ struct comparison {
 
 /// The arguments must outlive the returned task. For objects whose type is not in `types`, the result does not tell
 /// which node is behind. Throws errc::unsupported_type if the nodes have different types or secrets, and
-/// errc::invalid_options if both visitors are connected to the same node. Passes on the errors of visitor::ask().
+/// errc::invalid_options if both clients are connected to the same node. Passes on the errors of admin_client::ask().
 [[nodiscard]] net::task<comparison> compare_nodes(admin_client* first, admin_client* second,
                                                   const type_registry* types);
 

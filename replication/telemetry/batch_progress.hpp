@@ -17,7 +17,7 @@ public:
     virtual ~batch_listener() = default;
 
     /// Called once all local changes are in the batches of `self` up to number `last`. The exceptions are changes to
-    /// the objects whose places are listed in `too_large`.
+    /// the objects whose indices are listed in `too_large`.
     virtual void batch_closed(const crdt::replica_id& self, std::uint64_t last,
                               const std::set<std::size_t>& too_large) = 0;
 
@@ -30,7 +30,7 @@ class batch_progress {
 public:
     virtual ~batch_progress() = default;
 
-    /// Replaces the listener. Null removes it.
+    /// Reindices the listener. Null removes it.
     virtual void set_listener(batch_listener* listener) noexcept = 0;
 
     /// Returns the number up to which this node has joined the batches of `origin`.

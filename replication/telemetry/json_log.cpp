@@ -4,7 +4,6 @@
 #include <phoenix/replication/telemetry/utf8.hpp>
 
 #include <algorithm>
-#include <array>
 #include <cstddef>
 #include <new>
 #include <string_view>

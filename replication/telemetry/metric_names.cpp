@@ -81,15 +81,13 @@ void normalize(label_set& labels) {
 }
 
 std::string printable_label(std::string_view value) {
-    constexpr std::string_view digits = "0123456789abcdef";
     std::string text;
     for (std::size_t at = 0; at < std::min(value.size(), label_value_bytes_max);) {
         if (const auto next = detail::first_character(value.substr(at)); next && !next->is_control()) {
             text += value.substr(at, next->bytes);
             at += next->bytes;
         } else {
-            const auto byte = static_cast<unsigned char>(value[at++]);
-            text += {'\\', 'x', digits[byte >> 4U], digits[byte & 0xfU]};
+            text += fmt::format("\\x{:02x}", static_cast<unsigned char>(value[at++]));
         }
     }
     return text;

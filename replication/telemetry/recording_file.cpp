@@ -3,6 +3,7 @@
 #include <phoenix/codec/recording.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/telemetry/recording_options.hpp>
 
 #include <array>
 #include <system_error>
@@ -95,6 +96,12 @@ net::task<> recording_file::create() {
     file_ = co_await net::file::open(path_, options);
     size_ = 0;
     static_cast<void>(file_->try_lock());
+}
+
+void recording_options::validate() const {
+    constexpr options_check expect("recording_options");
+    expect(file_bytes_max >= 64UL * 1024, "file_bytes_max", "at least 64 KiB");
+    expect(buffer_bytes_max >= 4096, "buffer_bytes_max", "at least 4 KiB");
 }
 
 } // namespace phoenix::replication

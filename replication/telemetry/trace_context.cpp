@@ -1,9 +1,11 @@
 #include <phoenix/replication/telemetry/trace_context.hpp>
 
 #include <phoenix/codec/trace_messages.hpp>
+#include <phoenix/crdt/explain.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <span>
@@ -46,14 +48,6 @@ constexpr std::size_t state_short_member_bytes = 128;
                                            lower_hex_digits.find(text[2 * at + 1]));
     }
     return true;
-}
-
-void append_traceparent_field(std::string& text, std::span<const std::byte> bytes) {
-    text += '-';
-    for (const std::byte each : bytes) {
-        text += lower_hex_digits[std::to_integer<std::size_t>(each >> 4)];
-        text += lower_hex_digits[std::to_integer<std::size_t>(each & std::byte{0xf})];
-    }
 }
 
 [[nodiscard]] bool is_zero_id(std::span<const std::byte> id) noexcept {
@@ -114,11 +108,7 @@ void append_traceparent_field(std::string& text, std::span<const std::byte> byte
         bytes -= removed->size() + 1;
         members.erase(removed);
     }
-    std::string joined;
-    for (const std::string_view each : members) {
-        joined.append(joined.empty() ? "" : ",").append(each);
-    }
-    return joined;
+    return fmt::to_string(fmt::join(members, ","));
 }
 
 } // namespace
@@ -155,11 +145,8 @@ std::optional<trace_context> trace_context::parse(std::string_view traceparent, 
 }
 
 std::string trace_context::traceparent() const {
-    std::string text = "00";
-    append_traceparent_field(text, trace_id_);
-    append_traceparent_field(text, parent_id_);
-    append_traceparent_field(text, std::as_bytes(std::span(&flags_, 1)));
-    return text;
+    return fmt::format("00-{}-{}-{:02x}", crdt::hex_text(trace_id_).substr(2),
+                       crdt::hex_text(parent_id_).substr(2), flags_);
 }
 
 } // namespace phoenix::replication

@@ -1,47 +1,23 @@
 #include <phoenix/replication/telemetry/trace_event.hpp>
 
+#include <array>
+
 namespace phoenix::replication {
 
 std::string_view to_string(trace_step step) noexcept {
-    switch (step) {
-    case trace_step::changed:
-        return "changed";
-    case trace_step::batched:
-        return "batched";
-    case trace_step::joined:
-        return "joined";
-    case trace_step::sent:
-        return "sent";
-    case trace_step::acknowledged:
-        return "acknowledged";
-    case trace_step::abandoned:
-        return "abandoned";
-    case trace_step::ended:
-        return "ended";
-    }
-    return {};
+    static constexpr std::array names{"changed",      "batched",   "joined", "sent",
+                                      "acknowledged", "abandoned", "ended"};
+    static_assert(names.size() == static_cast<std::size_t>(trace_step::ended) + 1);
+    const auto index = static_cast<std::size_t>(step);
+    return index < names.size() ? names[index] : "";
 }
 
 std::string_view to_string(trace_outcome outcome) noexcept {
-    switch (outcome) {
-    case trace_outcome::ok:
-        return "ok";
-    case trace_outcome::no_peer:
-        return "no_peer";
-    case trace_outcome::link_lost:
-        return "link_lost";
-    case trace_outcome::transfer:
-        return "transfer";
-    case trace_outcome::too_large:
-        return "too_large";
-    case trace_outcome::limit:
-        return "limit";
-    case trace_outcome::timeout:
-        return "timeout";
-    case trace_outcome::stopped:
-        return "stopped";
-    }
-    return {};
+    static constexpr std::array names{"ok",        "no_peer", "link_lost", "transfer",
+                                      "too_large", "limit",   "timeout",   "stopped"};
+    static_assert(names.size() == static_cast<std::size_t>(trace_outcome::stopped) + 1);
+    const auto index = static_cast<std::size_t>(outcome);
+    return index < names.size() ? names[index] : "";
 }
 
 } // namespace phoenix::replication

@@ -3,6 +3,8 @@
 #include <phoenix/codec/trace_messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/telemetry/trace_options.hpp>
 
 #include <fmt/format.h>
 
@@ -10,7 +12,6 @@
 #include <array>
 #include <iterator>
 #include <limits>
-#include <string>
 #include <utility>
 
 namespace phoenix::replication {
@@ -298,6 +299,13 @@ void write_tracer::check() const noexcept {
     PHOENIX_ASSERT(held() <= options_.writes_max, "the number of traced writes is bounded", held(),
                    options_.writes_max);
     PHOENIX_ASSERT(is_active_ || held() == 0, "the tracer listens while it holds a write", held());
+}
+
+void trace_options::validate() const {
+    constexpr options_check expect("trace_options");
+    expect(writes_max <= 1'000'000, "writes_max", "at most 1000000");
+    expect(timeout >= std::chrono::milliseconds(1) && timeout <= std::chrono::hours(24), "timeout",
+           "1 ms to 24 h");
 }
 
 } // namespace phoenix::replication

@@ -1,13 +1,13 @@
 // The protocol that follows traced writes through one node, and passes their contexts on to its peers.
 //
 //   write_tracer tracer(progress, options, frame_limits);
-//   tracer.add_write(context, began, places);       // after a local write
+//   tracer.add_write(context, began, indices);       // after a local write
 //   tracer.tick(now, output);                       // before each tick of delta synchronization
 //   tracer.deliver(hook);                           // after that tick
 //
 // A context travels in a `batch_trace` frame just before its batch. So a relay knows the context by the time it
 // forwards the batch, and no context is sent on a link that does not carry its batch. Acknowledgements need no frames
-// of their own: the tracer reads them from the reports of peers.
+// of their own: the tracer reads them from the acks of peers.
 //
 // Events are queued, because they arise in the middle of delta synchronization, where a hook must not change objects.
 // The tracer listens to batches only while it stores at least one write. Not thread-safe.
@@ -40,7 +40,8 @@ public:
 
     ~write_tracer() override;
 
-    /// Begins the span of a local write. `began` is the write's start time. `places` holds the indexes of the changed objects in the store.
+    /// Begins the span of a local write. `began` is the write's start time. `indices` are those of the changed objects
+    /// in the store.
     void add_write(const trace_context& context, net::monotonic_time began, std::set<std::size_t> indices);
 
     /// Ends all spans, and ignores all later writes.

@@ -1,5 +1,4 @@
 #include <tools/bench/runner/plan.hpp>
-#include <tools/bench/workloads/schedule.hpp>
 
 #include <boost/test/unit_test.hpp>
 

@@ -5,6 +5,7 @@
 #include <peer/protocol/glob.hpp>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <new>
@@ -23,12 +24,7 @@ constexpr std::string_view hex_alphabet = "0123456789abcdef";
 constexpr std::size_t hash_digits = std::size_t{2} * SHA256_DIGEST_LENGTH;
 
 [[nodiscard]] std::string hex_digits_of(std::span<const unsigned char> bytes) {
-    std::string text;
-    for (const unsigned char each : bytes) {
-        text += hex_alphabet[each >> 4];
-        text += hex_alphabet[each & 15];
-    }
-    return text;
+    return fmt::format("{:02x}", fmt::join(bytes, ""));
 }
 
 [[nodiscard]] std::string hash_password(std::string_view password) {
@@ -359,11 +355,7 @@ std::vector<std::string_view> acl_user::flags() const {
 }
 
 std::string acl_user::describe_commands() const {
-    std::string text;
-    for (const std::string& each : command_rules_) {
-        append_word(text, each);
-    }
-    return text;
+    return fmt::to_string(fmt::join(command_rules_, " "));
 }
 
 std::string acl_user::describe_keys() const {
@@ -383,10 +375,7 @@ std::string acl_user::describe_channels() const {
 }
 
 std::string acl_user::describe() const {
-    std::string text = "user " + name_;
-    for (const std::string_view each : flags()) {
-        append_word(text, each);
-    }
+    std::string text = fmt::format("user {} {}", name_, fmt::join(flags(), " "));
     for (const std::string& each : hashes_) {
         append_word(text, "#" + each);
     }

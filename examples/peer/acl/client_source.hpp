@@ -12,7 +12,7 @@ namespace resp {
 /// True for a Unix socket and for the loopback addresses of IPv4 and IPv6, including mapped ones.
 [[nodiscard]] bool is_local_client(const phoenix::net::endpoint& address) noexcept;
 
-/// The unit to which limits on strangers apply: an IPv4 address, an IPv6 network, or all Unix sockets. An IPv6 network
+/// The unit to which limits before login apply: an IPv4 address, an IPv6 network, or all Unix sockets. An IPv6 network
 /// is a prefix of 64 bits, since one machine can use all addresses in it.
 class client_source {
 public:

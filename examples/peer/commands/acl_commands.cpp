@@ -43,13 +43,6 @@ constexpr std::array acl_help_lines{
     "    Returns this text.",
 };
 
-template <class Texts>
-void write_texts(reply_writer& reply, const Texts& all) {
-    for (const auto& each : all) {
-        reply.bulk(each);
-    }
-}
-
 void expect_one_argument_at_most(const call& c) {
     if (c.count() > 3) {
         refuse(
@@ -84,21 +77,16 @@ void acl_getuser(call& c) {
         return;
     }
     c.reply.map(6);
-    c.reply.bulk("flags");
+
     const std::vector<std::string_view> flags = user->flags();
-    c.reply.set(flags.size());
-    write_texts(c.reply, flags);
-    c.reply.bulk("passwords");
-    c.reply.array(user->password_hashes().size());
-    write_texts(c.reply, user->password_hashes());
-    c.reply.bulk("commands");
-    c.reply.bulk(user->describe_commands());
-    c.reply.bulk("keys");
-    c.reply.bulk(user->describe_keys());
-    c.reply.bulk("channels");
-    c.reply.bulk(user->describe_channels());
-    c.reply.bulk("selectors");
-    c.reply.array(0);
+    c.reply.key("flags").set(flags.size());
+    c.reply.bulks(flags);
+    c.reply.key("passwords").array(user->password_hashes().size());
+    c.reply.bulks(user->password_hashes());
+    c.reply.key("commands").bulk(user->describe_commands());
+    c.reply.key("keys").bulk(user->describe_keys());
+    c.reply.key("channels").bulk(user->describe_channels());
+    c.reply.key("selectors").array(0);
 }
 
 void acl_deluser(call& c) {
@@ -126,7 +114,7 @@ void acl_cat(call& c) {
     expect_one_argument_at_most(c);
     if (c.count() == 2) {
         c.reply.array(acl_category_names.size());
-        write_texts(c.reply, acl_category_names);
+        c.reply.bulks(acl_category_names);
         return;
     }
     const std::optional<acl_categories> wanted = acl_category_of(c[2]);
@@ -140,7 +128,7 @@ void acl_cat(call& c) {
         }
     }
     c.reply.array(names.size());
-    write_texts(c.reply, names);
+    c.reply.bulks(names);
 }
 
 void acl_genpass(call& c) {
@@ -192,20 +180,13 @@ void acl_log(call& c) {
         const acl_log_entry& entry = all[at];
         const auto age = std::chrono::floor<std::chrono::milliseconds>(c.owner.peers().uptime() - entry.time);
         c.reply.map(7);
-        c.reply.bulk("count");
-        c.reply.integer(static_cast<std::int64_t>(entry.count));
-        c.reply.bulk("reason");
-        c.reply.bulk(acl_reason_names[static_cast<std::size_t>(entry.why)]);
-        c.reply.bulk("context");
-        c.reply.bulk(entry.is_in_block ? "multi" : "toplevel");
-        c.reply.bulk("object");
-        c.reply.bulk(entry.object);
-        c.reply.bulk("username");
-        c.reply.bulk(entry.user);
-        c.reply.bulk("age-seconds");
-        c.reply.real(std::chrono::duration<double>(age).count());
-        c.reply.bulk("client-info");
-        c.reply.bulk(entry.client);
+        c.reply.key("count").integer(static_cast<std::int64_t>(entry.count));
+        c.reply.key("reason").bulk(acl_reason_names[static_cast<std::size_t>(entry.why)]);
+        c.reply.key("context").bulk(entry.is_in_block ? "multi" : "toplevel");
+        c.reply.key("object").bulk(entry.object);
+        c.reply.key("username").bulk(entry.user);
+        c.reply.key("age-seconds").real(std::chrono::duration<double>(age).count());
+        c.reply.key("client-info").bulk(entry.client);
     }
 }
 
@@ -248,9 +229,12 @@ constexpr std::array acl_handlers{
 
 } // namespace
 
+std::string_view check_subcommand(const call& c) {
+    return acl_command_of(*find_command(c[0]), c.arguments).name;
+}
+
 void run_acl(call& c) {
-    const acl_command& entry = acl_command_of(*find_command(c[0]), c.arguments);
-    const auto found = std::ranges::find(acl_handlers, entry.name, &acl_handler::name);
+    const auto found = std::ranges::find(acl_handlers, check_subcommand(c), &acl_handler::name);
     if (found == acl_handlers.end()) {
         refuse_subcommand("ACL", c[1]);
     }

@@ -51,8 +51,7 @@ public:
     /// Writes the name of an entry. The caller must write the value to the returned writer.
     reply_writer& name(std::string_view name) {
         ++count_;
-        entries_.bulk(name);
-        return entries_;
+        return entries_.key(name);
     }
 
     void write_to(reply_writer& reply) const {
@@ -100,8 +99,8 @@ void write(reply_writer& reply, const replication::link_status& link) {
     pairs out(reply.protocol());
     out.add("peer", link.peer.node)
         .add("incarnation", link.peer.incarnation)
-        .add("address", std::string_view(link.address))
-        .add("software", std::string_view(link.software))
+        .add("address", link.address)
+        .add("software", link.software)
         .add("dialled", link.dialled)
         .add("protection", replication::to_string(link.protection))
         .add("round_trip_us", static_cast<std::uint64_t>(link.round_trip.count() / 1000))
@@ -141,21 +140,21 @@ void write(reply_writer& reply, const replication::peer_status& peer) {
 
 void write(reply_writer& reply, const replication::target_status& target) {
     pairs(reply.protocol())
-        .add("name", std::string_view(target.name))
-        .add("address", std::string_view(target.address))
+        .add("name", target.name)
+        .add("address", target.address)
         .add("peer", target.node)
         .add("self", target.is_self)
         .add("linked", target.is_linked)
-        .add("reason", std::string_view(target.failure))
+        .add("reason", target.failure)
         .write_to(reply);
 }
 
 void write(reply_writer& reply, const replication::refusal_status& refused) {
     pairs(reply.protocol())
         .add("peer", refused.node)
-        .add("address", std::string_view(refused.address))
+        .add("address", refused.address)
         .add("at", seconds_since_1970(refused.at))
-        .add("reason", std::string_view(refused.reason))
+        .add("reason", refused.reason)
         .write_to(reply);
 }
 
@@ -222,16 +221,12 @@ void write(reply_writer& reply, const replication::logged_update& update) {
     const std::string clock = fmt::format("{}:{}", replication::to_string(update.origin), update.batch);
     pairs(reply.protocol())
         .add("number", update.number)
-        .add("command", std::string_view(update.operation))
-        .add("key", std::string_view(update.key))
+        .add("command", update.operation)
+        .add("key", update.key)
         .add("key_bytes", std::uint64_t{update.key_bytes})
         .add("time_us", update.time_us)
-        .add("clock", std::string_view(clock))
+        .add("clock", clock)
         .write_to(reply);
-}
-
-[[nodiscard]] std::string info_field(std::string_view name, std::uint64_t value) {
-    return fmt::format(",{}={}", name, value);
 }
 
 [[nodiscard]] std::string describe_transfer(const std::string& prefix,
@@ -239,17 +234,15 @@ void write(reply_writer& reply, const replication::logged_update& update) {
     if (!transfer) {
         return {};
     }
-    return info_field(prefix + "_keys", transfer->objects) +
-           info_field(prefix + "_expected_keys", transfer->objects_expected) +
-           info_field(prefix + "_bytes", transfer->bytes);
+    return fmt::format(",{0}_keys={1},{0}_expected_keys={2},{0}_bytes={3}", prefix, transfer->objects,
+                       transfer->objects_expected, transfer->bytes);
 }
 
 [[nodiscard]] std::string describe_link(const replication::link_status& link) {
-    return info_field("unacknowledged_bytes", link.unacknowledged_bytes) +
-           info_field("window_bytes", link.window_bytes) +
-           info_field("round_trip_us", microseconds_of(link.round_trip)) +
-           info_field("sent_bytes", link.totals.sent_bytes) +
-           info_field("received_bytes", link.totals.received_bytes) +
+    return fmt::format(
+               ",unacknowledged_bytes={},window_bytes={},round_trip_us={},sent_bytes={},received_bytes={}",
+               link.unacknowledged_bytes, link.window_bytes, microseconds_of(link.round_trip),
+               link.totals.sent_bytes, link.totals.received_bytes) +
            describe_transfer("transfer_out", link.outgoing_transfer) +
            describe_transfer("transfer_in", link.incoming_transfer);
 }
@@ -277,8 +270,8 @@ void run_phoenix_status(call& c) {
     pairs out(c.reply.protocol());
     out.add("id", status.self.node)
         .add("incarnation", status.self.incarnation)
-        .add("cluster", std::string_view(status.cluster))
-        .add("driver", std::string_view(status.driver))
+        .add("cluster", status.cluster)
+        .add("driver", status.driver)
         .add("listens", std::string_view(to_string(status.listens)))
         .add("overtaken", status.is_fenced)
         .add("time_provisional", status.is_time_provisional)
@@ -346,11 +339,11 @@ std::string describe_peers(const replication::node_status& status) {
     std::string text;
     std::size_t number = 0;
     for (const replication::peer_status& each : status.peers) {
-        text += fmt::format(
-            "phoenix_peer{}:peer={}{},reason={}{}{}{}", number++, each.replica.node,
-            info_field("linked", each.is_linked ? 1 : 0), replication::to_string(each.lag.reason),
-            info_field("backlog_batches", each.lag.batches), info_field("backlog_bytes", each.lag.bytes),
-            info_field("backlog_age_us", microseconds_of(each.lag.age)));
+        text +=
+            fmt::format("phoenix_peer{}:peer={},linked={:d},reason={},backlog_batches={},backlog_bytes={},"
+                        "backlog_age_us={}",
+                        number++, each.replica.node, each.is_linked, replication::to_string(each.lag.reason),
+                        each.lag.batches, each.lag.bytes, microseconds_of(each.lag.age));
         const auto link = std::ranges::find(status.links, each.replica, &replication::link_status::peer);
         text += (link != status.links.end() ? describe_link(*link) : "") + "\r\n";
     }

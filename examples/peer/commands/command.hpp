@@ -141,7 +141,7 @@ struct call : basic_call {
 
 /// Number of elements that a command handles between two pauses. Such a step takes less than a millisecond.
 inline constexpr std::size_t elements_a_step = 512;
-/// Number of places that a command scans between two pauses. A place is a slot for one key in the store.
+/// Number of indices that a command scans between two pauses. An index is a slot for one key in the store.
 inline constexpr std::size_t indices_per_step = 4096;
 
 template <class Handle, class Finish>
@@ -189,6 +189,8 @@ void run_select(call& c);
 // --- acl_commands.cpp
 
 void run_acl(call& c);
+/// Returns a name such as "client|id". Refuses an unknown subcommand, or a wrong number of arguments.
+std::string_view check_subcommand(const call& c);
 
 // --- key_commands.cpp
 
@@ -198,9 +200,6 @@ void run_acl(call& c);
 void run_dbsize(call& c);
 void run_flushall(call& c);
 void run_keys(call& c);
-
-// --- scan_commands.cpp
-
 /// Defined for `call` and `raft_call`.
 template <class Call>
 void run_hscan(Call& c);
@@ -215,7 +214,7 @@ void run_sismember(call& c);
 void run_smembers(call& c);
 void run_srem(call& c);
 
-// --- transaction_commands.cpp
+// --- transaction.cpp
 
 void run_discard(call& c);
 void run_exec(call& c);

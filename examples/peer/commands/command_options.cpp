@@ -1,9 +1,9 @@
 #include <peer/commands/command_options.hpp>
 
+#include <peer/acl/acl_table.hpp>
 #include <peer/protocol/command_error.hpp>
 #include <peer/protocol/glob.hpp>
 
-#include <algorithm>
 #include <charconv>
 #include <limits>
 #include <string>
@@ -13,9 +13,7 @@ namespace resp {
 namespace {
 
 [[noreturn]] void refuse_time(std::string_view command) {
-    std::string name(command);
-    std::ranges::transform(name, name.begin(), to_lower);
-    refuse("ERR invalid expire time in '" + name + "' command");
+    refuse("ERR invalid expire time in '" + lower_case(command) + "' command");
 }
 
 std::optional<time_unit> find_time_option(std::string_view word) noexcept {

@@ -74,28 +74,20 @@ template <class Number>
 }
 
 void reply_conflict(const replication::agents::field_conflict& conflict, reply_writer& reply) {
-    const auto text = [&](std::string_view name, std::string_view value) {
-        reply.bulk(name);
-        reply.bulk(value);
-    };
-    const auto number = [&](std::string_view name, std::uint64_t value) {
-        reply.bulk(name);
-        reply.integer(static_cast<std::int64_t>(value));
-    };
+
     reply.map(5);
-    text("field", conflict.field);
-    text("agent", conflict.agent);
+    reply.key("field").bulk(conflict.field);
+    reply.key("agent").bulk(conflict.agent);
     // A ticket may exceed the range of RESP's signed integers.
-    text("ticket", std::to_string(conflict.ticket));
-    text("reason", conflict.reason);
-    reply.bulk("writes");
-    reply.array(conflict.writes.size());
+    reply.key("ticket").bulk(std::to_string(conflict.ticket));
+    reply.key("reason").bulk(conflict.reason);
+    reply.key("writes").array(conflict.writes.size());
     for (std::size_t index = 0; index < conflict.writes.size(); ++index) {
         reply.map(4);
-        number("number", index);
-        number("node", conflict.writes[index].node);
-        number("time_us", conflict.writes[index].time.wall_us);
-        text("value", conflict.writes[index].value);
+        reply.key("number").integer(static_cast<std::int64_t>(index));
+        reply.key("node").integer(static_cast<std::int64_t>(conflict.writes[index].node));
+        reply.key("time_us").integer(static_cast<std::int64_t>(conflict.writes[index].time.wall_us));
+        reply.key("value").bulk(conflict.writes[index].value);
     }
 }
 
@@ -104,13 +96,11 @@ void reply_conflict(const replication::agents::field_conflict& conflict, reply_w
     replication::conflict_client client = co_await visit_host(agents, std::string(address));
     const replication::conflict_list found = co_await client.list();
     reply.map(2);
-    reply.bulk("conflicts");
-    reply.array(found.conflicts.size());
+    reply.key("conflicts").array(found.conflicts.size());
     for (const replication::agents::field_conflict& each : found.conflicts) {
         reply_conflict(each, reply);
     }
-    reply.bulk("omitted");
-    reply.integer(static_cast<std::int64_t>(found.omitted));
+    reply.key("omitted").integer(static_cast<std::int64_t>(found.omitted));
 }
 
 [[nodiscard]] net::task<> resolve_conflict(const agents_cluster& agents,

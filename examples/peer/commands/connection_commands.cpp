@@ -22,12 +22,6 @@ std::string printable_argument(std::string_view text, std::string_view what) {
     return std::string(text);
 }
 
-void expect_count(const call& c, std::size_t count, std::string_view subcommand) {
-    if (c.count() != count) {
-        refuse_count("client|" + std::string(subcommand));
-    }
-}
-
 /// Returns true if the login must wait. It is then left to answer_login().
 [[nodiscard]] bool postpone_login(call& c) {
     if (!c.owner.access().delays(c.client.login, c.owner.peers().uptime())) {
@@ -95,20 +89,13 @@ void answer_hello(call& c, hello_request wanted) {
     c.client.protocol = wanted.protocol;
     c.reply.set_protocol(wanted.protocol);
     c.reply.map(7);
-    c.reply.bulk("server");
-    c.reply.bulk("redis");
-    c.reply.bulk("version");
-    c.reply.bulk("7.0.15");
-    c.reply.bulk("proto");
-    c.reply.integer(wanted.protocol);
-    c.reply.bulk("id");
-    c.reply.integer(static_cast<std::int64_t>(c.client.id));
-    c.reply.bulk("mode");
-    c.reply.bulk("standalone");
-    c.reply.bulk("role");
-    c.reply.bulk("master");
-    c.reply.bulk("modules");
-    c.reply.array(0);
+    c.reply.key("server").bulk("redis");
+    c.reply.key("version").bulk("7.0.15");
+    c.reply.key("proto").integer(wanted.protocol);
+    c.reply.key("id").integer(static_cast<std::int64_t>(c.client.id));
+    c.reply.key("mode").bulk("standalone");
+    c.reply.key("role").bulk("master");
+    c.reply.key("modules").array(0);
 }
 
 } // namespace
@@ -198,19 +185,17 @@ void answer_login(executor& run, client_state& client, std::span<const std::stri
 }
 
 void run_client(call& c) {
+    check_subcommand(c);
     if (c.is(1, "SETNAME")) {
-        expect_count(c, 3, "setname");
         c.client.name = printable_argument(c[2], "Client names");
         c.reply.ok();
     } else if (c.is(1, "GETNAME")) {
-        expect_count(c, 2, "getname");
         if (c.client.name.empty()) {
             c.reply.null();
         } else {
             c.reply.bulk(c.client.name);
         }
     } else if (c.is(1, "SETINFO")) {
-        expect_count(c, 4, "setinfo");
         if (c.is(2, "LIB-NAME")) {
             c.client.library = printable_argument(c[3], "lib-name");
         } else if (c.is(2, "LIB-VER")) {
@@ -220,10 +205,8 @@ void run_client(call& c) {
         }
         c.reply.ok();
     } else if (c.is(1, "ID")) {
-        expect_count(c, 2, "id");
         c.reply.integer(static_cast<std::int64_t>(c.client.id));
     } else if (c.is(1, "INFO")) {
-        expect_count(c, 2, "info");
         c.reply.text(describe_client(c.client, c.owner.peers().uptime()) + "\n");
     } else if (c.is(1, "LIST")) {
         if (c.count() > 2) {

@@ -2,12 +2,12 @@
 #include <phoenix/replication/core/identity.hpp>
 
 #include <peer/commands/data_commands.hpp>
+#include <peer/protocol/failure_reply.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
-#include <stdexcept>
 #include <string>
 #include <system_error>
 
@@ -402,9 +402,7 @@ outcome executor::refuse_request(client_state& client, std::span<const std::stri
     // Lines that begin with POST or Host: belong to an HTTP request. A malicious web page could have hidden commands in
     // the other lines, so the connection is closed.
     if (equals_nocase(request[0], "post") || equals_nocase(request[0], "host:")) {
-        outcome closed;
-        closed.what = outcome::kind::foreign;
-        return closed;
+        return {.what = outcome::kind::foreign};
     }
     if (equals_nocase(request[0], "select") && request.size() > 1 && request[1] != "0") {
         client.has_wrong_database = true;
@@ -478,9 +476,7 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
     if (keys == key_kind::agreed && client.block == nullptr) {
         ++executed_;
         client.last = found;
-        outcome passed;
-        passed.what = outcome::kind::agree;
-        return passed;
+        return {.what = outcome::kind::agree};
     }
     return run(client, *found, request, reply);
 }
@@ -527,27 +523,17 @@ template <class Act>
 outcome executor::reply_from(std::size_t begin, reply_writer& reply, Act&& act) {
     try {
         return std::forward<Act>(act)();
-    } catch (const command_error& refused) {
-        reply.cut_back(begin);
-        reply.error(refused.what());
-    } catch (const std::system_error& failed) {
-        reply.cut_back(begin);
-        if (failed.code() == replication::errc::provisional_time) {
-            reply.error(std::string("TRYAGAIN ") + failed.what());
-            return {};
-        }
-        // MISCONF is Redis's error for a server that cannot write to its disk, so clients recognize it.
-        const bool is_full = failed.code() == replication::errc::storage_full;
-        const bool is_reloading = failed.code() == replication::errc::reloading;
-        const bool is_pinned = failed.code() == replication::errc::members_absent;
-        const std::string code = is_full        ? "MISCONF "
-                                 : is_reloading ? "LOADING "
-                                 : is_pinned    ? "OOM "
-                                                : "ERR ";
-        reply.error(code + failed.what());
-    } catch (const std::length_error& too_large) {
-        reply.cut_back(begin);
-        reply.error(std::string("ERR ") + too_large.what());
+    } catch (...) {
+        reply_failure(reply, begin, [](const std::system_error& e) {
+            using replication::errc;
+            // MISCONF is Redis's error for a server that cannot write to its disk, so clients recognize it.
+            const std::string code = e.code() == errc::provisional_time ? "TRYAGAIN "
+                                     : e.code() == errc::storage_full   ? "MISCONF "
+                                     : e.code() == errc::reloading      ? "LOADING "
+                                     : e.code() == errc::members_absent ? "OOM "
+                                                                        : "ERR ";
+            return code + e.what();
+        });
     }
     return {};
 }

@@ -69,7 +69,7 @@ using namespace std::chrono_literals;
     return bytes <= bytes_max;
 }
 
-/// Moves some small keys to new memory, from the place `from` on. Returns the next place, or replication::no_index.
+/// Moves some small keys to new memory, from the index `from` on. Returns the next index, or replication::no_index.
 [[nodiscard]] std::size_t relocate_some(replication::object_store& objects, std::size_t from) noexcept {
     // The old copies are freed together, and glibc's lists of small free blocks (fastbins) are switched off. Otherwise,
     // each key would get the blocks of the previous key, and the gaps would stay.

@@ -16,21 +16,18 @@ namespace {
 void reply_members(const replication::members_status& now, const replication::gc_status& gc,
                    reply_writer& reply) {
     const auto number = [&](std::string_view name, std::uint64_t value) {
-        reply.bulk(name);
-        reply.integer(static_cast<std::int64_t>(value));
+        reply.key(name).integer(static_cast<std::int64_t>(value));
     };
     reply.map(7);
     number("number", now.number);
     number("is_member", now.is_member ? 1 : 0);
-    reply.bulk("members");
-    reply.array(now.members.size());
+    reply.key("members").array(now.members.size());
     for (const replication::members_status::member& each : now.members) {
         reply.bulk(fmt::format("node={} address={} can_vote={} list={}", each.node, each.address,
                                each.can_vote ? "1" : "0",
                                each.list ? std::to_string(*each.list) : "unknown"));
     }
-    reply.bulk("voters");
-    reply.array(now.voters.size());
+    reply.key("voters").array(now.voters.size());
     for (const std::uint64_t each : now.voters) {
         reply.integer(static_cast<std::int64_t>(each));
     }

@@ -18,20 +18,6 @@ namespace resp {
 
 namespace {
 
-struct setting {
-    std::string_view name;
-    std::string_view value;
-};
-
-constexpr std::array settings{
-    setting{"appendonly", "no"},
-    setting{"databases", "1"},
-    setting{"maxmemory", "0"},
-    setting{"maxmemory-policy", "noeviction"},
-    setting{"proto-max-bulk-len", "16777216"},
-    setting{"save", ""},
-};
-
 constexpr std::array flag_names{
     std::pair{command_flag::write, "write"},      std::pair{command_flag::read_only, "readonly"},
     std::pair{command_flag::fast, "fast"},        std::pair{command_flag::admin, "admin"},
@@ -86,17 +72,11 @@ void describe(call& c, const command& of, std::span<const acl_command> family) {
     }
 }
 
-void describe(call& c, const command& of) {
-    describe(c, of, acl_family_of(of.name));
-}
-
 void document(call& c, const command& of) {
     c.reply.bulk(of.name);
     c.reply.map(2);
-    c.reply.bulk("summary");
-    c.reply.bulk(of.summary);
-    c.reply.bulk("group");
-    c.reply.bulk(of.group);
+    c.reply.key("summary").bulk(of.summary);
+    c.reply.key("group").bulk(of.group);
 }
 
 bool wants(const call& c, std::string_view section) {
@@ -106,12 +86,8 @@ bool wants(const call& c, std::string_view section) {
            });
 }
 
-std::string line(std::string_view name, std::string_view value) {
+std::string line(std::string_view name, const auto& value) {
     return fmt::format("{}:{}\r\n", name, value);
-}
-
-std::string line(std::string_view name, std::uint64_t value) {
-    return line(name, std::to_string(value));
 }
 
 std::string operating_system() {
@@ -122,85 +98,58 @@ std::string operating_system() {
 
 /// Formats a time as seconds with six decimals, as Redis does.
 std::string seconds(const timeval& time) {
-    const std::string microseconds = std::to_string(time.tv_usec);
-    return fmt::format("{}.{}{}", time.tv_sec, std::string(6 - microseconds.size(), '0'), microseconds);
+    return fmt::format("{}.{:06}", time.tv_sec, time.tv_usec);
 }
 
 } // namespace
 
 void run_command(call& c) {
-    const auto all = all_commands();
-    if (c.count() == 1) {
-        c.reply.array(all.size());
-        for (const command& each : all) {
-            describe(c, each);
-        }
-    } else if (c.is(1, "COUNT")) {
-        if (c.count() != 2) {
-            refuse_count("command|count");
-        }
-        c.reply.integer(static_cast<std::int64_t>(all.size()));
-    } else if (c.is(1, "INFO")) {
-        c.reply.array(c.count() > 2 ? c.count() - 2 : all.size());
-        for (const std::string_view name : c.arguments.subspan(2)) {
-            if (const command* const found = find_command(name)) {
-                describe(c, *found);
-            } else {
-                c.reply.null();
-            }
-        }
-        for (const command& each : c.count() > 2 ? all.first(0) : all) {
-            describe(c, each);
-        }
-    } else if (c.is(1, "DOCS")) {
-        std::vector<const command*> wanted;
-        for (const std::string_view name : c.arguments.subspan(2)) {
-            if (const command* const found = find_command(name)) {
-                wanted.push_back(found);
-            }
-        }
-        for (const command& each : c.count() > 2 ? all.first(0) : all) {
+    const std::string_view name = check_subcommand(c);
+    if (name == "command|count") {
+        return c.reply.integer(std::ssize(all_commands()));
+    }
+    // Null stands for an unknown name.
+    std::vector<const command*> wanted;
+    if (c.count() > 2) {
+        std::ranges::transform(c.arguments.subspan(2), std::back_inserter(wanted), find_command);
+    } else {
+        for (const command& each : all_commands()) {
             wanted.push_back(&each);
         }
+    }
+    if (name == "command|docs") {
+        std::erase(wanted, nullptr);
         c.reply.map(wanted.size());
         for (const command* const each : wanted) {
             document(c, *each);
         }
-    } else {
-        refuse_subcommand("COMMAND", c[1]);
+        return;
+    }
+    c.reply.array(wanted.size());
+    for (const command* const each : wanted) {
+        each != nullptr ? describe(c, *each, acl_family_of(each->name)) : c.reply.null();
     }
 }
 
 void run_config(call& c) {
-    if (!c.is(1, "GET")) {
-        refuse_subcommand("CONFIG", c[1]);
-    }
-    if (c.count() < 3) {
-        refuse_count("config|get");
-    }
-    const auto of_access = c.owner.access().settings();
-    std::vector<setting> all(settings.begin(), settings.end());
-    for (const auto& [name, value] : of_access) {
-        all.push_back({name, value});
-    }
-    std::vector<const setting*> found;
-    for (const setting& each : all) {
-        const bool is_wanted = std::ranges::any_of(c.arguments.subspan(2), [&](std::string_view pattern) {
-            return matches_glob(lower_case(pattern), each.name);
+    check_subcommand(c);
+    std::vector<std::pair<std::string, std::string>> settings{
+        {"appendonly", c.owner.peers().status().durability ? "yes" : "no"},
+        {"databases", "1"},
+        {"maxmemory", std::to_string(c.owner.options().memory_max)},
+        {"maxmemory-policy", "noeviction"},
+        {"proto-max-bulk-len", "16777216"},
+        {"save", ""},
+    };
+    std::ranges::move(c.owner.access().settings(), std::back_inserter(settings));
+    std::erase_if(settings, [&](const auto& each) {
+        return std::ranges::none_of(c.arguments.subspan(2), [&](std::string_view pattern) {
+            return matches_glob(lower_case(pattern), each.first);
         });
-        if (is_wanted) {
-            found.push_back(&each);
-        }
-    }
-    c.reply.map(found.size());
-    const bool is_on_disk = c.owner.peers().status().durability.has_value();
-    for (const setting* const each : found) {
-        c.reply.bulk(each->name);
-        if (each->name == "maxmemory") {
-            c.reply.bulk(std::to_string(c.owner.options().memory_max));
-        } else {
-            c.reply.bulk(each->name == "appendonly" && is_on_disk ? "yes" : each->value);
-        }
+    });
+    c.reply.map(settings.size());
+    for (const auto& [name, value] : settings) {
+        c.reply.key(name).bulk(value);
     }
 }
 

@@ -57,9 +57,7 @@ void run_smembers(call& c) {
     }
     const auto members = found->members();
     c.reply.set(members.size());
-    for (const std::string_view each : members) {
-        c.reply.bulk(each);
-    }
+    c.reply.bulks(members);
 }
 
 void run_sismember(call& c) {

@@ -1,9 +1,9 @@
 // A long command as a coroutine that pauses regularly, so that other clients are served in between.
 //
 //   steps count_all(call c) {            // the request and the client to which `c` refers stay valid
-//       for (std::size_t place = 0; place < c.keys().places(); ++place) {
+//       for (std::size_t index = 0; index < c.keys().indices(); ++index) {
 //           ...
-//           if (place % indices_per_step == 0) {
+//           if (index % indices_per_step == 0) {
 //               co_await steps::pause();
 //           }
 //       }

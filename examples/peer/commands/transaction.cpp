@@ -1,5 +1,14 @@
 #include <peer/commands/transaction.hpp>
 
+#include <phoenix/replication/core/scope_exit.hpp>
+
+#include <peer/commands/command.hpp>
+
+#include <fmt/format.h>
+
+#include <string>
+#include <utility>
+
 namespace resp {
 
 void transaction::add(std::span<const std::string_view> request) {
@@ -22,6 +31,95 @@ void transaction::add(std::span<const std::string_view> request) {
         sizes_.push_back(static_cast<std::uint32_t>(each.size()));
     }
     counts_.push_back(static_cast<std::uint32_t>(request.size()));
+}
+
+namespace {
+
+/// The other peers do not know this peer's users, so the whole block is checked before it is proposed.
+void authorize_raft_block(call& c, const transaction& block) {
+    const replication::scope_exit at_end([&c] { c.client.runs_block = false; });
+    c.client.runs_block = true;
+    try {
+        block.for_each(
+            [&](std::span<const std::string_view> request) { c.owner.authorize_queued(c.client, request); });
+    } catch (const command_error& refused) {
+        c.client.watched.clear();
+        refuse(std::string("EXECABORT Transaction discarded because of: ") + refused.what());
+    }
+}
+
+} // namespace
+
+void run_multi(call& c) {
+    if (c.client.block != nullptr) {
+        refuse("ERR MULTI calls can not be nested");
+    }
+    c.client.block = std::make_unique<transaction>();
+    c.reply.ok();
+}
+
+void run_discard(call& c) {
+    if (c.client.block == nullptr) {
+        refuse("ERR DISCARD without MULTI");
+    }
+    c.client.block = nullptr;
+    c.client.watched.clear();
+    c.reply.ok();
+}
+
+void run_exec(call& c) {
+    std::unique_ptr<transaction> block = std::exchange(c.client.block, nullptr);
+    if (block == nullptr) {
+        refuse("ERR EXEC without MULTI");
+    }
+    const bool has_watched = !c.client.watched.empty();
+    const bool is_agreed =
+        block->keys() == key_kind::agreed || (has_watched && block->keys() == key_kind::none);
+    if (is_agreed && !block->has_failed() && !block->is_too_large()) {
+        authorize_raft_block(c, *block);
+        c.client.raft_block = std::move(block);
+        c.then.what = outcome::kind::agree;
+        return;
+    }
+    c.client.watched.clear();
+    if (block->has_failed()) {
+        refuse("EXECABORT Transaction discarded because of previous errors.");
+    }
+    if (block->is_too_large()) {
+        refuse(fmt::format("EXECABORT Transaction discarded because it is larger than {} bytes",
+                           transaction::bytes_max));
+    }
+    if (has_watched) {
+        refuse("EXECABORT Transaction discarded because WATCH works only if all keys of the transaction "
+               "begin with raft:");
+    }
+    if (block->keys() == key_kind::ordinary && c.owner.is_loading()) {
+        refuse("EXECABORT Transaction discarded because of: Redis is loading the dataset in memory");
+    }
+    std::uint64_t bytes = 0;
+    block->for_each([&](std::span<const std::string_view> request) {
+        bytes += c.owner.estimate_delta(*find_command(request[0]), request);
+    });
+    c.owner.reserve_delta(bytes, "EXECABORT");
+    c.reply.array(block->size());
+    c.client.runs_block = true;
+    block->for_each(
+        [&](std::span<const std::string_view> request) { c.owner.run_queued(c.client, request, c.reply); });
+    c.client.runs_block = false;
+    c.keys().keep_together();
+}
+
+void run_watch(call& c) {
+    if (c.client.block != nullptr) {
+        refuse("ERR WATCH inside MULTI is not allowed");
+    }
+    refuse("ERR WATCH is supported only for keys that begin with raft: (any peer can write other keys, so "
+           "EXEC cannot tell whether those keys have changed)");
+}
+
+void run_unwatch(call& c) {
+    c.client.watched.clear();
+    c.reply.ok();
 }
 
 } // namespace resp

@@ -2,8 +2,8 @@
 
 #include <peer/commands/acl_file.hpp>
 #include <peer/config/config_file.hpp>
-#include <peer/config/flag_file.hpp>
 #include <peer/config/number_options.hpp>
+#include <peer/config/secret_file.hpp>
 
 #include <fmt/format.h>
 
@@ -70,6 +70,9 @@ void access_flags::add_to(CLI::App& app) {
     const auto add = [&](const char* name, auto& value, const char* help) {
         return app.add_option(name, value, help)->group(group);
     };
+    const auto add_number = [&](const char* name, auto& value, const char* help, auto format) {
+        bind_number(app, name, value, help, format)->group(group)->capture_default_str();
+    };
     add("--requirepass-file", password_file_, "A file whose only line is the password of the default user");
     // Configuration files are often shared, and their permissions are not checked.
     add("--requirepass", password_,
@@ -101,19 +104,13 @@ void access_flags::add_to(CLI::App& app) {
         ->check(CLI::IsMember({"yes", "no", "optional"}))
         ->capture_default_str();
     add("--tls-protocols", protocols_, "TLSv1.3, or 'TLSv1.2 TLSv1.3'")->capture_default_str();
-    bind_number(app, "--tls-reload-interval", reload_seconds_,
-                "Seconds between two checks of the TLS files for changes", seconds_format)
-        ->group(group)
-        ->capture_default_str();
-    bind_number(app, "--tls-handshake-timeout", handshake_seconds_,
-                "Seconds within which a client must complete its handshake", seconds_format)
-        ->group(group)
-        ->capture_default_str();
-    bind_number(app, "--tls-max-handshakes", handshakes_max_,
-                "Maximum number of handshakes in progress; a further one evicts a slow one, or is refused",
-                whole_number{1, 1'000'000})
-        ->group(group)
-        ->capture_default_str();
+    add_number("--tls-reload-interval", reload_seconds_,
+               "Seconds between two checks of the TLS files for changes", seconds_format);
+    add_number("--tls-handshake-timeout", handshake_seconds_,
+               "Seconds within which a client must complete its handshake", seconds_format);
+    add_number("--tls-max-handshakes", handshakes_max_,
+               "Maximum number of handshakes in progress; a further one evicts a slow one, or is refused",
+               whole_number{1, 1'000'000});
 }
 
 void access_flags::apply(const CLI::App& app, peer_options& made) const {

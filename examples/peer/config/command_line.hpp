@@ -5,7 +5,10 @@
 //   parse_command_line(app, argc, argv);
 #pragma once
 
+#include <phoenix/net/loop_options.hpp>
+
 #include <cstddef>
+#include <map>
 #include <span>
 #include <string>
 #include <vector>
@@ -88,6 +91,28 @@ inline void parse_command_line(CLI::App& app, int count, char** values) {
     hide_stray_arguments(app, count, values);
     accept_literal_arguments(app);
     app.parse(literal_arguments(count, values));
+}
+
+/// Adds an option that sets `target` to one of `choices`. The present value of `target` is the default.
+template <class Value>
+CLI::Option* bind_choice(CLI::App& app, const std::string& flag, Value& target, const std::string& help,
+                         const std::map<std::string, Value>& choices) {
+    const auto assign = [choices, &target](const std::string& name) {
+        target = choices.at(name);
+    };
+    CLI::Option* const option = app.add_option_function<std::string>(flag, assign, help);
+    for (const auto& [name, value] : choices) {
+        if (value == target) {
+            option->default_str(name);
+        }
+    }
+    return option->check(CLI::IsMember(choices));
+}
+
+inline void add_driver_flag(CLI::App& app, phoenix::net::driver_kind& driver) {
+    using kind = phoenix::net::driver_kind;
+    bind_choice(app, "--driver", driver, "auto, uring or asio",
+                {{"auto", kind::automatic}, {"uring", kind::uring}, {"asio", kind::asio}});
 }
 
 } // namespace resp

@@ -1,8 +1,8 @@
 #include <peer/config/config_file.hpp>
 
 #include <peer/config/command_line.hpp>
-#include <peer/config/flag_file.hpp>
 #include <peer/config/number_options.hpp>
+#include <peer/config/secret_file.hpp>
 
 #include <algorithm>
 #include <array>

@@ -3,6 +3,8 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/tls/context.hpp>
 
+#include <peer/config/command_line.hpp>
+
 #include <fmt/format.h>
 
 #include <chrono>
@@ -29,18 +31,6 @@ const std::map<std::string, tls_mode>& tls_modes() {
     return all;
 }
 
-const std::map<std::string, frame_authentication>& frame_modes() {
-    static const std::map<std::string, frame_authentication> all{
-        {"off", frame_authentication::off},
-        {"preferred", frame_authentication::preferred},
-        {"required", frame_authentication::required}};
-    return all;
-}
-
-phoenix::net::task<> read_watched_files(security_options* into) {
-    into->credentials = co_await phoenix::net::read_credentials(into->watched_files);
-}
-
 } // namespace
 
 link_flags::link_flags(CLI::App& app, std::string prefix, const std::string& holder)
@@ -64,16 +54,16 @@ void link_flags::add_modes(CLI::App& app) {
         ->check(CLI::IsMember(tls_modes()));
     app.add_flag(prefix_ + "-secret-optional", is_secret_optional_,
                  "Accept a certified peer that has no secret, although this node has one");
-    app.add_option("--frame-authentication", frames_,
-                   "Protects links without TLS against changes on their way: off, preferred (used with peers "
-                   "that support it) or required")
-        ->check(CLI::IsMember(frame_modes()))
-        ->capture_default_str();
+    using enum frame_authentication;
+    bind_choice(app, "--frame-authentication", frames_,
+                "Protects links without TLS against changes on their way: off, preferred (used with peers "
+                "that support it) or required",
+                {{"off", off}, {"preferred", preferred}, {"required", required}});
 }
 
 security_options link_flags::read(bool has_secret, const std::string& secret_flag) const {
     security_options made;
-    made.frames = frame_modes().at(frames_);
+    made.frames = frames_;
     made.tls = tls_modes().at(!tls_.empty() ? tls_ : certificate_.empty() ? "off" : "required");
     made.is_secret_optional = is_secret_optional_;
     if (!has_secret && made.tls != tls_mode::required) {
@@ -91,7 +81,7 @@ security_options link_flags::read(bool has_secret, const std::string& secret_fla
     made.watched_files = {{{certificate_, key_}}, authorities_, revocations_};
     phoenix::net::loop here({.log = {.level = phoenix::net::log_level::off}});
     try {
-        here.run(read_watched_files(&made));
+        made.credentials = here.run(phoenix::net::read_credentials(made.watched_files));
     } catch (const std::system_error& e) {
         throw std::runtime_error(fmt::format("the files for {}-certificate: {}", prefix_, e.what()));
     }

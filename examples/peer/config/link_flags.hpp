@@ -1,7 +1,7 @@
 // The flags that protect links to nodes: --node-certificate and others. replication/SECURITY.md explains them.
 //
 //   link_flags links(app, "--node", "this node's certificate");
-//   links.add_modes(app);                           // only for a node; a visitor uses TLS if it has a certificate
+//   links.add_modes(app);                           // only for a node; a client uses TLS if it has a certificate
 //   app.parse(argc, argv);
 //   options.security = links.read(!secret_file.empty(), "--secret-file");
 #pragma once
@@ -39,7 +39,8 @@ private:
     std::string authorities_;
     std::string revocations_;
     std::string tls_;
-    std::string frames_ = "preferred";
+    phoenix::replication::frame_authentication frames_ =
+        phoenix::replication::frame_authentication::preferred;
     bool is_secret_optional_ = false;
 };
 

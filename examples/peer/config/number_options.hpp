@@ -119,11 +119,12 @@ struct real_number {
 inline constexpr real_number seconds_format{.expected = "0.01 to 3600 seconds", .min = 0.01, .max = 3600};
 inline constexpr real_number rate_format{.expected = "a rate such as 500 or 1.5M", .has_unit = true};
 
-/// Adds an option that sets `target`: a number, or a std::optional or std::vector of numbers. Set limits in `format`,
-/// not with CLI::Range.
+/// Adds an option that sets `target`: a number, a duration (in its own unit), or a std::optional or std::vector of
+/// numbers. Set limits in `format`, not with CLI::Range.
 template <class Target, class Format = whole_number>
 CLI::Option* bind_number(CLI::App& app, const std::string& names, Target& target, const std::string& help,
                          Format format = {}) {
+    constexpr bool is_duration = requires { typename Target::period; };
     constexpr bool is_list = requires(Target list) { list.clear(); };
     const auto assign = [&target, format,
                          flag = names.substr(names.rfind(',') + 1)](const CLI::results_t& texts) {
@@ -132,6 +133,10 @@ CLI::Option* bind_number(CLI::App& app, const std::string& names, Target& target
             for (const std::string& text : texts) {
                 if constexpr (std::is_arithmetic_v<Target>) {
                     format.parse(text, target);
+                } else if constexpr (is_duration) {
+                    typename Target::rep ticks = 0;
+                    format.parse(text, ticks);
+                    target = Target(ticks);
                 } else if constexpr (is_list) {
                     format.parse(text, target.emplace_back());
                 } else {
@@ -147,6 +152,8 @@ CLI::Option* bind_number(CLI::App& app, const std::string& names, Target& target
         app.add_option(names, CLI::callback_t(assign), help)->type_name(Format::type_name);
     if constexpr (std::is_arithmetic_v<Target>) {
         option->default_function([&target] { return (std::ostringstream() << target).str(); });
+    } else if constexpr (is_duration) {
+        option->default_function([&target] { return std::to_string(target.count()); });
     } else if constexpr (is_list) {
         option->expected(1, -1)->allow_extra_args();
     }

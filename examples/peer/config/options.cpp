@@ -1,12 +1,16 @@
 #include <peer/config/options.hpp>
 
+#include <phoenix/codec/frame.hpp>
+#include <phoenix/codec/state_compression.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/connect.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/net/service.hpp>
+#include <phoenix/replication/shard/persistence/backup.hpp>
 #include <phoenix/replication/telemetry/json_log.hpp>
 
 #include <peer/config/access_flags.hpp>
-#include <peer/config/compression_flag.hpp>
+#include <peer/config/command_line.hpp>
 #include <peer/config/config_file.hpp>
 #include <peer/config/link_flags.hpp>
 #include <peer/config/number_options.hpp>
@@ -15,13 +19,16 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstddef>
-#include <fstream>
+#include <filesystem>
 #include <iostream>
 #include <iterator>
 #include <limits>
 #include <map>
+#include <span>
 #include <stdexcept>
+#include <string>
 #include <string_view>
 
 #include <CLI/CLI.hpp>
@@ -48,20 +55,16 @@ net::endpoint read_address(const std::string& flag, const std::string& text) {
 /// Accepts an address or a host name, each with a port, or the name of a service. Names are resolved only when the peer
 /// is dialled.
 void check_peer(const std::string& text) {
-    if (net::is_service_name(text)) {
+    if (net::is_service_name(text) || net::endpoint::try_parse(text)) {
         return;
     }
     try {
-        (void)net::endpoint::parse(text);
-    } catch (const std::exception&) {
-        try {
-            (void)net::host_and_port::parse(text);
-        } catch (const std::exception& e) {
-            throw std::runtime_error(
-                fmt::format("--peer: expected the --listen address of a peer, such as 127.0.0.1:7101, "
-                            "host:7101 or _phoenix._tcp.example.org, found {}: {}",
-                            text, e.what()));
-        }
+        (void)net::host_and_port::parse(text);
+    } catch (const std::exception& e) {
+        throw std::runtime_error(
+            fmt::format("--peer: expected the --listen address of a peer, such as 127.0.0.1:7101, "
+                        "host:7101 or _phoenix._tcp.example.org, found {}: {}",
+                        text, e.what()));
     }
 }
 
@@ -109,6 +112,36 @@ phoenix::replication::member_options complete_member_options(phoenix::replicatio
             given.address);
     }
     return given;
+}
+
+namespace replication = phoenix::replication;
+
+net::task<> back_up(std::string directory, std::string file, phoenix::codec::compression algorithm) {
+    const replication::backup_size size = co_await replication::write_backup(directory, file, algorithm);
+    std::cout << "phoenix-peer: wrote " << file << ": " << size.bytes << " bytes\n";
+}
+
+net::task<> restore(std::string directory, std::string file) {
+    std::filesystem::create_directories(directory);
+    co_await replication::restore_backup(file, directory);
+    std::cout << "phoenix-peer: restored " << directory << "; start the peer with --data " << directory
+              << '\n';
+}
+
+/// Adds --snapshot-compression, which accepts only the algorithms of this build. `algorithm` must outlive the parsing.
+CLI::Option* add_snapshot_compression(CLI::App& app, phoenix::codec::compression& algorithm) {
+    using phoenix::codec::compression;
+    std::map<std::string, compression> available;
+    for (const compression each :
+         {compression::none, compression::zlib, compression::lz4, compression::snappy, compression::zstd}) {
+        if (is_available(each)) {
+            available.emplace(to_string(each), each);
+        }
+    }
+    return bind_choice(
+        app, "--snapshot-compression", algorithm,
+        "The algorithm for snapshots and backups. Every build can read zlib; the others are faster",
+        available);
 }
 
 } // namespace
@@ -161,14 +194,12 @@ void peer_options::warn_if_exposed(const std::string& path) const {
 }
 
 parsed_options parse_options(int argc, char** argv) {
-    static const std::map<std::string, net::driver_kind> drivers{{"auto", net::driver_kind::automatic},
-                                                                 {"uring", net::driver_kind::uring},
-                                                                 {"asio", net::driver_kind::asio}};
     static const std::map<std::string, net::log_level> levels{
         {"trace", net::log_level::trace}, {"debug", net::log_level::debug},
         {"info", net::log_level::info},   {"warning", net::log_level::warning},
         {"error", net::log_level::error}, {"off", net::log_level::off}};
 
+    using phoenix::replication::absence_policy;
     using phoenix::replication::durability;
     static const std::map<std::string, durability> durabilities{
         {"memory", durability::memory}, {"interval", durability::interval}, {"disk", durability::disk}};
@@ -178,8 +209,6 @@ parsed_options parse_options(int argc, char** argv) {
     std::vector<std::string> clients{"127.0.0.1:6379"};
     std::string metrics;
     std::string secret_file;
-    std::string driver = "auto";
-    std::string level = "info";
     std::string compression = "auto";
     bool only_checks = false;
 
@@ -228,12 +257,9 @@ parsed_options parse_options(int argc, char** argv) {
                     "--bootstrap-expect, also on the raft: keys",
                     whole_number{3, 7})
             ->capture_default_str();
-    app.add_option("--driver", driver, "auto, uring or asio")
-        ->check(CLI::IsMember(drivers))
-        ->capture_default_str();
-    std::int64_t busy_poll = 0;
+    add_driver_flag(app, made.driver);
     bind_number(
-        app, "--busy-poll", busy_poll,
+        app, "--busy-poll", made.busy_poll,
         "Microseconds for which the idle peer polls for requests before it sleeps. Lowers the latency, "
         "but can use a whole CPU",
         whole_number{0, 1'000'000'000})
@@ -258,10 +284,8 @@ parsed_options parse_options(int argc, char** argv) {
             ->needs(visited);
     link_flags visits(app, "--agents", "a certificate with the URI phoenix://AGENTS-CLUSTER/visitor");
     app.get_option("--agents-certificate")->needs(visited);
-    app.add_option("--log", level,
-                   "The lowest level that is logged: trace, debug, info, warning, error or off")
-        ->check(CLI::IsMember(levels))
-        ->capture_default_str();
+    bind_choice(app, "--log", made.log,
+                "The lowest level that is logged: trace, debug, info, warning, error or off", levels);
     std::string format = "text";
     app.add_option("--log-format", format, "text, or json for one JSON object per line")
         ->check(CLI::IsMember({"text", "json"}))
@@ -295,19 +319,16 @@ parsed_options parse_options(int argc, char** argv) {
                 "it, commands that add data are refused with -OOM. 0 for no limit",
                 byte_count{})
         ->capture_default_str();
-    std::string on_absence = "exclude";
-    app.add_option("--on-absence", on_absence,
-                   "If expired and deleted keys take too much memory because a peer is absent: exclude (a "
-                   "majority goes "
-                   "on without that peer, and renewals that only it has seen are lost) or refuse-writes")
-        ->check(CLI::IsMember({"exclude", "refuse-writes"}))
-        ->capture_default_str();
+    bind_choice(app, "--on-absence", made.on_absence,
+                "If expired and deleted keys take too much memory because a peer is absent: exclude (a "
+                "majority goes "
+                "on without that peer, and renewals that only it has seen are lost) or refuse-writes",
+                {{"exclude", absence_policy::exclude}, {"refuse-writes", absence_policy::refuse_writes}});
     app.add_flag("--repair-tree-only", made.repairs_by_tree_only,
                  "Find differing keys by the Merkle tree alone, without sketches, and hash keys with "
                  "SHA-256; use it on all peers or on none");
-    std::int64_t repair_interval = made.repair_interval.count();
     bind_number(
-        app, "--repair-interval", repair_interval,
+        app, "--repair-interval", made.repair_interval,
         "Seconds between two comparisons of all keys with those of the other peers; use the same value on "
         "all. Keys that differ are repaired. 0 disables this",
         whole_number{0, 1'000'000})
@@ -317,18 +338,15 @@ parsed_options parse_options(int argc, char** argv) {
                    "keys are kept only "
                    "in memory");
     add_snapshot_compression(app, made.snapshot_compression);
-    std::string kept = "interval";
-    app.add_option("--durability", kept,
-                   "With --data: disk (replies are sent once the writes are on disk), interval (writes are "
-                   "on disk within a "
-                   "second) or memory (the same, but writes are accepted even if the disk is full)")
-        ->check(CLI::IsMember(durabilities))
-        ->capture_default_str();
+    bind_choice(app, "--durability", made.durability,
+                "With --data: disk (replies are sent once the writes are on disk), interval (writes are "
+                "on disk within a "
+                "second) or memory (the same, but writes are accepted even if the disk is full)",
+                durabilities);
     app.add_flag(
         "--strict-nx", made.strict_nx,
         "Refuse SET with NX and an expiry: clients use it as a lock, but two peers may both grant it");
-    std::int64_t keepalive = made.client_keepalive.count();
-    bind_number(app, "--client-keepalive", keepalive,
+    bind_number(app, "--client-keepalive", made.client_keepalive,
                 "Seconds of silence after which a client is probed. If it does not answer within the same "
                 "time, it "
                 "is disconnected. 0 disables both",
@@ -352,9 +370,7 @@ parsed_options parse_options(int argc, char** argv) {
     try {
         config.parse(argc, argv);
         made.logs_json = format == "json";
-        made.client_keepalive = std::chrono::seconds(keepalive);
         made.clients.refused_silence_max = made.client_keepalive;
-        made.repair_interval = std::chrono::seconds(repair_interval);
         for (const std::string& each : listen) {
             made.listen.push_back(read_address("--listen", each));
         }
@@ -389,18 +405,12 @@ parsed_options parse_options(int argc, char** argv) {
                 std::min(all.total_backlog_bytes_max, std::max(made.memory_max / 4, one_value));
             all.backlog_bytes_max = std::min(all.backlog_bytes_max, all.total_backlog_bytes_max);
         }
-        made.on_absence = on_absence == "exclude" ? phoenix::replication::absence_policy::exclude
-                                                  : phoenix::replication::absence_policy::refuse_writes;
-        made.driver = drivers.at(driver);
-        made.busy_poll = std::chrono::microseconds(busy_poll);
         if (app.count("--data") > 0 && made.data.empty()) {
             throw std::invalid_argument("--data: expected the path of a directory, found an empty text");
         }
         if (record->count() > 0 && made.recording.path.empty()) {
             throw std::invalid_argument("--record: expected the path of a file, found an empty text");
         }
-        made.log = levels.at(level);
-        made.durability = durabilities.at(kept);
         made.groups.snapshot_compression = made.snapshot_compression;
         made.clients.commits_writes = !made.data.empty() && made.durability == durability::disk;
         made.compression = phoenix::replication::link_compression_of(compression).value();
@@ -434,6 +444,35 @@ parsed_options parse_options(int argc, char** argv) {
         return {std::move(made), 0};
     }
     return {std::move(made), std::nullopt};
+}
+
+std::optional<int> run_maintenance(int argc, char** argv) {
+    const bool is_asked =
+        std::ranges::any_of(std::span(argv, static_cast<std::size_t>(argc)), [](std::string_view each) {
+            return each.starts_with("--backup") || each.starts_with("--restore");
+        });
+    if (!is_asked) {
+        return std::nullopt;
+    }
+    std::string directory;
+    std::string to;
+    std::string from;
+    CLI::App app("phoenix-peer: backups");
+    app.add_option("--data", directory, "The peer's directory")->required();
+    CLI::Option* const backup =
+        app.add_option("--backup", to, "Write a backup to this file; the peer may be running");
+    app.add_option("--restore", from, "Create the directory from this backup, before the peer is started")
+        ->excludes(backup);
+    auto algorithm = phoenix::codec::compression::zlib;
+    add_snapshot_compression(app, algorithm)->needs(backup);
+    try {
+        parse_command_line(app, argc, argv);
+    } catch (const CLI::ParseError& e) {
+        return app.exit(e) == 0 ? 0 : 2;
+    }
+    net::loop here;
+    here.run(to.empty() ? restore(directory, from) : back_up(directory, to, algorithm));
+    return 0;
 }
 
 } // namespace resp

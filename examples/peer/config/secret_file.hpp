@@ -2,6 +2,7 @@
 // first, and tries the others if a peer rejects that secret. README.md describes how to change the secret.
 #pragma once
 
+#include <cstddef>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -17,5 +18,9 @@ namespace resp {
 
 /// True if every user of this machine can read or change the file.
 [[nodiscard]] bool is_open_to_all(const std::string& path);
+
+/// Reads any small file or pipe that a flag names. Throws std::runtime_error, whose message starts with `flag`.
+[[nodiscard]] std::string read_flag_file(const std::string& flag, const std::string& path,
+                                         std::size_t bytes_max);
 
 } // namespace resp

@@ -273,8 +273,7 @@ void raft_frontend::reply_status(reply_writer& reply) const {
     std::size_t count = 0;
     const auto field = [&](std::string_view name) -> reply_writer& {
         ++count;
-        fields.bulk(name);
-        return fields;
+        return fields.key(name);
     };
     const auto members = [&](std::string_view name, const std::vector<raft::member>& all) {
         field(name).array(all.size());

@@ -16,15 +16,15 @@ bool deadlines::entry::leq(const entry& theirs) const noexcept {
 }
 
 deadlines::entry deadlines::entry::since(const entry& before) const noexcept {
-    entry news{replica};
+    entry delta{replica};
     if (std::tie(number, at) > std::tie(before.number, before.at)) {
-        news.number = number;
-        news.at = at;
+        delta.number = number;
+        delta.at = at;
     }
     if (strings > before.strings) {
-        news.strings = strings;
+        delta.strings = strings;
     }
-    return news;
+    return delta;
 }
 
 deadlines::deadlines(const deadlines& other)

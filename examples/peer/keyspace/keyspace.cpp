@@ -116,7 +116,7 @@ void keyspace::note_object(const replication::stored_object& object) {
 }
 
 keyspace::item keyspace::at(std::size_t index) const {
-    // Callers visit the places in order, but after many deletions, successive keys can lie anywhere in memory. So
+    // Callers visit the indices in order, but after many deletions, successive keys can lie anywhere in memory. So
     // prefetch a later key, and avoid reading the current value if possible.
     constexpr std::size_t distance = 16;
     if (const replication::stored_object* const later = objects_.table().find_at(index + distance)) {

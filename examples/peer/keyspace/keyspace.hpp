@@ -129,11 +129,11 @@ public:
     /// Number of hidden types, summed over all keys. A key with contents of several types hides all but one of them.
     [[nodiscard]] std::size_t hidden_slots() const noexcept { return hidden_slots_; }
 
-    /// Number of places (slots for one key each) in the store; some are empty. A key stays in place until it is
+    /// Number of indices (slots for one key each) in the store; some are empty. A key stays in place until it is
     /// forgotten.
     [[nodiscard]] std::size_t indices() const noexcept { return objects_.indices(); }
 
-    /// Returns the first place `>= from` that may hold a key, or replication::no_index. Skips deleted keys quickly.
+    /// Returns the first index `>= from` that may hold a key, or replication::no_index. Skips deleted keys quickly.
     [[nodiscard]] std::size_t next_index(std::size_t from) const noexcept {
         return objects_.table().find_present(from);
     }
@@ -143,7 +143,7 @@ public:
         const redis_value* value;
     };
 
-    /// The value is null if the key is not visible. Precondition: next_index() has just returned the place.
+    /// The value is null if the key is not visible. Precondition: next_index() has just returned the index.
     [[nodiscard]] item at(std::size_t index) const;
 
 private:
@@ -221,7 +221,7 @@ private:
     phoenix::replication::object_prefetcher ahead_{objects_.table()};
     const expiry_clock& clock_;
     client_clock clients_;
-    /// Indexed by place in the store.
+    /// By index in the store.
     std::vector<noted_key> noted_;
     std::size_t visible_ = 0;
     std::size_t clashing_ = 0;

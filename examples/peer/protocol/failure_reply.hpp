@@ -1,4 +1,4 @@
-// The error reply to a command that has waited for other nodes, and has then failed.
+// The error reply to a command that has failed.
 #pragma once
 
 #include <phoenix/net/error.hpp>

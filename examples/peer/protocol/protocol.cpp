@@ -6,8 +6,6 @@
 #include <array>
 #include <charconv>
 #include <cmath>
-#include <cstring>
-#include <limits>
 #include <stdexcept>
 #include <utility>
 
@@ -453,14 +451,8 @@ void reply_writer::text(std::string_view lines) {
 
 void reply_writer::real(double value) {
     std::array<char, 32> digits;
-    std::string_view shown;
-    if (std::isnan(value)) {
-        shown = "nan";
-    } else if (std::isinf(value)) {
-        shown = value > 0 ? "inf" : "-inf";
-    } else {
-        shown = {digits.data(), std::to_chars(digits.data(), digits.data() + digits.size(), value).ptr};
-    }
+    const char* const end = std::to_chars(digits.data(), digits.data() + digits.size(), value).ptr;
+    const std::string_view shown = std::isnan(value) ? "nan" : std::string_view(digits.data(), end);
     if (protocol_ < 3) {
         bulk(shown);
         return;

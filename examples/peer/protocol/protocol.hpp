@@ -193,6 +193,19 @@ public:
     void set(std::size_t elements);
     void map(std::size_t pairs);
 
+    /// Writes the key of an entry of a map. The value must follow, as in `reply.key("id").integer(7)`.
+    reply_writer& key(std::string_view name) {
+        bulk(name);
+        return *this;
+    }
+
+    /// Writes each text with bulk(), as the elements of an aggregate.
+    void bulks(const auto& texts) {
+        for (const std::string_view each : texts) {
+            bulk(each);
+        }
+    }
+
     void ok() { bytes_ += "+OK\r\n"; }
 
     /// Appends a reply that another peer has written for the same version of the protocol.

@@ -44,7 +44,7 @@ public:
                                                                 const net::tls_context* tls);
 
     /// An admitted client must have a seat here until its first login.
-    [[nodiscard]] waiting_room& strangers() noexcept { return unauthenticated_; }
+    [[nodiscard]] waiting_room& unauthenticated() noexcept { return unauthenticated_; }
 
     /// Logs and counts an error of net::tls_category().
     void report_tls_failure(const std::system_error& failure, const net::endpoint& address, net::loop& here);

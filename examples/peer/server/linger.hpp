@@ -29,9 +29,9 @@ struct linger {
 inline constexpr linger after_error{std::chrono::seconds(5), std::chrono::seconds(60), 1024UL * 1024 * 1024};
 inline constexpr linger after_refusal{std::chrono::seconds(1), std::chrono::seconds(2), 64UL * 1024};
 
-/// Reads and drops input until the client has closed its side. Returns false if a limit of `options` is reached first.
+/// Reads and drops input until the client has closed its side. Returns false if one of the `limits` is reached first.
 /// `sent_bytes` must grow whenever output is sent.
-[[nodiscard]] net::task<bool> discard_input(client_stream& peer, linger setting,
+[[nodiscard]] net::task<bool> discard_input(client_stream& peer, linger limits,
                                             const std::uint64_t& sent_bytes);
 
 } // namespace resp

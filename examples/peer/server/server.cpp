@@ -19,6 +19,7 @@
 #include <peer/commands/acl_file.hpp>
 #include <peer/commands/command.hpp>
 #include <peer/protocol/client_stream.hpp>
+#include <peer/protocol/timeout.hpp>
 #include <peer/server/admission.hpp>
 #include <peer/server/client_certificates.hpp>
 #include <peer/server/linger.hpp>
@@ -177,7 +178,7 @@ public:
         state_.login.disconnect = [this] {
             abort("its user was deleted");
         };
-        seat_.emplace(all.entrance.strangers(), state_.login.source, here.now(), [this, address] {
+        seat_.emplace(all.entrance.unauthenticated(), state_.login.source, here.now(), [this, address] {
             all_.entrance.report_eviction("login", address, loop_);
             revoke("it has not logged in");
         });
@@ -336,14 +337,8 @@ net::task<std::span<const std::byte>> connection::read_refused() {
     if (silence_max == 0ns) {
         co_return co_await peer_.read_some();
     }
-    try {
-        co_return co_await net::with_deadline(peer_.read_some(), silence_max);
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
-    }
-    co_return std::span<const std::byte>();
+    const auto data = co_await try_within(peer_.read_some(), silence_max);
+    co_return data.value_or(std::span<const std::byte>());
 }
 
 net::task<> connection::wait_for_share(std::size_t bytes) {
@@ -463,7 +458,7 @@ bool connection::count_request() {
     // Clients with small requests are always served.
     constexpr std::size_t small = 64UL * 1024;
     static_assert(anonymous_request_limits.request_bytes_max <= small);
-    // The requests of strangers do not count, since they could otherwise get other clients disconnected.
+    // Requests before a login do not count, since they could otherwise get other clients disconnected.
     const std::size_t held = state_.login.user->is_anonymous() ? 0 : requests_.held_bytes();
     all_.request_bytes += held - request_bytes_;
     request_bytes_ = held;
@@ -670,7 +665,7 @@ net::task<bool> connection::flush() {
 }
 
 bool connection::let_replies_wait() {
-    // Otherwise, a stranger could fill the memory with error replies, and get other clients disconnected.
+    // Otherwise, an unauthenticated client could fill the memory with error replies, and get other clients disconnected.
     if (seat_) {
         warn("anonymous_replies", "disconnecting client " + state_.address +
                                       ": it has not authenticated, and leaves its replies unread");

@@ -1,4 +1,4 @@
-// Connections of strangers, which lose their places when newcomers need them.
+// Unauthenticated connections, which lose their places when newcomers need them.
 //
 //   if (room.size() >= limit && !room.evict_for(source, now)) { co_return; }
 //   const waiting_room::seat taken(room, source, now, [&] { evicted.set(); });

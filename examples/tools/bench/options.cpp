@@ -12,7 +12,6 @@
 
 #include <algorithm>
 #include <limits>
-#include <map>
 #include <stdexcept>
 
 #include <CLI/CLI.hpp>
@@ -20,8 +19,6 @@
 namespace bench {
 
 namespace {
-
-namespace net = phoenix::net;
 
 /// Options that are converted after parsing, for example because their defaults depend on the workload.
 struct given_options {
@@ -31,17 +28,9 @@ struct given_options {
     std::optional<double> omit;
     std::optional<std::uint64_t> bytes;
     double rate = 0;
-    std::string driver = "auto";
     std::string frame_authentication = "preferred";
     bool is_server = false;
 };
-
-const std::map<std::string, net::driver_kind>& drivers() {
-    static const std::map<std::string, net::driver_kind> all{{"auto", net::driver_kind::automatic},
-                                                             {"uring", net::driver_kind::uring},
-                                                             {"asio", net::driver_kind::asio}};
-    return all;
-}
 
 std::string workload_help() {
     std::string text = "What to measure (default: ping):";
@@ -93,9 +82,7 @@ void add_options(CLI::App& app, given_options& given, command& made) {
     app.add_flag("-J,--json", made.as_json, "Print the result as JSON");
     app.add_option("--report", made.report, "Also write the result as an HTML report")
         ->type_name("FILE.html");
-    app.add_option("--driver", given.driver, "auto, uring or asio")
-        ->check(CLI::IsMember(drivers()))
-        ->capture_default_str();
+    resp::add_driver_flag(app, made.driver);
 }
 
 void add_link_options(CLI::App& app, given_options& given, command& made) {
@@ -177,7 +164,6 @@ parsed_command parse_command(int argc, char** argv) {
     } catch (const CLI::ParseError& e) {
         return {{}, app.exit(e) == 0 ? 0 : 2};
     }
-    made.driver = drivers().at(given.driver);
     if (app.got_subcommand("compare")) {
         made.what = action::compare;
         return {made, std::nullopt};

@@ -7,14 +7,13 @@
 #include <phoenix/net/when_any.hpp>
 
 #include "options.hpp"
+#include <peer/server/descriptor_limit.hpp>
 #include <tools/bench/compare/compare.hpp>
-#include <tools/bench/report/documents.hpp>
 #include <tools/bench/report/report.hpp>
 #include <tools/bench/report/terminal.hpp>
 #include <tools/bench/report/text.hpp>
 #include <tools/bench/runner/client.hpp>
 #include <tools/bench/runner/control.hpp>
-#include <tools/bench/runner/descriptors.hpp>
 #include <tools/bench/runner/server.hpp>
 #include <tools/bench/workloads/workload.hpp>
 
@@ -168,7 +167,7 @@ int run_program(const command& wanted) {
 } // namespace
 
 int main(int argc, char** argv) try {
-    keep_standard_streams();
+    resp::keep_standard_streams();
     const parsed_command parsed = parse_command(argc, argv);
     if (parsed.exit_code) {
         return *parsed.exit_code;

@@ -5,6 +5,8 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/parse_number.hpp>
 
+#include <peer/protocol/timeout.hpp>
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -103,25 +105,16 @@ constexpr std::uint64_t length_max = std::uint64_t{1} << 32;
     return files;
 }
 
-/// Resolves `address`. Unlike a timeout of a connection, one of a lookup says nothing about the server.
-[[nodiscard]] net::task<std::vector<net::endpoint>> look_up(std::string address,
-                                                            std::chrono::seconds timeout) {
-    try {
-        co_return co_await net::with_deadline(net::resolve_address(std::move(address)), timeout);
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
-    }
-    throw std::runtime_error("the name server does not answer");
-}
-
 /// Throws `unreachable` if that is true of all endpoints of `address`. Each of them gets the whole `timeout`.
 [[nodiscard]] net::task<net::stream> reach(std::string address, std::chrono::seconds timeout) {
-    const std::vector<net::endpoint> endpoints = co_await look_up(std::move(address), timeout);
+    const auto endpoints = co_await resp::try_within(net::resolve_address(std::move(address)), timeout);
+    if (!endpoints) {
+        // Unlike a timeout of a connection, one of a lookup says nothing about the server.
+        throw std::runtime_error("the name server does not answer");
+    }
     std::string failure;
     std::exception_ptr doubt;
-    for (const net::endpoint& each : endpoints) {
+    for (const net::endpoint& each : *endpoints) {
         try {
             co_return co_await net::with_deadline(net::connect(each), timeout);
         } catch (const std::system_error& e) {
@@ -147,13 +140,10 @@ constexpr std::uint64_t length_max = std::uint64_t{1} << 32;
 [[nodiscard]] net::task<reply> send_request(const connector* peers, std::string address,
                                             std::vector<std::string> command, std::chrono::seconds timeout) {
     net::stream socket = co_await reach(address, timeout);
-    try {
-        co_return co_await net::with_deadline(ask_over(peers, std::move(socket), address, std::move(command)),
-                                              timeout);
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
+    auto found =
+        co_await resp::try_within(ask_over(peers, std::move(socket), address, std::move(command)), timeout);
+    if (found) {
+        co_return std::move(*found);
     }
     throw std::runtime_error(fmt::format(
         "the server has accepted the connection, but has not replied within {} s", timeout.count()));

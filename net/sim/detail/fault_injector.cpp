@@ -180,14 +180,14 @@ std::function<void()> fault_injector::slow_reader(nanoseconds lasts) {
     return hold_up(&machine::slow_reader, lasts);
 }
 
-std::function<void()> fault_injector::hold_up(spells machine::* options, nanoseconds lasts) {
+std::function<void()> fault_injector::hold_up(spells machine::* kind, nanoseconds lasts) {
     const node& befallen = any_node();
     if (!befallen.is_up()) {
         return {};
     }
     const node_number who = befallen.number();
-    return [this, who, options, number = core_.begin_spell(who, options, lasts)] {
-        core_.end_spell(who, options, number);
+    return [this, who, kind, number = core_.begin_spell(who, kind, lasts)] {
+        core_.end_spell(who, kind, number);
     };
 }
 

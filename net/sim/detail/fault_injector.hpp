@@ -63,7 +63,7 @@ private:
     [[nodiscard]] std::function<void()> take_down(bool loses_power);
     [[nodiscard]] std::function<void()> pause(nanoseconds lasts);
     [[nodiscard]] std::function<void()> slow_reader(nanoseconds lasts);
-    [[nodiscard]] std::function<void()> hold_up(spells machine::* options, nanoseconds lasts);
+    [[nodiscard]] std::function<void()> hold_up(spells machine::* kind, nanoseconds lasts);
     [[nodiscard]] std::function<void()> jump_clock(nanoseconds lasts);
 
     world& all_;

@@ -67,7 +67,18 @@ struct machine {
 
     /// Converts a time of this machine's monotonic clock to the world's time. The result may be slightly too late, but
     /// never too early.
-    [[nodiscard]] monotonic_time worlds_time(monotonic_time own) const noexcept;
+    [[nodiscard]] monotonic_time worlds_time(monotonic_time own) const noexcept {
+        monotonic_time found = own - uptime_offset;
+        // The clock is at most a tenth too fast or too slow, so each step reduces the error of `found` to a tenth
+        // or less. A clock that runs fast skips some nanoseconds, so it may never show exactly `own`.
+        for (int step = 0; step < 20 && own_time(found) != own; ++step) {
+            found += own - own_time(found);
+        }
+        while (own_time(found) < own) {
+            found += nanoseconds(1);
+        }
+        return found;
+    }
 
     std::uint32_t starts = 0;
 };

@@ -150,8 +150,8 @@ void one_way::deliver(message arrived) {
         here->take(std::move(arrived.what));
     } else if (is_reset) {
         around_.at(around_.due_over(to_, from_, 0), [sender = sender_] {
-            if (const std::shared_ptr<connection_end> told = sender.lock()) {
-                told->reset_arrives();
+            if (const std::shared_ptr<connection_end> alive = sender.lock()) {
+                alive->reset_arrives();
             }
         });
     }

@@ -2,7 +2,6 @@
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/sim/runner/detail/journal_files.hpp>
 #include <phoenix/net/sim/runner/detail/plan_file.hpp>
-#include <phoenix/net/sim/runner/detail/red_seeds.hpp>
 #include <phoenix/net/sim/runner/detail/seed_runner.hpp>
 #include <phoenix/net/sim/runner/scenario.hpp>
 
@@ -13,10 +12,8 @@
 #include <cstdio>
 #include <exception>
 #include <filesystem>
-#include <iomanip>
 #include <iostream>
 #include <map>
-#include <sstream>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -34,7 +31,7 @@ using namespace detail;
 using clock_type = std::chrono::steady_clock;
 
 /// Number of red (failed) seeds that are printed immediately. The others appear only in the summary.
-constexpr std::uint64_t told_at_once_max = 5;
+constexpr std::uint64_t printed_at_once_max = 5;
 /// Number of groups that get an event log and a diagram. Seeds that are red for the same reason form a group.
 constexpr std::size_t journals_max = 3;
 /// Number of further groups that are listed, with one line each.
@@ -122,12 +119,6 @@ double seconds(auto duration) {
     return std::chrono::duration<double>(duration).count();
 }
 
-std::string fixed(double value, int digits = 1) {
-    std::ostringstream text;
-    text << std::fixed << std::setprecision(digits) << value;
-    return text.str();
-}
-
 class summary {
 public:
     void add(const seed_result& one) {
@@ -162,10 +153,10 @@ public:
 
     [[nodiscard]] std::string last_line() const {
         std::string line =
-            fmt::format("{} green, {} red in {} s; {}; {} operations, {} faults", green_, red_,
-                        fixed(seconds(clock_type::now() - began_)), pace(), operations_, faults_);
+            fmt::format("{} green, {} red in {:.1f} s; {}; {} operations, {} faults", green_, red_,
+                        seconds(clock_type::now() - began_), pace(), operations_, faults_);
         if (longest_healing_ > nanoseconds(0)) {
-            line += fmt::format("; longest time to heal: {} s (seed {})", fixed(seconds(longest_healing_)),
+            line += fmt::format("; longest time to heal: {:.1f} s (seed {})", seconds(longest_healing_),
                                 slowest_to_heal_);
         }
         return line;
@@ -188,9 +179,8 @@ public:
 private:
     [[nodiscard]] std::string pace() const {
         const double took = seconds(clock_type::now() - began_);
-        return fmt::format("per second: {} seeds, {} simulated seconds",
-                           fixed(static_cast<double>(green_ + red_) / took),
-                           fixed(seconds(simulated_) / took, 0));
+        return fmt::format("per second: {:.1f} seeds, {:.0f} simulated seconds",
+                           static_cast<double>(green_ + red_) / took, seconds(simulated_) / took);
     }
 
     const clock_type::time_point began_ = clock_type::now();
@@ -214,7 +204,8 @@ void print_one(const seed_result& one, bool is_twice) {
               << " clock jumps, " << counted.resolve_errors << " lookup errors, " << one.found.disks.faults()
               << " disk faults; " << counted.connections << " connections, " << counted.messages
               << " messages, " << counted.bytes << " bytes, " << counted.steps << " steps\n"
-              << (one.failure.empty() ? "healed after " + fixed(seconds(one.found.healing), 3) + " s\n" : "")
+              << (one.failure.empty() ? fmt::format("healed after {:.3f} s\n", seconds(one.found.healing))
+                                      : "")
               << "trace " << one.found.trace << (is_twice ? " in both runs" : "") << '\n';
 }
 
@@ -238,7 +229,7 @@ std::filesystem::path folder_of(const std::filesystem::path& program) {
 
 void print_red(const red_seeds& red, const scenario& what, const command& asked, journal_files& journals) {
     const std::vector<red_seeds::kind> kinds = red.kinds();
-    std::uint64_t untold = 0;
+    std::uint64_t unlisted = 0;
     for (std::size_t at = 0; at < kinds.size(); ++at) {
         const auto& [count, shortest] = kinds[at];
         if (at < journals_max) {
@@ -254,11 +245,11 @@ void print_red(const red_seeds& red, const scenario& what, const command& asked,
                       << (count > 1 ? fmt::format(" ({} more like it): ", count - 1) : ": ")
                       << shortest.failure << '\n';
         } else {
-            untold += count;
+            unlisted += count;
         }
     }
-    if (untold > 0) {
-        std::cout << untold << " more seeds are red for other reasons\n";
+    if (unlisted > 0) {
+        std::cout << unlisted << " more seeds are red for other reasons\n";
     }
 }
 
@@ -284,9 +275,9 @@ int run(const scenario& what, const command& asked) {
         }
         if (is_red) {
             red.add(one);
-            if (!asked.is_one() && all.red() <= told_at_once_max) {
+            if (!asked.is_one() && all.red() <= printed_at_once_max) {
                 std::cout << "seed " << one.seed << " is red: " << one.failure << std::endl;
-            } else if (all.red() == told_at_once_max + 1) {
+            } else if (all.red() == printed_at_once_max + 1) {
                 std::cout << "more seeds are red; see the summary at the end" << std::endl;
             }
         } else if (asked.is_one() && !asked.journal.empty()) {
@@ -324,10 +315,11 @@ std::function<void(plan&)> adjustment(bool without_faults, std::vector<plan_sett
 }
 
 /// Prints a journal entry. Skips all `sent` entries. Skips an `arrived` entry if the message took under 100 ms.
-void show(const journal_entry& told) {
-    const bool is_in_time = told.what == happening::arrived && told.duration < std::chrono::milliseconds(100);
-    if (told.what != happening::sent && !is_in_time) {
-        std::cerr << to_line(told);
+void show(const journal_entry& entry) {
+    const bool is_in_time =
+        entry.what == happening::arrived && entry.duration < std::chrono::milliseconds(100);
+    if (entry.what != happening::sent && !is_in_time) {
+        std::cerr << to_line(entry);
     }
 }
 

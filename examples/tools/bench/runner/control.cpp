@@ -2,20 +2,25 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/connect.hpp>
-#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 
+#include <peer/protocol/timeout.hpp>
 #include <tools/bench/report/text.hpp>
 
 #include <boost/json/parse.hpp>
 #include <boost/json/serialize.hpp>
 #include <boost/json/value_to.hpp>
 
+#include <algorithm>
 #include <chrono>
 #include <stdexcept>
 #include <system_error>
 #include <utility>
+
+#include <fcntl.h>
+#include <sys/resource.h>
+#include <unistd.h>
 
 namespace bench {
 
@@ -34,20 +39,15 @@ json::object checked(std::string_view line) {
 
 /// Waits for a reply, which the server should send at once. `address` is only used in error messages.
 net::task<json::object> next_reply(net::line_reader* replies, std::string address) {
-    std::optional<std::string_view> line;
-    try {
-        line = co_await net::with_deadline(replies->next(), silence_max);
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
+    const auto line = co_await resp::try_within(replies->next(), silence_max);
+    if (!line) {
         throw std::runtime_error("the server at " + address +
                                  " does not reply: check the network, and that phoenix-bench -s runs there");
     }
-    if (!line) {
+    if (!*line) {
         throw std::runtime_error("the server at " + address + " has ended the test");
     }
-    co_return checked(*line);
+    co_return checked(**line);
 }
 
 } // namespace
@@ -118,6 +118,17 @@ net::task<std::optional<sample>> controlled_server::take_sample() {
     json::object request{{"sample", true}};
     const json::object reply = co_await ask(std::move(request));
     co_return sample::from_json(reply);
+}
+
+std::uint64_t connections_max() noexcept {
+    // Reserved for the standard streams, the loop, listeners, and connections that are being refused.
+    constexpr rlim_t others = 32;
+    rlimit limit{};
+    ::getrlimit(RLIMIT_NOFILE, &limit);
+    limit.rlim_cur = limit.rlim_max;
+    ::setrlimit(RLIMIT_NOFILE, &limit);
+    ::getrlimit(RLIMIT_NOFILE, &limit);
+    return std::max(limit.rlim_cur, others) - others;
 }
 
 } // namespace bench

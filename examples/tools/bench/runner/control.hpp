@@ -24,6 +24,7 @@
 #include <boost/json/object.hpp>
 
 #include <chrono>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
@@ -76,5 +77,8 @@ private:
     net::semaphore turn_;
     boost::json::object hello_;
 };
+
+/// Returns the number of connections that the process may have. Raises its soft limit on open files first.
+[[nodiscard]] std::uint64_t connections_max() noexcept;
 
 } // namespace bench

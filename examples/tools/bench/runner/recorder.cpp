@@ -8,7 +8,6 @@
 #include <string>
 #include <string_view>
 #include <thread>
-#include <utility>
 
 #include <sys/resource.h>
 #include <sys/utsname.h>
@@ -44,23 +43,19 @@ boost::json::object sample::to_json() const {
 }
 
 sample sample::from_json(const boost::json::object& from) {
-    sample made;
-    made.at_s = from.at("at_s").to_number<double>();
-    made.cpu_s = from.at("cpu_s").to_number<double>();
-    made.messages = from.at("messages").to_number<std::uint64_t>();
-    made.sent_bytes = from.at("sent_bytes").to_number<std::uint64_t>();
-    made.received_bytes = from.at("received_bytes").to_number<std::uint64_t>();
-    return made;
+    return {.at_s = from.at("at_s").to_number<double>(),
+            .cpu_s = from.at("cpu_s").to_number<double>(),
+            .messages = from.at("messages").to_number<std::uint64_t>(),
+            .sent_bytes = from.at("sent_bytes").to_number<std::uint64_t>(),
+            .received_bytes = from.at("received_bytes").to_number<std::uint64_t>()};
 }
 
 sample operator-(const sample& later, const sample& earlier) noexcept {
-    sample between;
-    between.at_s = later.at_s - earlier.at_s;
-    between.cpu_s = later.cpu_s - earlier.cpu_s;
-    between.messages = later.messages - earlier.messages;
-    between.sent_bytes = later.sent_bytes - earlier.sent_bytes;
-    between.received_bytes = later.received_bytes - earlier.received_bytes;
-    return between;
+    return {.at_s = later.at_s - earlier.at_s,
+            .cpu_s = later.cpu_s - earlier.cpu_s,
+            .messages = later.messages - earlier.messages,
+            .sent_bytes = later.sent_bytes - earlier.sent_bytes,
+            .received_bytes = later.received_bytes - earlier.received_bytes};
 }
 
 sample recorder::take_sample(net::monotonic_time now) const {

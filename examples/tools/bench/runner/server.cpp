@@ -1,14 +1,16 @@
 #include <tools/bench/runner/server.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/crdt/explain.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/line_reader.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 
+#include <peer/protocol/timeout.hpp>
 #include <tools/bench/report/text.hpp>
 #include <tools/bench/runner/control.hpp>
-#include <tools/bench/runner/descriptors.hpp>
 #include <tools/bench/workloads/workload.hpp>
 
 #include <boost/json/value_to.hpp>
@@ -21,7 +23,6 @@
 #include <exception>
 #include <optional>
 #include <ostream>
-#include <span>
 #include <stdexcept>
 #include <string_view>
 #include <system_error>
@@ -38,20 +39,15 @@ constexpr auto first_line_max = 10s;
 
 /// Returns nothing if the client has closed its control connection.
 net::task<std::optional<json::object>> next_request(net::line_reader* requests) {
-    std::optional<std::string_view> line;
-    try {
-        line = co_await net::with_deadline(requests->next(), silence_max);
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
+    const auto line = co_await resp::try_within(requests->next(), silence_max);
+    if (!line) {
         throw std::runtime_error(
             fmt::format("the client has been silent for {} s: it may be suspended", silence_max.count()));
     }
-    if (!line) {
+    if (!*line) {
         co_return std::nullopt;
     }
-    co_return parse_line(*line);
+    co_return parse_line(**line);
 }
 
 /// Explains why a workload has failed.
@@ -80,13 +76,7 @@ json::object error_reply(std::string_view text) {
 std::string random_token(net::loop& here) {
     std::array<std::byte, 16> bits{};
     here.random_bytes(bits);
-    std::string text;
-    for (const std::byte each : bits) {
-        constexpr std::string_view digits = "0123456789abcdef";
-        text += digits[std::to_integer<std::size_t>(each >> 4)];
-        text += digits[std::to_integer<std::size_t>(each & std::byte{15})];
-    }
-    return text;
+    return phoenix::crdt::hex_text(bits).substr(2);
 }
 
 /// Returns "10.0.0.1:50000" for an IPv4 client of an IPv6 listener, instead of "[::ffff:10.0.0.1]:50000".
@@ -207,18 +197,13 @@ std::unique_ptr<test_server::session> test_server::begin(const json::object& req
 }
 
 net::task<> test_server::run(net::stream* steering, session* now) {
-    struct occupied {
-        test_server& server;
-
-        ~occupied() {
-            server.current_ = nullptr;
-            server.idle_.set();
-        }
-    };
 
     current_ = now;
     idle_.reset();
-    const occupied until_the_end{*this};
+    const phoenix::replication::scope_exit release([this] {
+        current_ = nullptr;
+        idle_.set();
+    });
     log_ << now->client << ": " << now->wanted.workload << std::endl;
     try {
         co_await net::with_scope(&steer, this, steering, now);

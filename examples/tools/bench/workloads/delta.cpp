@@ -7,10 +7,10 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
+#include <tools/bench/runner/plan.hpp>
 #include <tools/bench/workloads/clock_difference.hpp>
 #include <tools/bench/workloads/peer_node.hpp>
 #include <tools/bench/workloads/random_values.hpp>
-#include <tools/bench/workloads/schedule.hpp>
 #include <tools/bench/workloads/workload.hpp>
 
 #include <array>

@@ -4,15 +4,14 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
+#include <tools/bench/runner/plan.hpp>
 #include <tools/bench/workloads/peer_node.hpp>
 #include <tools/bench/workloads/random_values.hpp>
-#include <tools/bench/workloads/schedule.hpp>
 #include <tools/bench/workloads/workload.hpp>
 
 #include <cstdint>
 #include <stdexcept>
 #include <string>
-#include <utility>
 
 namespace bench {
 

@@ -4,7 +4,7 @@
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>
 
-#include <tools/bench/workloads/schedule.hpp>
+#include <tools/bench/runner/plan.hpp>
 
 #include <stdexcept>
 

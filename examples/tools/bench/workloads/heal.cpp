@@ -13,7 +13,6 @@
 #include <tools/bench/workloads/workload.hpp>
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>

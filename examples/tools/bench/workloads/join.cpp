@@ -11,7 +11,6 @@
 #include <cstddef>
 #include <optional>
 #include <stdexcept>
-#include <string>
 
 namespace bench {
 

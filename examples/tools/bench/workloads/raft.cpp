@@ -7,9 +7,9 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
+#include <tools/bench/runner/plan.hpp>
 #include <tools/bench/workloads/peer_node.hpp>
 #include <tools/bench/workloads/random_values.hpp>
-#include <tools/bench/workloads/schedule.hpp>
 #include <tools/bench/workloads/workload.hpp>
 
 #include <chrono>

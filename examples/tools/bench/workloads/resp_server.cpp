@@ -1,7 +1,8 @@
 #include <tools/bench/workloads/resp_server.hpp>
 
-#include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
+
+#include <peer/protocol/timeout.hpp>
 
 #include <algorithm>
 #include <array>
@@ -41,16 +42,13 @@ std::optional<Number> number_in(std::string_view text) {
 /// Throws if `work` does not end within `reply_time_max`.
 template <class Result>
 net::task<Result> in_time(net::task<Result> work) {
-    try {
-        co_return co_await net::with_deadline(std::move(work), reply_time_max);
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
+    auto result = co_await resp::try_within(std::move(work), reply_time_max);
+    if (!result) {
         throw std::runtime_error(
             "the server does not reply: check that it is Redis-compatible, and that no other "
             "request occupies it");
     }
+    co_return std::move(*result);
 }
 
 } // namespace

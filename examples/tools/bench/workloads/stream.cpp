@@ -2,8 +2,8 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 
+#include <tools/bench/runner/plan.hpp>
 #include <tools/bench/workloads/random_values.hpp>
-#include <tools/bench/workloads/schedule.hpp>
 #include <tools/bench/workloads/workload.hpp>
 
 #include <vector>

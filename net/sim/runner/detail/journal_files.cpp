@@ -51,22 +51,22 @@ public:
              << columns << '\n';
     }
 
-    void take(const journal_entry& told) {
-        at_ = told.at;
-        if (told.what == happening::sent && told.number == messages_max + 1) {
+    void take(const journal_entry& entry) {
+        at_ = entry.at;
+        if (entry.what == happening::sent && entry.number == messages_max + 1) {
             note(fmt::format("more than {} messages: later ones are left out", messages_max));
         }
-        if (told.is_message() && told.number > messages_max) {
+        if (entry.is_message() && entry.number > messages_max) {
             return;
         }
         // Entries about the whole world are always written: they are few, and include the verdict.
-        if (told.node != 0 && ++entries_ > entries_max) {
+        if (entry.node != 0 && ++entries_ > entries_max) {
             if (entries_ == entries_max + 1) {
                 note(fmt::format("more than {} entries: later ones about nodes are left out", entries_max));
             }
             return;
         }
-        put(told);
+        put(entry);
     }
 
     void note(const std::string& text) { put({.what = happening::note, .text = text, .at = at_}); }
@@ -79,9 +79,9 @@ public:
     [[nodiscard]] bool is_empty() const noexcept { return entries_ == 0; }
 
 private:
-    void put(const journal_entry& told) {
-        log_ << to_line(told) << std::flush;
-        page_.add(told);
+    void put(const journal_entry& entry) {
+        log_ << to_line(entry) << std::flush;
+        page_.add(entry);
         diagram_ << std::flush;
         if (listens_until_ && clock::now() < *listens_until_) {
             ::alarm(silence_max);
@@ -99,8 +99,8 @@ private:
 ending_status run_once_more(const scenario& what, run_options options, const seed_result& known,
                             writer& both) {
     options.seed = known.seed;
-    options.journal = [&both](const journal_entry& told) {
-        both.take(told);
+    options.journal = [&both](const journal_entry& entry) {
+        both.take(entry);
     };
     const std::uint64_t trace = what.run(options).trace;
     // If the first run crashed, the hash of its events is unknown.

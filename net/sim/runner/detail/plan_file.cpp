@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <array>
-#include <chrono>
 #include <fstream>
 #include <functional>
 #include <limits>
@@ -51,84 +50,72 @@ nanoseconds time_of(const plan_setting& setting) {
     refuse(setting, expected);
 }
 
-using setter = std::function<void(const plan_setting&, plan&)>;
+using setter = std::function<void(const plan_setting&)>;
 
-/// Returns a setter for the field that `find(plan)` returns.
-template <class Find>
-setter time_at(Find find) {
-    return [find](const plan_setting& setting, plan& to) {
-        find(to) = time_of(setting);
+setter setter_of(nanoseconds& field) {
+    return [&field](const plan_setting& setting) {
+        field = time_of(setting);
     };
 }
 
-template <class Find>
-setter number_at(Find find) {
-    return [find](const plan_setting& setting, plan& to) {
-        auto& field = find(to);
-        field = number_of<std::remove_reference_t<decltype(field)>>(setting, setting.value, "a whole number");
+template <std::integral Number>
+setter setter_of(Number& field) {
+    return [&field](const plan_setting& setting) {
+        field = number_of<Number>(setting, setting.value, "a whole number");
     };
 }
 
-/// Sets the average time between two faults, but not how long each fault lasts.
-template <class Find>
-setter rate_at(Find find) {
-    return [find](const plan_setting& setting, plan& to) {
-        find(to).every = time_of(setting);
+/// Returns setters for the fields of `p`. The average time between two faults can be set, but not how long each lasts.
+std::map<std::string, setter> setters_of(plan& p) {
+    return {
+        {"latency", setter_of(p.latency)},
+        {"jitter", setter_of(p.jitter)},
+        {"tail", setter_of(p.tail)},
+        {"tail_rate", setter_of(p.tail_rate)},
+        {"loopback_latency", setter_of(p.loopback_latency)},
+        {"bytes_per_second", setter_of(p.bytes_per_second)},
+        {"short_rate", setter_of(p.short_rate)},
+        {"late_rate", setter_of(p.late_rate)},
+        {"connection_bytes", setter_of(p.connection_bytes)},
+        {"connect_timeout", setter_of(p.connect_timeout)},
+        {"connect_retry", setter_of(p.connect_retry)},
+        {"retransmit_timeout", setter_of(p.retransmit_timeout)},
+        {"restart_after", setter_of(p.restart_after)},
+        {"retransmit_max", setter_of(p.retransmit_max)},
+        {"faults.partitions", setter_of(p.faults.partitions.every)},
+        {"faults.cuts", setter_of(p.faults.cuts.every)},
+        {"faults.one_way_cuts", setter_of(p.faults.one_way_cuts.every)},
+        {"faults.clogs", setter_of(p.faults.clogs.every)},
+        {"faults.resets", setter_of(p.faults.resets.every)},
+        {"faults.silences", setter_of(p.faults.silences.every)},
+        {"faults.kills", setter_of(p.faults.kills.every)},
+        {"faults.power_losses", setter_of(p.faults.power_losses.every)},
+        {"faults.down_max", setter_of(p.faults.down_max)},
+        {"faults.pauses", setter_of(p.faults.pauses.every)},
+        {"faults.slow_readers", setter_of(p.faults.slow_readers.every)},
+        {"faults.clock_jumps", setter_of(p.faults.clock_jumps.every)},
+        {"faults.clock_jump", setter_of(p.faults.clock_jump)},
+        {"faults.clock_drift", setter_of(p.faults.clock_drift)},
+        {"faults.clock_skew", setter_of(p.faults.clock_skew)},
+        {"faults.resolve_error_rate", setter_of(p.faults.resolve_error_rate)},
+        {"faults.buggify_sites", setter_of(p.faults.buggify_sites)},
+        {"faults.buggify_rate", setter_of(p.faults.buggify_rate)},
+        {"disk.operation", setter_of(p.disk.operation)},
+        {"disk.sync", setter_of(p.disk.sync)},
+        {"disk.jitter", setter_of(p.disk.jitter)},
+        {"disk.tail", setter_of(p.disk.tail)},
+        {"disk.tail_rate", setter_of(p.disk.tail_rate)},
+        {"disk.stall", setter_of(p.disk.stall)},
+        {"disk.stall_rate", setter_of(p.disk.stall_rate)},
+        {"disk.capacity_bytes", setter_of(p.disk.capacity_bytes)},
+        {"disk.interrupt_rate", setter_of(p.disk.interrupt_rate)},
+        {"disk.read_error_rate", setter_of(p.disk.read_error_rate)},
+        {"disk.write_error_rate", setter_of(p.disk.write_error_rate)},
+        {"disk.name_error_rate", setter_of(p.disk.name_error_rate)},
+        {"disk.sync_error_rate", setter_of(p.disk.sync_error_rate)},
+        {"disk.corrupt_rate", setter_of(p.disk.corrupt_rate)},
+        {"disk.misdirect_rate", setter_of(p.disk.misdirect_rate)},
     };
-}
-
-const std::map<std::string, setter, std::less<>>& all_settings() {
-    static const std::map<std::string, setter, std::less<>> all{
-        {"latency", time_at([](plan& p) -> auto& { return p.latency; })},
-        {"jitter", time_at([](plan& p) -> auto& { return p.jitter; })},
-        {"tail", time_at([](plan& p) -> auto& { return p.tail; })},
-        {"tail_rate", number_at([](plan& p) -> auto& { return p.tail_rate; })},
-        {"loopback_latency", time_at([](plan& p) -> auto& { return p.loopback_latency; })},
-        {"bytes_per_second", number_at([](plan& p) -> auto& { return p.bytes_per_second; })},
-        {"short_rate", number_at([](plan& p) -> auto& { return p.short_rate; })},
-        {"late_rate", number_at([](plan& p) -> auto& { return p.late_rate; })},
-        {"connection_bytes", number_at([](plan& p) -> auto& { return p.connection_bytes; })},
-        {"connect_timeout", time_at([](plan& p) -> auto& { return p.connect_timeout; })},
-        {"connect_retry", time_at([](plan& p) -> auto& { return p.connect_retry; })},
-        {"retransmit_timeout", time_at([](plan& p) -> auto& { return p.retransmit_timeout; })},
-        {"restart_after", time_at([](plan& p) -> auto& { return p.restart_after; })},
-        {"retransmit_max", time_at([](plan& p) -> auto& { return p.retransmit_max; })},
-        {"faults.partitions", rate_at([](plan& p) -> auto& { return p.faults.partitions; })},
-        {"faults.cuts", rate_at([](plan& p) -> auto& { return p.faults.cuts; })},
-        {"faults.one_way_cuts", rate_at([](plan& p) -> auto& { return p.faults.one_way_cuts; })},
-        {"faults.clogs", rate_at([](plan& p) -> auto& { return p.faults.clogs; })},
-        {"faults.resets", rate_at([](plan& p) -> auto& { return p.faults.resets; })},
-        {"faults.silences", rate_at([](plan& p) -> auto& { return p.faults.silences; })},
-        {"faults.kills", rate_at([](plan& p) -> auto& { return p.faults.kills; })},
-        {"faults.power_losses", rate_at([](plan& p) -> auto& { return p.faults.power_losses; })},
-        {"faults.down_max", number_at([](plan& p) -> auto& { return p.faults.down_max; })},
-        {"faults.pauses", rate_at([](plan& p) -> auto& { return p.faults.pauses; })},
-        {"faults.slow_readers", rate_at([](plan& p) -> auto& { return p.faults.slow_readers; })},
-        {"faults.clock_jumps", rate_at([](plan& p) -> auto& { return p.faults.clock_jumps; })},
-        {"faults.clock_jump", time_at([](plan& p) -> auto& { return p.faults.clock_jump; })},
-        {"faults.clock_drift", number_at([](plan& p) -> auto& { return p.faults.clock_drift; })},
-        {"faults.clock_skew", time_at([](plan& p) -> auto& { return p.faults.clock_skew; })},
-        {"faults.resolve_error_rate",
-         number_at([](plan& p) -> auto& { return p.faults.resolve_error_rate; })},
-        {"faults.buggify_sites", number_at([](plan& p) -> auto& { return p.faults.buggify_sites; })},
-        {"faults.buggify_rate", number_at([](plan& p) -> auto& { return p.faults.buggify_rate; })},
-        {"disk.operation", time_at([](plan& p) -> auto& { return p.disk.operation; })},
-        {"disk.sync", time_at([](plan& p) -> auto& { return p.disk.sync; })},
-        {"disk.jitter", time_at([](plan& p) -> auto& { return p.disk.jitter; })},
-        {"disk.tail", time_at([](plan& p) -> auto& { return p.disk.tail; })},
-        {"disk.tail_rate", number_at([](plan& p) -> auto& { return p.disk.tail_rate; })},
-        {"disk.stall", time_at([](plan& p) -> auto& { return p.disk.stall; })},
-        {"disk.stall_rate", number_at([](plan& p) -> auto& { return p.disk.stall_rate; })},
-        {"disk.capacity_bytes", number_at([](plan& p) -> auto& { return p.disk.capacity_bytes; })},
-        {"disk.interrupt_rate", number_at([](plan& p) -> auto& { return p.disk.interrupt_rate; })},
-        {"disk.read_error_rate", number_at([](plan& p) -> auto& { return p.disk.read_error_rate; })},
-        {"disk.write_error_rate", number_at([](plan& p) -> auto& { return p.disk.write_error_rate; })},
-        {"disk.name_error_rate", number_at([](plan& p) -> auto& { return p.disk.name_error_rate; })},
-        {"disk.sync_error_rate", number_at([](plan& p) -> auto& { return p.disk.sync_error_rate; })},
-        {"disk.corrupt_rate", number_at([](plan& p) -> auto& { return p.disk.corrupt_rate; })},
-        {"disk.misdirect_rate", number_at([](plan& p) -> auto& { return p.disk.misdirect_rate; })},
-    };
-    return all;
 }
 
 std::string without_blanks(std::string text) {
@@ -154,20 +141,22 @@ plan_setting parse_setting(const std::string& section, const std::string& line) 
 } // namespace
 
 std::string setting_names() {
+    plan any;
     std::string names;
-    for (const auto& [name, set] : all_settings()) {
+    for (const auto& [name, set] : setters_of(any)) {
         names += (names.empty() ? "" : ", ") + name;
     }
     return names;
 }
 
 void apply(const plan_setting& setting, plan& to) {
-    const auto found = all_settings().find(setting.name);
-    if (found == all_settings().end()) {
+    const auto setters = setters_of(to);
+    const auto found = setters.find(setting.name);
+    if (found == setters.end()) {
         throw std::runtime_error(
             fmt::format("there is no setting \"{}\": expected one of {}", setting.name, setting_names()));
     }
-    found->second(setting, to);
+    found->second(setting);
 }
 
 std::vector<plan_setting> read_plan(const std::string& path) {

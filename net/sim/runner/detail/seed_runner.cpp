@@ -9,9 +9,12 @@
 #include <cstdio>
 #include <cstring>
 #include <iostream>
+#include <iterator>
 #include <optional>
 #include <sstream>
+#include <string_view>
 #include <system_error>
+#include <utility>
 #include <vector>
 
 #include <poll.h>
@@ -128,8 +131,8 @@ seed_result result_of(const report& said) {
 class runner {
 public:
     runner(const scenario& what, seed_range seeds, const runner_options& options,
-           const std::function<bool(const seed_result&)>& told)
-        : what_(what), last_(seeds.last), options_(options), callback_(told) {
+           const std::function<bool(const seed_result&)>& callback)
+        : what_(what), last_(seeds.last), options_(options), callback_(callback) {
         const std::uint64_t count = seeds.last - seeds.first + 1;
         step_ = std::min<std::uint64_t>(std::max(options.jobs, 1U), count);
         for (std::uint64_t at = 0; at < step_; ++at) {
@@ -277,6 +280,24 @@ private:
     bool is_going_ = true;
 };
 
+std::string without_numbers(std::string_view text) {
+    std::string rest;
+    std::ranges::remove_copy_if(text, std::back_inserter(rest),
+                                [](char each) { return each >= '0' && each <= '9'; });
+    return rest;
+}
+
+/// Estimates the number of lines in the journal. A seed that crashed has no counters and counts as short.
+std::uint64_t length_of(const outcome& found) {
+    return found.counted.messages + found.counted.connections + found.disks.reads + found.disks.writes +
+           found.disks.syncs + found.faults();
+}
+
+/// Seeds with shorter journals come first, because they are easier to explain.
+std::pair<std::uint64_t, std::uint64_t> order_of(const seed_result& one) {
+    return {length_of(one.found), one.seed};
+}
+
 } // namespace
 
 outcome run_seed(const scenario& what, const runner_options& options) {
@@ -295,8 +316,26 @@ outcome run_seed(const scenario& what, const runner_options& options) {
 }
 
 void run_seeds(const scenario& what, seed_range seeds, const runner_options& options,
-               const std::function<bool(const seed_result&)>& told) {
-    runner(what, seeds, options, told).run();
+               const std::function<bool(const seed_result&)>& callback) {
+    runner(what, seeds, options, callback).run();
+}
+
+void red_seeds::add(const seed_result& one) {
+    kind& like_it = kinds_[without_numbers(one.failure)];
+    if (++like_it.count == 1 || order_of(one) < order_of(like_it.shortest)) {
+        like_it.shortest = one;
+    }
+}
+
+std::vector<red_seeds::kind> red_seeds::kinds() const {
+    std::vector<kind> all;
+    for (const auto& [text, each] : kinds_) {
+        all.push_back(each);
+    }
+    std::ranges::sort(all, [](const kind& a, const kind& b) {
+        return a.count != b.count ? a.count > b.count : order_of(a.shortest) < order_of(b.shortest);
+    });
+    return all;
 }
 
 } // namespace phoenix::net::sim::detail

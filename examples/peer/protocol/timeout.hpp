@@ -1,0 +1,25 @@
+// A time limit whose expiry is a result, not an error.
+#pragma once
+
+#include <phoenix/net/deadline.hpp>
+
+#include <optional>
+
+namespace resp {
+
+/// Like net::with_deadline(), but returns nothing after a timeout.
+template <class T>
+[[nodiscard]] phoenix::net::task<std::optional<T>> try_within(phoenix::net::task<T> work,
+                                                              phoenix::net::nanoseconds timeout) {
+    try {
+        T result = co_await phoenix::net::with_deadline(std::move(work), timeout);
+        co_return std::optional<T>(std::in_place, std::move(result));
+    } catch (const std::system_error& e) {
+        if (e.code() != phoenix::net::errc::timed_out) {
+            throw;
+        }
+    }
+    co_return std::nullopt;
+}
+
+} // namespace resp
