@@ -11,9 +11,7 @@ namespace phoenix::crdt {
 
 std::string to_string(const timestamp& when) {
     constexpr std::uint64_t second_us = 1'000'000;
-    const std::string fraction = std::to_string(when.wall_us % second_us);
-    return fmt::format("{}.{}{}+{}", when.wall_us / second_us, std::string(6 - fraction.size(), '0'),
-                       fraction, when.logical);
+    return fmt::format("{}.{:06}+{}", when.wall_us / second_us, when.wall_us % second_us, when.logical);
 }
 
 void hybrid_clock_options::validate() const {

@@ -1,5 +1,7 @@
 #include <phoenix/crdt/resettable_counter.hpp>
 
+#include <phoenix/crdt/core/replica_totals.hpp>
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -74,14 +76,12 @@ counter_share resettable_counter_store::unreset(const counter_share& share) cons
 }
 
 std::int64_t resettable_counter_store::value() const noexcept {
-    __extension__ using wide = __int128;
-    wide sum = 0;
+    detail::wide_sum sum = 0;
     for_each_share([&](compact_dot, const counter_share& share) {
         const counter_share rest = unreset(share);
-        sum += wide(rest.plus) - rest.minus;
+        sum += detail::wide_sum(rest.plus) - rest.minus;
     });
-    return static_cast<std::int64_t>(std::clamp(sum, wide(std::numeric_limits<std::int64_t>::min()),
-                                                wide(std::numeric_limits<std::int64_t>::max())));
+    return detail::saturated(sum);
 }
 
 bool resettable_counter_store::is_reset(const counter_share& share) const noexcept {

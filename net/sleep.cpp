@@ -37,9 +37,7 @@ void sleep_awaiter::stop(waitable& self) noexcept {
 }
 
 void sleep_awaiter::resume(runnable& self) noexcept {
-    auto& here = static_cast<sleep_awaiter&>(self);
-    here.strand_->done_waiting();
-    here.waiting_.resume();
+    fire(static_cast<sleep_awaiter&>(self));
 }
 
 } // namespace phoenix::net

@@ -7,7 +7,7 @@
 namespace phoenix::crdt::detail {
 namespace {
 
-/// A group holds at most 10 places on average.
+/// A group holds at most 10 positions on average.
 std::size_t room_in(std::size_t groups) noexcept {
     return groups * 10;
 }

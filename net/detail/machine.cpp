@@ -37,9 +37,7 @@ wall_time machine::wall_now() noexcept {
 }
 
 nanoseconds machine::thread_time() noexcept {
-    timespec used{};
-    ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
-    return std::chrono::seconds(used.tv_sec) + nanoseconds(used.tv_nsec);
+    return read_clock(CLOCK_THREAD_CPUTIME_ID);
 }
 
 void machine::random_bytes(std::span<std::byte> out) {

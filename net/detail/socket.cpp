@@ -215,10 +215,10 @@ std::error_code socket_error(int fd) noexcept {
 }
 
 std::error_code shutdown(int fd, shutdown_side side) noexcept {
-    const int options = side == shutdown_side::receive ? SHUT_RD
-                        : side == shutdown_side::send  ? SHUT_WR
-                                                       : SHUT_RDWR;
-    return make_error(::shutdown(fd, options) == 0 ? 0 : errno);
+    const int direction = side == shutdown_side::receive ? SHUT_RD
+                          : side == shutdown_side::send  ? SHUT_WR
+                                                         : SHUT_RDWR;
+    return make_error(::shutdown(fd, direction) == 0 ? 0 : errno);
 }
 
 } // namespace phoenix::net::detail

@@ -74,7 +74,6 @@ template <class Number>
 }
 
 void reply_conflict(const replication::agents::field_conflict& conflict, reply_writer& reply) {
-
     reply.map(5);
     reply.key("field").bulk(conflict.field);
     reply.key("agent").bulk(conflict.agent);

@@ -1,6 +1,7 @@
 #include <peer/keyspace/counter_totals.hpp>
 
 #include <phoenix/crdt/core/replica_totals.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 
 #include <algorithm>
 #include <utility>
@@ -10,11 +11,6 @@ template class phoenix::crdt::detail::share_table<3>;
 namespace resp {
 
 namespace {
-
-const field_counters::table& nothing() {
-    static const field_counters::table empty;
-    return empty;
-}
 
 /// Writes a field and its counter, and returns the size of the encoded field name, as crdt::entry_hashes requires.
 std::size_t write_counter(crdt::byte_writer& out, const field_counters::table::value_type& each) {
@@ -81,7 +77,8 @@ field_counters& field_counters::operator=(const field_counters& other) {
 }
 
 const field_counters::table& field_counters::all() const noexcept {
-    return counters_ != nullptr ? counters_->by_field : nothing();
+    static const table nothing;
+    return counters_ != nullptr ? counters_->by_field : nothing;
 }
 
 const counter_totals* field_counters::find(std::string_view field) const {
@@ -99,21 +96,14 @@ decltype(auto) field_counters::change(std::string_view field, Change&& change) {
         index = counters_->by_field.emplace(std::string(field), counter_totals()).first;
     }
 
-    /// A scope guard for a change. Updates the count `present` and removes an empty counter, even after an exception.
-    struct keep_count {
-        ~keep_count() {
-            all.present = all.present - (was_present ? 1 : 0) + (index->second.is_present() ? 1 : 0);
-            if (index->second.is_bottom()) {
-                all.by_field.erase(index);
-            }
+    // Updates the count `present` and removes an empty counter, even after an exception.
+    const phoenix::replication::scope_exit recount([&, was_present = index->second.is_present()] {
+        counters_->present =
+            counters_->present - (was_present ? 1 : 0) + (index->second.is_present() ? 1 : 0);
+        if (index->second.is_bottom()) {
+            counters_->by_field.erase(index);
         }
-
-        counters& all;
-        table::iterator index;
-        bool was_present;
-    };
-
-    const keep_count counted{*counters_, index, index->second.is_present()};
+    });
     return std::forward<Change>(change)(index->second);
 }
 
@@ -122,16 +112,16 @@ bool field_counters::count(std::string_view field, const crdt::replica_id& here,
     if (amount == 0) {
         return true;
     }
-    return delta.change(field, [&](counter_totals& told) {
-        return change(field, [&](counter_totals& mine) { return mine.count(here, amount, told, above); });
+    return delta.change(field, [&](counter_totals& in_delta) {
+        return change(field, [&](counter_totals& mine) { return mine.count(here, amount, in_delta, above); });
     });
 }
 
 void field_counters::reset(std::string_view field, field_counters& delta) {
     const counter_totals* const found = find(field);
     if (found != nullptr && found->is_present()) {
-        delta.change(field, [&](counter_totals& told) {
-            change(field, [&](counter_totals& mine) { mine.reset(told); });
+        delta.change(field, [&](counter_totals& in_delta) {
+            change(field, [&](counter_totals& mine) { mine.reset(in_delta); });
         });
     }
 }
@@ -185,21 +175,23 @@ void field_counters::write_each(field_counters& delta, Write&& write) {
         counter_totals written;
         write(mine, written);
         if (!written.is_bottom()) {
-            delta.change(field, [&](counter_totals& told) { told.join(written); });
+            delta.change(field, [&](counter_totals& in_delta) { in_delta.join(written); });
         }
     });
 }
 
 void field_counters::prepare_fold(const crdt::replica_id& here, field_counters& delta) {
-    write_each(delta, [&](counter_totals& mine, counter_totals& told) { mine.prepare_fold(here, told); });
+    write_each(delta,
+               [&](counter_totals& mine, counter_totals& in_delta) { mine.prepare_fold(here, in_delta); });
 }
 
 void field_counters::complete_fold(const crdt::replica_id& here, field_counters& delta) {
-    write_each(delta, [&](counter_totals& mine, counter_totals& told) { mine.complete_fold(here, told); });
+    write_each(delta,
+               [&](counter_totals& mine, counter_totals& in_delta) { mine.complete_fold(here, in_delta); });
 }
 
 void field_counters::reset_all(field_counters& delta) {
-    write_each(delta, [](counter_totals& mine, counter_totals& told) { mine.reset(told); });
+    write_each(delta, [](counter_totals& mine, counter_totals& in_delta) { mine.reset(in_delta); });
 }
 
 void field_counters::join(const field_counters& theirs) {
@@ -217,10 +209,10 @@ field_counters field_counters::delta_and_merge(const field_counters& theirs) {
         return fresh;
     }
     for (const auto& [field, counter] : theirs.all()) {
-        const counter_totals news =
+        const counter_totals added =
             change(field, [&](counter_totals& mine) { return mine.delta_and_merge(counter); });
-        if (!news.is_bottom()) {
-            fresh.change(field, [&](counter_totals& told) { told.join(news); });
+        if (!added.is_bottom()) {
+            fresh.change(field, [&](counter_totals& in_delta) { in_delta.join(added); });
         }
     }
     return fresh;
@@ -265,7 +257,7 @@ field_counters field_counters::delta_since(const digest_type& theirs) const {
     field_counters missing;
     const auto take = [&](const std::string& field, const counter_totals& counter) {
         if (!counter.is_bottom()) {
-            missing.change(field, [&](counter_totals& told) { told.join(counter); });
+            missing.change(field, [&](counter_totals& in_delta) { in_delta.join(counter); });
         }
     };
     if (!theirs.hashes.empty()) {
@@ -284,7 +276,7 @@ std::vector<field_counters> field_counters::decompose() const {
     std::vector<field_counters> parts;
     for (const auto& [field, counter] : all()) {
         for (const counter_totals& part : counter.decompose()) {
-            parts.emplace_back().change(field, [&](counter_totals& told) { told = part; });
+            parts.emplace_back().change(field, [&](counter_totals& in_delta) { in_delta = part; });
         }
     }
     return parts;

@@ -79,9 +79,7 @@ void deadlines::cover(const crdt::dot& string, deadlines& delta) {
 
 std::vector<crdt::replica_id> deadlines::writers() const {
     std::vector<crdt::replica_id> all;
-    if (entries_ != nullptr) {
-        std::ranges::transform(*entries_, std::back_inserter(all), &entry::replica);
-    }
+    std::ranges::transform(entries(), std::back_inserter(all), &entry::replica);
     return all;
 }
 
@@ -98,10 +96,10 @@ void deadlines::collect(const crdt::replica_id& replica, const deadlines& stable
 }
 
 void deadlines::join(const deadlines& theirs) {
-    if (&theirs == this || theirs.entries_ == nullptr) {
+    if (&theirs == this) {
         return;
     }
-    for (const entry& each : *theirs.entries_) {
+    for (const entry& each : theirs.entries()) {
         entry_of(each.replica).join(each);
     }
 }
@@ -114,10 +112,7 @@ deadlines deadlines::delta_and_merge(const deadlines& theirs) {
 
 deadlines deadlines::delta_since(const deadlines& theirs) const {
     deadlines missing;
-    if (entries_ == nullptr) {
-        return missing;
-    }
-    for (const entry& mine : *entries_) {
+    for (const entry& mine : entries()) {
         const entry* const found = theirs.find(mine.replica);
         const entry known = found != nullptr ? *found : entry{mine.replica};
         if (!mine.leq(known)) {
@@ -129,10 +124,7 @@ deadlines deadlines::delta_since(const deadlines& theirs) const {
 
 std::vector<deadlines> deadlines::decompose() const {
     std::vector<deadlines> parts;
-    if (entries_ == nullptr) {
-        return parts;
-    }
-    for (const entry& each : *entries_) {
+    for (const entry& each : entries()) {
         if (each.number > 0) {
             parts.emplace_back().entry_of(each.replica) = {each.replica, each.number, each.at};
         }
@@ -144,18 +136,15 @@ std::vector<deadlines> deadlines::decompose() const {
 }
 
 bool deadlines::leq(const deadlines& theirs) const noexcept {
-    return entries_ == nullptr || std::ranges::all_of(*entries_, [&](const entry& mine) {
-               const entry* const found = theirs.find(mine.replica);
-               return found != nullptr && mine.leq(*found);
-           });
+    return std::ranges::all_of(entries(), [&](const entry& mine) {
+        const entry* const found = theirs.find(mine.replica);
+        return found != nullptr && mine.leq(*found);
+    });
 }
 
 void deadlines::write(crdt::byte_writer& out) const {
-    out.write_varint(entries_ != nullptr ? entries_->size() : 0);
-    if (entries_ == nullptr) {
-        return;
-    }
-    for (const entry& each : *entries_) {
+    out.write_varint(entries().size());
+    for (const entry& each : entries()) {
         crdt::write_value(out, each.replica);
         out.write_varint(each.number);
         out.write_varint(each.at);

@@ -17,6 +17,7 @@
 #include <cstdint>
 #include <limits>
 #include <memory>
+#include <span>
 #include <vector>
 
 namespace resp {
@@ -91,6 +92,10 @@ private:
     };
 
     using table = boost::container::small_vector<entry, 1>;
+
+    [[nodiscard]] std::span<const entry> entries() const noexcept {
+        return entries_ != nullptr ? *entries_ : std::span<const entry>();
+    }
 
     [[nodiscard]] const entry* find(const crdt::replica_id& replica) const noexcept;
     [[nodiscard]] entry& entry_of(const crdt::replica_id& replica);

@@ -665,7 +665,7 @@ net::task<bool> connection::flush() {
 }
 
 bool connection::let_replies_wait() {
-    // Otherwise, an unauthenticated client could fill the memory with error replies, and get other clients disconnected.
+    // Otherwise, an anonymous client could fill the memory with error replies, and get other clients disconnected.
     if (seat_) {
         warn("anonymous_replies", "disconnecting client " + state_.address +
                                       ": it has not authenticated, and leaves its replies unread");

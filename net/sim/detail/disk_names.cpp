@@ -137,12 +137,7 @@ void disk_names::change(name_change what) {
 
 void disk_names::add_file(change_number number, const position& where,
                           const std::shared_ptr<disk_file>& file) {
-    change({.number = number,
-            .from = nullptr,
-            .old_name = {},
-            .to = &where.parent(),
-            .new_name = where.name,
-            .what = {.file = file}});
+    change({.number = number, .to = &where.parent(), .new_name = where.name, .what = {.file = file}});
 }
 
 int disk_names::make_directory(change_number number, std::string_view path) {
@@ -156,8 +151,6 @@ int disk_names::make_directory(change_number number, std::string_view path) {
         return -EEXIST;
     }
     change({.number = number,
-            .from = nullptr,
-            .old_name = {},
             .to = &where.parent(),
             .new_name = where.name,
             .what = {.file = nullptr, .directory = &directories_.emplace_back()}});
@@ -177,12 +170,7 @@ int disk_names::remove(change_number number, std::string_view path) {
     if (there.directory != nullptr) {
         return -EISDIR;
     }
-    change({.number = number,
-            .from = &where.parent(),
-            .old_name = where.name,
-            .to = nullptr,
-            .new_name = {},
-            .what = there});
+    change({.number = number, .from = &where.parent(), .old_name = where.name, .what = there});
     return 0;
 }
 

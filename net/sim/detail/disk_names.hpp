@@ -85,10 +85,10 @@ private:
     /// `from` is null for a new name, and `to` is null for a removed one.
     struct name_change {
         change_number number;
-        disk_directory* from;
-        std::string old_name;
-        disk_directory* to;
-        std::string new_name;
+        disk_directory* from = nullptr;
+        std::string old_name = {};
+        disk_directory* to = nullptr;
+        std::string new_name = {};
         disk_entry what;
 
         /// True if the change affects the directory tree, or moves an entry to another directory.

@@ -1,7 +1,6 @@
 #include <phoenix/net/sim/detail/port_table.hpp>
 
 #include <phoenix/net/sim/detail/address.hpp>
-#include <phoenix/net/sim/detail/listening.hpp>
 #include <phoenix/net/sim/random.hpp>
 
 #include <algorithm>

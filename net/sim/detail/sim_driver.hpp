@@ -8,7 +8,7 @@
 #include <phoenix/net/core/signal_source.hpp>
 #include <phoenix/net/driver.hpp>
 #include <phoenix/net/sim/detail/connection.hpp>
-#include <phoenix/net/sim/detail/listening.hpp>
+#include <phoenix/net/sim/detail/port_table.hpp>
 #include <phoenix/net/sim/detail/sim_files.hpp>
 #include <phoenix/net/sim/detail/sim_handle.hpp>
 #include <phoenix/net/sim/detail/world_core.hpp>

@@ -89,7 +89,7 @@ std::system_error certificate_failure(long result, const X509& refused) {
     const tls_certificate found = describe(refused);
     const std::string cause = code == tls_errc::wrong_name ? "it has " + host_names_of(found)
                                                            : X509_verify_cert_error_string(result);
-    // A stranger chooses the subject. A long one would push the cause out of a log line.
+    // The peer chooses the subject. A long one would push the cause out of a log line.
     constexpr std::size_t subject_bytes_max = 256;
     const std::string subject =
         found.subject.substr(0, subject_bytes_max) + (found.subject.size() > subject_bytes_max ? "..." : "");

@@ -197,7 +197,6 @@ std::unique_ptr<test_server::session> test_server::begin(const json::object& req
 }
 
 net::task<> test_server::run(net::stream* steering, session* now) {
-
     current_ = now;
     idle_.reset();
     const phoenix::replication::scope_exit release([this] {
