@@ -43,7 +43,7 @@
 #include <phoenix/replication/shard/delta/delta_options.hpp>
 #include <phoenix/replication/shard/gc/gc_options.hpp>
 #include <phoenix/replication/shard/persistence/durability_options.hpp>
-#include <phoenix/replication/shard/progress/life_cycle_options.hpp>
+#include <phoenix/replication/shard/progress/progress_options.hpp>
 #include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>

@@ -7,17 +7,13 @@
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/lag_status.hpp>
-#include <phoenix/replication/shard/delta/delta_counters.hpp>
-#include <phoenix/replication/shard/delta/transfer_status.hpp>
+#include <phoenix/replication/shard/delta/delta_status.hpp>
 #include <phoenix/replication/shard/gc/gc_status.hpp>
 #include <phoenix/replication/shard/persistence/durability_status.hpp>
 #include <phoenix/replication/shard/repair/convergence.hpp>
 #include <phoenix/replication/transport/link_compression.hpp>
-#include <phoenix/replication/transport/link_totals.hpp>
-#include <phoenix/replication/transport/mesh_counters.hpp>
-#include <phoenix/replication/transport/refusal_status.hpp>
+#include <phoenix/replication/transport/mesh_status.hpp>
 #include <phoenix/replication/transport/security_options.hpp>
-#include <phoenix/replication/transport/target_status.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -10,8 +10,8 @@
 #pragma once
 
 #include <phoenix/crdt/byte_rope.hpp>
-#include <phoenix/replication/shard/store/delta_observer.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/shard/store/store_observers.hpp>
 
 #include <array>
 #include <cstddef>

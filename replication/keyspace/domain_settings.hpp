@@ -8,7 +8,7 @@
 
 #include <phoenix/replication/shard/delta/delta_options.hpp>
 #include <phoenix/replication/shard/repair/repair_options.hpp>
-#include <phoenix/replication/shard/store/store_options.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
 
 #include <cstddef>

@@ -4,13 +4,12 @@
 #include <phoenix/codec/state_compression.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/storage/read_with_retry.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
 #include <phoenix/replication/storage/record.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <system_error>
 #include <utility>
 
@@ -50,8 +49,7 @@ net::task<> block_writer::add(std::span<const std::byte> item) {
             raw, codec::is_worth_compressing(raw) ? algorithm_ : codec::compression::none);
         const record_kind kind{block_kind | (offset == 0 ? first_block_flag : 0) |
                                (offset + raw.size() == item.size() ? last_block_flag : 0)};
-        const std::array pieces{std::span<const std::byte>(compressed)};
-        append_record(buffer_, {kind, end(), 0, generation_}, pieces);
+        append_record(buffer_, {kind, end(), 0, generation_}, compressed);
         raw_bytes_ += record_bytes(raw.size() + codec::state_overhead_bytes);
         if (buffer_.size() >= block_buffer_bytes) {
             co_await flush();

@@ -3,11 +3,23 @@
 
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/storage/segment.hpp>
 
 #include <cstdint>
 #include <string>
 
 namespace phoenix::replication {
+
+struct snapshot_head {
+    /// The snapshot's number, higher than that of any earlier snapshot of the node.
+    std::uint64_t id = 0;
+    /// The first journal record whose changes may be missing from the snapshot.
+    std::uint64_t next_record = 0;
+    /// Size of the content in the file, and its size without compression, in bytes.
+    std::uint64_t bytes = 0;
+    std::uint64_t raw_bytes = 0;
+    journal_owner owner = {};
+};
 
 /// Returns the directory of a file.
 [[nodiscard]] std::string directory_of(const std::string& path);
@@ -26,5 +38,10 @@ namespace phoenix::replication {
 
 /// Locks a node's directory until the result is destroyed. Throws errc::storage_in_use if it is locked already.
 [[nodiscard]] net::task<net::file> lock_directory(std::string directory);
+
+/// Allocates `usual + growth` bytes, so that a snapshot can be written even if the disk fills up later. Returns an
+/// empty string on success. If the disk has too little space, allocates fewer bytes and returns an error message.
+[[nodiscard]] net::task<std::string> reserve_snapshot(std::string path, std::uint64_t usual,
+                                                      std::uint64_t growth);
 
 } // namespace phoenix::replication

@@ -6,6 +6,7 @@
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/options_check.hpp>
 
 #include <fmt/format.h>
 
@@ -335,6 +336,14 @@ void journal::check() const noexcept {
                    durable_, written_, next_);
     PHOENIX_ASSERT(!queue_.empty() || queued_bytes_ == 0, "no bytes are queued without a chunk",
                    queued_bytes_);
+}
+
+void journal_options::validate() const {
+    constexpr options_check expect("journal_options");
+    constexpr std::uint64_t page = 4096;
+    expect(segment_bytes >= page, "segment_bytes", "at least 4096");
+    expect(sync_interval > net::nanoseconds(0), "sync_interval", "above zero");
+    expect(backlog_bytes_max >= page, "backlog_bytes_max", "at least 4096");
 }
 
 } // namespace phoenix::replication

@@ -27,7 +27,6 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/storage/journal_options.hpp>
 #include <phoenix/replication/storage/journal_reader.hpp>
-#include <phoenix/replication/storage/large_payload.hpp>
 #include <phoenix/replication/storage/segment_pool.hpp>
 #include <phoenix/replication/storage/segment_writer.hpp>
 
@@ -42,6 +41,26 @@
 #include <vector>
 
 namespace phoenix::replication {
+
+/// A record's payload that is too large to be copied or checksummed in one turn of the event loop.
+/// The journal reads it twice: first for the checksum, then to write it.
+class large_payload {
+public:
+    large_payload() = default;
+    large_payload(const large_payload&) = delete;
+    large_payload& operator=(const large_payload&) = delete;
+    virtual ~large_payload() = default;
+
+    /// The total size of the pieces.
+    [[nodiscard]] virtual std::size_t size() const noexcept = 0;
+
+    /// Returns the next piece, or an empty span at the end. A piece is valid until the next call. If next() throws
+    /// std::system_error, the journal is interrupted.
+    [[nodiscard]] virtual std::span<const std::byte> next() = 0;
+
+    /// Makes next() return the same bytes again, from the beginning.
+    virtual void rewind() = 0;
+};
 
 class journal {
 public:
@@ -59,6 +78,10 @@ public:
 
     /// Appends a record, whose payload consists of `pieces`. Returns its number.
     std::uint64_t append(record_kind kind, std::span<const std::span<const std::byte>> pieces);
+
+    std::uint64_t append(record_kind kind, std::span<const std::byte> payload) {
+        return append(kind, std::span(&payload, 1));
+    }
 
     /// Like the overload above, but does not copy the payload: run() reads and writes it in steps.
     std::uint64_t append(record_kind kind, std::unique_ptr<large_payload> payload);

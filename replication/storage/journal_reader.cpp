@@ -3,7 +3,7 @@
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/storage/read_with_retry.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
 
 #include <algorithm>
 #include <charconv>

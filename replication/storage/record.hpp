@@ -55,6 +55,11 @@ inline constexpr std::size_t record_header_bytes = 32;
 void append_record(std::vector<std::byte>& to, const record_head& head,
                    std::span<const std::span<const std::byte>> pieces);
 
+inline void append_record(std::vector<std::byte>& to, const record_head& head,
+                          std::span<const std::byte> payload) {
+    append_record(to, head, std::span(&payload, 1));
+}
+
 /// Appends only the header of a record. `checksum` is the CRC-32C of the payload. The caller then appends the payload,
 /// and pads the record with zeros up to record_bytes().
 void append_record_header(std::vector<std::byte>& to, const record_head& head, std::size_t payload_bytes,

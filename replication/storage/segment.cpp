@@ -39,8 +39,8 @@ void append_segment_begin(std::vector<std::byte>& to, const segment_begin& begin
     const begin_payload payload{format,           begin.follows_gap ? 1U : 0U, 0,
                                 begin.owner.node, begin.owner.incarnation,     begin.replaces_from,
                                 begin.durable,    begin.owner.cluster,         end_mark};
-    const std::array pieces{std::as_bytes(std::span(&payload, 1))};
-    append_record(to, {record_kind::segment_begin, begin.first, 0, begin.generation}, pieces);
+    append_record(to, {record_kind::segment_begin, begin.first, 0, begin.generation},
+                  std::as_bytes(std::span(&payload, 1)));
 }
 
 std::size_t end_of_records(std::span<const std::byte> segment) noexcept {
@@ -76,14 +76,12 @@ std::optional<segment_begin> read_segment_begin(std::span<const std::byte> segme
                                 "that wrote this directory, or start with an empty one",
                                 format, payload.format));
     }
-    segment_begin begin;
-    begin.first = found->number;
-    begin.replaces_from = payload.replaces_from;
-    begin.durable = payload.durable;
-    begin.generation = found->generation;
-    begin.owner = {payload.cluster, payload.node, payload.incarnation};
-    begin.follows_gap = payload.follows_gap != 0;
-    return begin;
+    return segment_begin{.first = found->number,
+                         .replaces_from = payload.replaces_from,
+                         .durable = payload.durable,
+                         .generation = found->generation,
+                         .owner = {payload.cluster, payload.node, payload.incarnation},
+                         .follows_gap = payload.follows_gap != 0};
 }
 
 std::optional<record> segment_walk::next() {

@@ -3,12 +3,12 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
-#include <exception>
 #include <iterator>
 #include <span>
 #include <system_error>
@@ -27,9 +27,7 @@ constexpr net::nanoseconds until_next_attempt = std::chrono::seconds(1);
 /// Overwrites a file with its own content, and makes it durable. A sync alone is not enough: if an earlier sync failed,
 /// the kernel does not write the data again.
 [[nodiscard]] net::task<> rewrite(std::string path) {
-    net::file_options options;
-    options.access = net::file_access::read_write;
-    net::file file = co_await net::file::open(std::move(path), options);
+    net::file file = co_await net::file::open(std::move(path), write_existing);
     std::vector<std::byte> part(std::size_t{1024} * 1024);
     for (std::uint64_t at = 0;;) {
         const std::size_t taken = co_await file.read_at(at, part);
@@ -111,15 +109,7 @@ std::uint64_t segment_pool::bytes() const noexcept {
 
 net::task<> segment_pool::free_duplicates() {
     const journal_file last = repeated_.back();
-    std::string failure;
-    try {
-        co_await rewrite(last.path);
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
-        failure = e.what();
-    }
+    const std::string failure = co_await io_failure_of(rewrite(last.path));
     if (!failure.empty()) {
         loop_.log(net::log_level::warning, segments_component, "journal_rewrite_failed", failure,
                   {{"directory", folder_}, {"reason", failure}});
@@ -228,35 +218,26 @@ net::task<> segment_pool::keep_spares() {
 
 net::task<> segment_pool::delete_unwanted() {
     for (const std::string& each : std::exchange(unwanted_, {})) {
-        try {
-            co_await net::remove_file(each);
-        } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
-            loop_.log(net::log_level::warning, segments_component, "journal_remove_failed", e.what(),
-                      {{"directory", folder_}, {"reason", e.what()}});
+        const std::string failure = co_await io_failure_of(net::remove_file(each));
+        if (!failure.empty()) {
+            loop_.log(net::log_level::warning, segments_component, "journal_remove_failed", failure,
+                      {{"directory", folder_}, {"reason", failure}});
         }
     }
 }
 
 net::task<journal_file> segment_pool::allocate(std::uint64_t bytes) {
     journal_file made{fmt::format("{}/segment-{}", folder_, ++files_made_), bytes};
-    net::file_options options;
-    options.access = net::file_access::read_write;
+    net::file_options options = write_or_create;
     options.creation = net::file_creation::must_be_new;
     net::file opened = co_await net::file::open(made.path, options);
-    std::exception_ptr failure;
     try {
         co_await allocate_segment(opened, bytes);
         co_await net::sync_directory(folder_);
     } catch (...) {
-        failure = std::current_exception();
-    }
-    if (failure) {
         opened.close();
         unwanted_.push_back(made.path);
-        std::rethrow_exception(failure);
+        throw;
     }
     co_return made;
 }

@@ -1,6 +1,7 @@
 #include <phoenix/replication/storage/segment_writer.hpp>
 
 #include <phoenix/net/error.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
 
 #include <algorithm>
 #include <system_error>
@@ -9,8 +10,7 @@
 namespace phoenix::replication {
 
 net::task<segment_writer> segment_writer::open(std::string path, std::uint64_t capacity) {
-    net::file_options options;
-    options.access = net::file_access::read_write;
+    net::file_options options = write_existing;
     net::file opened = co_await net::file::open(path, options);
     const std::size_t alignment = opened.direct_alignment();
     segment_writer made(std::move(opened), capacity);

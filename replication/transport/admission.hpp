@@ -10,7 +10,6 @@
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 
-#include <cstdint>
 #include <string>
 
 namespace phoenix::replication {

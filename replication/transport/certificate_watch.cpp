@@ -115,7 +115,7 @@ void certificate_watch::renew_one_link() {
     renewed_peer_ = 0;
     for (session* const each : state_.sessions.all()) {
         const tls_transport* const secured = tls_of(each);
-        // A visitor would not come back, and a client would have to load a new copy.
+        // An admin client would not come back, and a client would have to load a new copy.
         if (secured != nullptr && secured->is_outdated() && !each->peer().is_admin_client()) {
             renewed_peer_ = each->peer().replica.node;
             host_.close(*each, close_reason::replaced,

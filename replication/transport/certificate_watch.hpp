@@ -17,8 +17,6 @@
 #include <phoenix/replication/transport/mesh_state.hpp>
 #include <phoenix/replication/transport/session_host.hpp>
 
-#include <cstdint>
-
 namespace phoenix::replication {
 
 class certificate_watch {

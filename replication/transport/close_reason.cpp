@@ -21,7 +21,7 @@ std::string to_string(close_reason reason) {
     case close_reason::own_node:
         return "the same node id";
     case close_reason::fenced:
-        return "overtaken by a later process";
+        return "fenced by a later process";
     case close_reason::replaced:
         return "another connection is used instead";
     case close_reason::too_slow:
@@ -39,7 +39,7 @@ std::string to_string(close_reason reason) {
     case close_reason::altered:
         return "data was altered on its way";
     case close_reason::too_many_admin_clients:
-        return "too many visitors";
+        return "too many admin clients";
     case close_reason::restrictive:
         return "missing types or lower limits";
     }

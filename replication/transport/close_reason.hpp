@@ -36,7 +36,7 @@ enum class close_reason : std::uint16_t {
     tls_failed,             ///< the TLS handshake has failed, or a certificate is no longer accepted
     wrong_certificate,      ///< a certificate is not for the cluster and the node id that its holder claims
     altered,                ///< bytes were changed, dropped, repeated or reordered on their way
-    too_many_admin_clients, ///< the node has reached its limit on sessions with visitors
+    too_many_admin_clients, ///< the node has reached its limit on sessions with admin clients
     restrictive, ///< one side lacks a type of the other's cluster, or would lower one of its limits
 };
 
@@ -47,7 +47,7 @@ enum class close_reason : std::uint16_t {
 /// closed the session.
 class session_closed : public std::system_error {
 public:
-    /// Closed by this node. `highest_incarnation` is needed only for close_reason::overtaken and own_node.
+    /// Closed by this node. `highest_incarnation` is needed only for close_reason::fenced and own_node.
     session_closed(close_reason reason, const std::string& text, std::uint64_t highest_incarnation = 0)
         : session_closed(errc::closed, reason, text, highest_incarnation, false) {}
 
@@ -59,7 +59,7 @@ public:
     /// True if the peer closed the connection. The peer then needs no `bye`.
     [[nodiscard]] bool is_by_peer() const noexcept { return is_by_peer_; }
 
-    /// For close_reason::overtaken, this is the highest known incarnation of the refused node. That node must move to a
+    /// For close_reason::fenced, this is the highest known incarnation of the refused node. That node must move to a
     /// higher incarnation or stop writing. If this node closed the connection with close_reason::own_node, this is the
     /// peer's incarnation (the node's own, if it dialled itself). In all other cases, it is 0.
     [[nodiscard]] std::uint64_t highest_incarnation() const noexcept { return highest_incarnation_; }

@@ -114,10 +114,10 @@ void dialer::log(const dial_result& result) {
     // The text of a refusal can differ each time, so refusals are compared by reason and other failures by text.
     // Only the text tells the failures of TLS apart.
     const bool compares_text = !result.refusal || result.refusal == close_reason::tls_failed;
-    const bool is_news = last_.is_duplicate || result.refusal != last_.refusal ||
-                         (compares_text && result.failure != last_.failure);
+    const bool is_new = last_.is_duplicate || result.refusal != last_.refusal ||
+                        (compares_text && result.failure != last_.failure);
     const net::log_level level = result.refusal ? net::log_level::warning : net::log_level::info;
-    loop_.log(is_news ? level : net::log_level::debug, session_component, "dial_failed",
+    loop_.log(is_new ? level : net::log_level::debug, session_component, "dial_failed",
               fmt::format("no link to {}, retrying: {}", where, result.failure),
               {{"node", sessions_.self()},
                {"address", address},

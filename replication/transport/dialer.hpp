@@ -5,8 +5,8 @@
 //
 // Only a handshake tells which node is at an address. The address is dialled again when the session with that node has
 // ended. A connection may have been misdirected, and another node may take over the address. So the dialer also redials
-// at growing intervals if the address led to the dialling node itself, or to a node that is also reached in another way.
-// Use only on the loop's thread.
+// at growing intervals if the address led to the dialling node itself, or to a node that is also reached in another
+// way. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -14,9 +14,9 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/transport/mesh_status.hpp>
 #include <phoenix/replication/transport/session_options.hpp>
 #include <phoenix/replication/transport/session_table.hpp>
-#include <phoenix/replication/transport/target_status.hpp>
 
 #include <optional>
 #include <string>
@@ -52,7 +52,8 @@ public:
 
 class dialer {
 public:
-    /// `where` is an address of `name`, or `name` itself. `sessions`, `connector` and `options` must outlive the dialer.
+    /// `where` is an address of `name`, or `name` itself. `sessions`, `connector` and `options` must outlive the
+    /// dialer.
     dialer(net::loop& owner, std::string name, const net::endpoint& where, session_table& sessions,
            session_connector& connector, const session_options& options);
 

@@ -196,11 +196,11 @@ net::task<> discovery::follow_target(entry& service, std::list<entry>::iterator 
 }
 
 void discovery::set_failure(entry& which, std::string why) {
-    const bool is_news = why != which.failure;
-    loop_.log(is_news ? net::log_level::info : net::log_level::debug, session_component, "resolve_failed",
+    const bool is_new = why != which.failure;
+    loop_.log(is_new ? net::log_level::info : net::log_level::debug, session_component, "resolve_failed",
               fmt::format("no address for {}, retrying: {}", which.name, why),
               {{"address", which.name}, {"reason", why}});
-    if (is_news) {
+    if (is_new) {
         which.failure = std::move(why);
         connector_.targets_changed();
     }

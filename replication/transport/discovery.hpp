@@ -18,9 +18,9 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/transport/dialer.hpp>
+#include <phoenix/replication/transport/mesh_status.hpp>
 #include <phoenix/replication/transport/session_options.hpp>
 #include <phoenix/replication/transport/session_table.hpp>
-#include <phoenix/replication/transport/target_status.hpp>
 
 #include <list>
 #include <memory>

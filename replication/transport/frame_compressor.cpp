@@ -13,15 +13,15 @@ void frame_compressor::add(codec::frame added) {
     PHOENIX_ASSERT(!is_full(), "a frame is added to a block with room", block_.size(), block_bytes_);
     last_lane_ = added.on();
     rest_ = codec::compressible(std::move(added));
-    rest_packed_ = 0;
+    rest_taken_ = 0;
     fill();
 }
 
 void frame_compressor::fill() {
-    const std::span<const std::byte> left = rest_.bytes().subspan(rest_packed_);
+    const std::span<const std::byte> left = rest_.bytes().subspan(rest_taken_);
     const std::size_t taken = std::min(left.size(), block_bytes_ - block_.size());
     block_.insert(block_.end(), left.begin(), left.begin() + static_cast<std::ptrdiff_t>(taken));
-    rest_packed_ += taken;
+    rest_taken_ += taken;
     if (taken == left.size()) {
         rest_ = {};
     }

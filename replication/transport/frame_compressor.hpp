@@ -43,7 +43,7 @@ public:
 
     /// Number of bytes that were added and not packed yet.
     [[nodiscard]] std::size_t waiting_bytes() const noexcept {
-        return block_.size() + (has_rest() ? rest_.bytes().size() - rest_packed_ : 0);
+        return block_.size() + (has_rest() ? rest_.bytes().size() - rest_taken_ : 0);
     }
 
     /// Compresses the block, and begins the next one with the rest of the last frame. A change of `method` begins a
@@ -70,7 +70,7 @@ private:
     std::vector<std::byte> block_;
     /// The last frame, if only a part of it fitted into the block; otherwise empty.
     codec::frame rest_;
-    std::size_t rest_packed_ = 0;
+    std::size_t rest_taken_ = 0;
     codec::lane last_lane_ = codec::lane::bulk;
 };
 

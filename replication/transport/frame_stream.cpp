@@ -25,7 +25,7 @@ void frame_stream::authenticate(const record_keys& keys) {
         std::make_unique<authenticated_transport>(std::move(transport_), keys, std::exchange(arrived_, {}));
 }
 
-std::optional<codec::received_frame> frame_stream::next_unpacked() {
+std::optional<codec::received_frame> frame_stream::next_decompressed() {
     for (;;) {
         if (const auto inner = decompressor_->next()) {
             return inner;

@@ -36,7 +36,7 @@ public:
     /// Returns the next frame if read() has already received all of it, otherwise nothing. The frame is valid
     /// until the next call of next() or read().
     [[nodiscard]] std::optional<codec::received_frame> next() {
-        return decompressor_ != nullptr ? next_unpacked() : reader_.next(arrived_);
+        return decompressor_ != nullptr ? next_decompressed() : reader_.next(arrived_);
     }
 
     /// Waits for the next frame. Returns nothing if the peer has closed its side of the connection. The frame
@@ -97,7 +97,7 @@ public:
     [[nodiscard]] const transport& connection() const noexcept { return *transport_; }
 
 private:
-    [[nodiscard]] std::optional<codec::received_frame> next_unpacked();
+    [[nodiscard]] std::optional<codec::received_frame> next_decompressed();
 
     std::unique_ptr<transport> transport_;
     std::unique_ptr<frame_recorder::link> recording_;

@@ -83,12 +83,12 @@ void handshake::check_invariants() const {
 
 std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
     if (frame.kind() == codec::frame_kind::bye) {
-        auto told = codec::decode<codec::bye>(frame.payload(), options_.frames);
+        auto bye = codec::decode<codec::bye>(frame.payload(), options_.frames);
         if (!is_authenticated() || peer_.is_admin_client()) {
-            // A stranger or a visitor could invent an incarnation, so the value is ignored.
-            told.highest_incarnation = 0;
+            // An unauthenticated peer or an admin client could invent an incarnation, so the value is ignored.
+            bye.highest_incarnation = 0;
         }
-        throw handshake_refused(told);
+        throw handshake_refused(bye);
     }
     if (frame.kind() == codec::frame_kind::hello && expected_ == expected::hello) {
         return take_hello(frame);
@@ -142,7 +142,7 @@ std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     }
     if (side_ == side::dialer && peer_.is_admin_client()) {
         throw handshake_refused(close_reason::protocol_violation,
-                                "expected a node at the dialled address, found a visitor");
+                                "expected a node at the dialled address, found an admin client");
     }
     agree_on_protection(theirs);
     their_hello_ = frame;
@@ -159,7 +159,7 @@ std::string handshake::describe(node_id node) {
     if (node == codec::client_node) {
         return "the client";
     }
-    return node == codec::admin_node ? "the visitor" : fmt::format("node {}", node);
+    return node == codec::admin_node ? "the admin client" : fmt::format("node {}", node);
 }
 
 std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {

@@ -10,7 +10,7 @@
 // Both sides send a hello. Then each side proves that it knows the cluster's secret, the dialer first. Finally, each
 // side sends a welcome. A proof is an HMAC over both hellos, and thus over both nonces, identities and incarnations.
 // The secret is never sent, and a recorded proof is useless on any other connection. Until a peer has proved itself, it
-// is called a stranger, and can neither read nor change objects. codec/WIRE.md specifies the bytes.
+// is unauthenticated, and can neither read nor change objects. codec/WIRE.md specifies the bytes.
 //
 // With TLS, the peer's certificate must name the identity in its hello, and the proofs also cover the TLS connection.
 // Without TLS, the hellos say whether the frames after the proofs are authenticated: see keys().
@@ -30,7 +30,6 @@
 #include <phoenix/replication/transport/security_options.hpp>
 
 #include <array>
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -39,9 +38,6 @@
 #include <vector>
 
 namespace phoenix::replication {
-
-/// Maximum number of fallback secrets. It is low because any stranger can make an acceptor compute one HMAC per secret.
-inline constexpr std::size_t secret_fallbacks_max = 15;
 
 struct handshake_options {
     /// The node's id is 1 or more. Each start of the node needs a higher incarnation than all earlier starts.
@@ -136,8 +132,8 @@ public:
         return expected_ == expected::welcome || expected_ == expected::nothing;
     }
 
-    /// True if this side requires TLS, but the connection lacks it. The hello must then not be sent, since it would tell
-    /// a stranger the cluster's name. receive() refuses the peer's hello.
+    /// True if this side requires TLS, but the connection lacks it. The hello must then not be sent, since it would
+    /// tell an unauthenticated peer the cluster's name. receive() refuses the peer's hello.
     [[nodiscard]] bool lacks_tls() const noexcept {
         return options_.security.tls == tls_mode::required && at_.channel == nullptr;
     }
@@ -158,7 +154,7 @@ public:
 private:
     enum class expected : std::uint8_t { hello, proof, welcome, nothing };
 
-    /// Returns "node 7" or "the visitor", for messages.
+    /// Returns "node 7" or "the admin client", for messages.
     [[nodiscard]] static std::string describe(node_id node);
 
     void check_invariants() const;

@@ -10,7 +10,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <string>
 #include <system_error>
 #include <utility>
 #include <vector>
@@ -133,9 +132,9 @@ net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side
 
 net::task<> handshaker::shake_hands(attempt& with) {
     with.frames.set_limits(unauthenticated_limits(who_.frames));
-    std::optional<stranger> seat;
+    std::optional<unauthenticated_peer> seat;
     if (with.side == handshake::side::acceptor) {
-        // Peers that this node dials do not count towards the limit for strangers.
+        // Peers that this node dials do not count towards the limit for unauthenticated peers.
         seat.emplace(*this, with.frames);
     }
     net::nanoseconds time_left = options_.handshake_deadline;
@@ -207,25 +206,26 @@ net::task<> handshaker::exchange_frames(attempt& with) {
     }
 }
 
-// --- Strangers.
+// --- Unauthenticated peers.
 
-handshaker::stranger::stranger(handshaker& owner, frame_stream& frames) : owner_(owner), frames_(frames) {
+handshaker::unauthenticated_peer::unauthenticated_peer(handshaker& owner, frame_stream& frames)
+    : owner_(owner), frames_(frames) {
     if (owner_.unauthenticated_.size() >= owner_.options_.unauthenticated_max) {
         owner_.evict_oldest_unauthenticated();
     }
     index_ = owner_.unauthenticated_.insert(owner_.unauthenticated_.end(), this);
     PHOENIX_ASSERT(owner_.unauthenticated_.size() <= owner_.options_.unauthenticated_max,
-                   "the number of strangers stays within its limit", owner_.unauthenticated_.size(),
-                   owner_.options_.unauthenticated_max);
+                   "the number of unauthenticated peers stays within its limit",
+                   owner_.unauthenticated_.size(), owner_.options_.unauthenticated_max);
 }
 
-handshaker::stranger::~stranger() {
+handshaker::unauthenticated_peer::~unauthenticated_peer() {
     if (!evicted.is_set()) {
         owner_.unauthenticated_.erase(index_);
     }
 }
 
-void handshaker::stranger::evict() noexcept {
+void handshaker::unauthenticated_peer::evict() noexcept {
     evicted.set();
     frames_.connection().reset();
 }
@@ -236,7 +236,7 @@ void handshaker::evict_oldest_unauthenticated() {
               fmt::format(
                   "more than {} accepted connections have not finished their handshake: the oldest is closed",
                   options_.unauthenticated_max));
-    stranger& oldest = *unauthenticated_.front();
+    unauthenticated_peer& oldest = *unauthenticated_.front();
     unauthenticated_.pop_front();
     oldest.evict();
 }

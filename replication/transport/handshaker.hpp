@@ -1,12 +1,12 @@
-// Runs the handshake on new connections, and limits strangers (peers that have not authenticated yet).
+// Runs the handshake on new connections, and limits unauthenticated peers.
 //
-//   handshaker doorman(loop, handshake_options, session_options, view, counters);
-//   const greeting met = co_await doorman.greet(frames, handshake::side::acceptor, 0, admit);
+//   handshaker handshakes(loop, handshake_options, session_options, view, counters);
+//   const greeting met = co_await handshakes.greet(frames, handshake::side::acceptor, 0, admit);
 //   if (met.welcomed) { ... }                        // `frames` can carry a session with *met.welcomed
 //
-// A stranger can send only small frames, and has to finish the handshake in time. If too many strangers connect to this
-// node, the oldest of their connections is closed. Both limits include the TLS handshake, which comes first if
-// security_options::tls calls for it. Use only on the loop's thread.
+// An unauthenticated peer can send only small frames, and has to finish the handshake in time. If too many
+// unauthenticated peers connect to this node, the oldest of their connections is closed. Both limits include the TLS
+// handshake, which comes first if security_options::tls calls for it. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
@@ -17,7 +17,7 @@
 #include <phoenix/replication/transport/close_reason.hpp>
 #include <phoenix/replication/transport/frame_stream.hpp>
 #include <phoenix/replication/transport/handshake.hpp>
-#include <phoenix/replication/transport/mesh_counters.hpp>
+#include <phoenix/replication/transport/mesh_status.hpp>
 #include <phoenix/replication/transport/session_options.hpp>
 #include <phoenix/replication/transport/transport.hpp>
 
@@ -63,8 +63,8 @@ struct greeting {
     /// The exception that ended the handshake; null if it succeeded.
     std::exception_ptr failure{};
 
-    /// True if the handshake was refused only because another connection is used instead. A stranger's claim of that
-    /// does not count: it would hide a failure from the log.
+    /// True if the handshake was refused only because another connection is used instead. An unauthenticated peer's
+    /// claim of that does not count: it would hide a failure from the log.
     [[nodiscard]] bool is_duplicate() const noexcept {
         return refusal && refusal->reason() == close_reason::replaced &&
                (is_proven || !refusal->is_by_peer());
@@ -97,14 +97,14 @@ public:
     [[nodiscard]] std::size_t strangers() const noexcept { return unauthenticated_.size(); }
 
 private:
-    class stranger {
+    class unauthenticated_peer {
     public:
-        stranger(handshaker& owner, frame_stream& frames);
-        stranger(const stranger&) = delete;
-        stranger& operator=(const stranger&) = delete;
-        ~stranger();
+        unauthenticated_peer(handshaker& owner, frame_stream& frames);
+        unauthenticated_peer(const unauthenticated_peer&) = delete;
+        unauthenticated_peer& operator=(const unauthenticated_peer&) = delete;
+        ~unauthenticated_peer();
 
-        /// Closes the connection. Precondition: the handshaker has removed this stranger from its list.
+        /// Closes the connection. Precondition: the handshaker has removed this unauthenticated peer from its list.
         void evict() noexcept;
 
         /// Ends a TLS handshake, during which the transport does not own the socket.
@@ -113,7 +113,7 @@ private:
     private:
         handshaker& owner_;
         frame_stream& frames_;
-        std::list<stranger*>::iterator index_;
+        std::list<unauthenticated_peer*>::iterator index_;
     };
 
     struct attempt;
@@ -131,7 +131,7 @@ private:
     mesh_counters& counters_;
     const link_credentials* credentials_;
     /// Oldest first; at most session_options::unauthenticated_max.
-    std::list<stranger*> unauthenticated_;
+    std::list<unauthenticated_peer*> unauthenticated_;
     /// See codec::admission_terms::was_refused.
     bool was_refused_ = false;
 };

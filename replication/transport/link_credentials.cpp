@@ -87,10 +87,7 @@ std::unique_ptr<link_credentials> credentials_of(const handshake_options& who) {
 
 std::string describe_uris(const std::vector<std::string>& uris) {
     constexpr std::size_t bytes_max = 300;
-    std::string text;
-    for (const std::string& each : uris) {
-        text += (text.empty() ? "" : ", ") + each;
-    }
+    std::string text = fmt::to_string(fmt::join(uris, ", "));
     std::ranges::replace_if(text, [](char each) { return each < ' ' || each > '~'; }, '?');
     return text.empty() ? "no URI" : text.substr(0, bytes_max);
 }

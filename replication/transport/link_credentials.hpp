@@ -1,4 +1,4 @@
-// The present TLS credentials of a node or a visitor. Its certificates always carry its own name.
+// The present TLS credentials of a node or an admin client. Its certificates always carry its own name.
 //
 //   link_credentials own(credentials, certified_name("tea", 1));
 //   own.replace(renewed);                           // for later handshakes

@@ -2,7 +2,6 @@
 
 #include <phoenix/replication/core/error.hpp>
 
-#include <memory>
 #include <string>
 #include <vector>
 

@@ -5,8 +5,8 @@
 #include <phoenix/replication/transport/close_reason.hpp>
 #include <phoenix/replication/transport/handshake.hpp>
 #include <phoenix/replication/transport/link_credentials.hpp>
-#include <phoenix/replication/transport/mesh_counters.hpp>
 #include <phoenix/replication/transport/mesh_handler.hpp>
+#include <phoenix/replication/transport/mesh_status.hpp>
 #include <phoenix/replication/transport/refusal_list.hpp>
 #include <phoenix/replication/transport/session_options.hpp>
 #include <phoenix/replication/transport/session_table.hpp>
@@ -21,7 +21,7 @@ struct mesh_state {
     /// `owner` and `user` must outlive the state. Throws errc::invalid_options, and like link_credentials.
     mesh_state(net::loop& owner, handshake_options identity, session_options options, mesh_handler& user);
 
-    /// Calls mesh_handler::overtaken() if the peer closed the connection because another process has this node's id.
+    /// Calls mesh_handler::fenced() if the peer closed the connection because another process has this node's id.
     void check_fenced(const session_closed& closed) const;
 
     net::loop& loop;

@@ -116,7 +116,7 @@ void protocol_host::receive(net::monotonic_time now, const session& from, const 
     protocol* const owner = by_kind_[static_cast<std::uint8_t>(frame.kind())];
     if (owner != nullptr && from.peer().is_admin_client() && !owner->serves_admin_clients()) {
         throw_error(errc::protocol_violation,
-                    fmt::format("expected only questions from a visitor, found a frame of kind {}",
+                    fmt::format("expected only requests from an admin client, found a frame of kind {}",
                                 static_cast<int>(frame.kind())));
     }
     if (is_held_back && owner != nullptr && !owner->serves_non_members()) {

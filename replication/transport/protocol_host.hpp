@@ -47,7 +47,7 @@ public:
     void add(protocol& added);
 
     /// Adds a session to all protocols. If one of them throws, removes the session from every protocol and rethrows.
-    /// If `is_held_back` is true, only the protocols that serve outsiders get the session until open() is called.
+    /// If `is_held_back` is true, only the protocols that serve non-members get the session until open() is called.
     void link_up(net::monotonic_time now, session& added, bool is_held_back = false);
 
     /// Adds a session that was held back to the remaining protocols. If one of them throws, removes the session from
@@ -58,8 +58,8 @@ public:
     void link_down(net::monotonic_time now, const session& gone) noexcept;
 
     /// Passes a frame to its protocol. Propagates the protocol's exceptions. Throws errc::protocol_violation if a
-    /// visitor (admin_client.hpp) or a session that is held back may not send this kind of frame, or if the kind is unknown
-    /// and not optional. Frames of unknown optional kinds are skipped.
+    /// admin client (admin_client.hpp) or a session that is held back may not send this kind of frame, or if the kind
+    /// is unknown and not optional. Frames of unknown optional kinds are skipped.
     void receive(net::monotonic_time now, const session& from, const codec::received_frame& frame,
                  bool is_held_back = false);
 

@@ -4,8 +4,8 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/transport/handshake.hpp>
-#include <phoenix/replication/transport/refusal_status.hpp>
+#include <phoenix/replication/transport/close_reason.hpp>
+#include <phoenix/replication/transport/mesh_status.hpp>
 
 #include <cstddef>
 #include <cstdint>

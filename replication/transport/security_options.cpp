@@ -40,14 +40,12 @@ void security_options::validate() const {
 std::string certified_name(std::string_view cluster, node_id node) {
     constexpr std::string_view unreserved =
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
-    constexpr std::string_view digits = "0123456789ABCDEF";
     std::string name = "phoenix://";
     for (const char each : cluster) {
         if (unreserved.find(each) != std::string_view::npos) {
             name += each;
         } else {
-            const auto value = static_cast<unsigned char>(each);
-            name += {'%', digits[value / 16U], digits[value % 16U]};
+            name += fmt::format("%{:02X}", static_cast<unsigned char>(each));
         }
     }
     if (node == codec::client_node) {

@@ -13,11 +13,16 @@
 #include <phoenix/net/tls/credentials.hpp>
 
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <string_view>
 
 namespace phoenix::replication {
+
+/// Maximum number of fallback secrets. It is low because any unauthenticated peer can make an acceptor compute one HMAC
+/// per secret.
+inline constexpr std::size_t secret_fallbacks_max = 15;
 
 /// Two nodes can link if their modes are equal or neighbours. A node never falls back to a connection without TLS.
 enum class tls_mode : std::uint8_t {
@@ -61,9 +66,9 @@ struct security_options {
     void validate() const;
 };
 
-/// Returns the URI that the certificate of a node needs: "phoenix://CLUSTER/node/ID", or "phoenix://CLUSTER/visitor" for
-/// codec::admin_node, or "phoenix://CLUSTER/client" for codec::client_node.
-/// All bytes of the cluster's name but letters, digits and "-._~" are percent-encoded.
+/// Returns the URI that the certificate of a node needs: "phoenix://CLUSTER/node/ID", or "phoenix://CLUSTER/visitor"
+/// for codec::admin_node, or "phoenix://CLUSTER/client" for codec::client_node. All bytes of the cluster's name but
+/// letters, digits and "-._~" are percent-encoded.
 [[nodiscard]] std::string certified_name(std::string_view cluster, node_id node);
 
 } // namespace phoenix::replication

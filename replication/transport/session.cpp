@@ -46,7 +46,7 @@ constexpr std::size_t sample_bytes_min = 16 * 1024;
 }
 
 /// True if a frame_stream has failed to unpack a frame, as opposed to having received damaged bytes.
-[[nodiscard]] bool is_unpacking_error(const std::error_code& code) noexcept {
+[[nodiscard]] bool is_decompression_error(const std::error_code& code) noexcept {
     return code == codec::errc::bad_compression || code == codec::errc::unsupported_compression ||
            code == codec::errc::malformed_message;
 }
@@ -61,8 +61,8 @@ session::session(net::loop& owner, session_id id, frame_stream connection, sessi
                 (peer_.compressions & codec::short_forms_bit) != 0),
       shortener_(to_wire(peer_.local_replica), to_wire(peer_.replica), payload_limit_of(peer_)),
       expander_(to_wire(peer_.replica), to_wire(peer_.local_replica), frames_.limits()),
-      packer_(std::min(options.compression_window_bytes, peer_.compression_window_bytes),
-              codec::compressible_bytes(payload_limit_of(peer_))),
+      compressor_(std::min(options.compression_window_bytes, peer_.compression_window_bytes),
+                  codec::compressible_bytes(payload_limit_of(peer_))),
       choice_(options.compression, peer_.compressions & codec::supported_compressions(),
               std::min(options.compression_window_bytes, peer_.compression_window_bytes)),
       heard_(owner.now()) {
@@ -114,7 +114,7 @@ void session::end(const session_closed& why) {
     }
     ending_.emplace(why);
     bulk_ = {};
-    packer_.clear();
+    compressor_.clear();
     control_.push(ending_->bye());
     frames_.record_sent(control_.frames.back());
     has_output_.set();
@@ -156,7 +156,7 @@ net::task<> session::serve(net::scope& children, session* self, session_receiver
     try {
         co_await self->read(*receiver);
     } catch (const std::system_error& e) {
-        if (!is_unpacking_error(e.code())) {
+        if (!is_decompression_error(e.code())) {
             throw;
         }
         self->end(session_closed(close_reason::protocol_violation, e.what()));
@@ -216,13 +216,13 @@ void session::handle(session_receiver& receiver, const codec::received_frame& fr
             round_trip_ = loop_.now() - pinged_;
         }
     } else if (frame.kind() == codec::frame_kind::bye) {
-        auto told = codec::decode<codec::bye>(frame.payload(), {});
+        auto bye = codec::decode<codec::bye>(frame.payload(), {});
         if (peer_.is_admin_client()) {
-            // Only a node may tell this node that it is overtaken, or not a member.
-            told.code = static_cast<std::uint16_t>(close_reason::leaving);
-            told.highest_incarnation = 0;
+            // Only a node may tell this node that it is fenced, or not a member.
+            bye.code = static_cast<std::uint16_t>(close_reason::leaving);
+            bye.highest_incarnation = 0;
         }
-        throw session_closed(told);
+        throw session_closed(bye);
     } else {
         receiver.received(*this, frame);
     }
@@ -240,8 +240,8 @@ void session::update_choice() {
         if (sample.size() == codec::compressed_block_max) {
             break;
         }
-        const codec::frame packable = codec::compressible(each);
-        const std::span<const std::byte> bytes = packable.bytes();
+        const codec::frame compressible = codec::compressible(each);
+        const std::span<const std::byte> bytes = compressible.bytes();
         const std::size_t taken = std::min(bytes.size(), codec::compressed_block_max - sample.size());
         sample.insert(sample.end(), bytes.begin(), bytes.begin() + static_cast<std::ptrdiff_t>(taken));
     }
@@ -252,40 +252,40 @@ void session::update_choice() {
 
 codec::frame session::next_output() {
     // Between two blocks, control frames overtake the rest of a large bulk frame.
-    const bool may_overtake = !packer_.empty() && packer_.last_lane() == codec::lane::bulk;
+    const bool may_overtake = !compressor_.empty() && compressor_.last_lane() == codec::lane::bulk;
     if (!control_.frames.empty() && (may_overtake || is_urgent(control_.frames.front()))) {
         return control_.pop();
     }
     const codec::compression method = choice_.method();
-    if (method == codec::compression::none && packer_.empty()) {
+    if (method == codec::compression::none && compressor_.empty()) {
         return (!control_.frames.empty() ? control_ : bulk_).pop();
     }
     fill_block();
-    return pack_block(method != codec::compression::none ? method : packer_.method());
+    return compress_block(method != codec::compression::none ? method : compressor_.method());
 }
 
 void session::fill_block() {
-    while (!packer_.is_full()) {
+    while (!compressor_.is_full()) {
         if (!control_.frames.empty()) {
             if (is_urgent(control_.frames.front())) {
                 return;
             }
-            packer_.add(control_.pop());
+            compressor_.add(control_.pop());
         } else if (!bulk_.frames.empty()) {
-            packer_.add(bulk_.pop());
+            compressor_.add(bulk_.pop());
         } else {
             return;
         }
     }
 }
 
-codec::frame session::pack_block(codec::compression method) {
+codec::frame session::compress_block(codec::compression method) {
     // loop::now() does not advance during a turn of the loop, so the time is read from the backend.
     const net::monotonic_time begun = loop_.backend().now();
-    codec::frame packed = packer_.pack(method);
-    packing_.time += loop_.backend().now() - begun;
-    packing_.raw_bytes += packed.header().raw_length;
-    packing_.packed_bytes += packed.bytes().size();
+    codec::frame packed = compressor_.pack(method);
+    compression_.time += loop_.backend().now() - begun;
+    compression_.raw_bytes += packed.header().raw_length;
+    compression_.packed_bytes += packed.bytes().size();
     return packed;
 }
 

@@ -9,9 +9,9 @@
 // reason for closing; every other frame goes to the receiver. The session ends if the backlog of a lane exceeds its
 // limit: session_options::control_bytes_max or bulk_bytes_max. Use only on the loop's thread.
 //
-// Frames can be compressed in two steps, which neither the sender nor the receiver sees: they are shortened when they are
-// queued (codec/frame_shortener.hpp), and packed when they are written (compression_choice.hpp). Pings, pongs and the reason
-// for closing are never compressed.
+// Frames can be compressed in two steps, which neither the sender nor the receiver sees: they are shortened when they
+// are queued (codec/frame_shortener.hpp), and packed when they are written (compression_choice.hpp). Pings, pongs and
+// the reason for closing are never compressed.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -112,14 +112,14 @@ public:
 
     [[nodiscard]] std::size_t queued_control_bytes() const noexcept { return control_.bytes; }
 
-    /// Number of queued bytes in both lanes, before packing. Bytes that were passed to the transport do not count.
+    /// Number of queued bytes in both lanes, before compression. Bytes that were passed to the transport do not count.
     [[nodiscard]] std::size_t queued_bytes() const noexcept {
-        return control_.bytes + bulk_.bytes + packer_.waiting_bytes();
+        return control_.bytes + bulk_.bytes + compressor_.waiting_bytes();
     }
 
     /// The compression of the frames that this session has sent.
     [[nodiscard]] compression_figures packing() const noexcept {
-        compression_figures found = packing_;
+        compression_figures found = compression_;
         found.method = choice_.method();
         return found;
     }
@@ -144,7 +144,7 @@ private:
 
     void update_choice();
     [[nodiscard]] codec::frame next_output();
-    [[nodiscard]] codec::frame pack_block(codec::compression method);
+    [[nodiscard]] codec::frame compress_block(codec::compression method);
     void fill_block();
     [[nodiscard]] codec::received_frame expand(const codec::received_frame& frame);
     void handle(session_receiver& receiver, const codec::received_frame& frame);
@@ -176,9 +176,9 @@ private:
     bool shortens_;
     codec::frame_shortener shortener_;
     codec::frame_expander expander_;
-    frame_compressor packer_;
+    frame_compressor compressor_;
     compression_choice choice_;
-    compression_figures packing_;
+    compression_figures compression_;
     /// Total of bytes that were passed to the transport, before compression.
     std::uint64_t raw_bytes_ = 0;
     /// Total time for which frames had to wait for the transport.

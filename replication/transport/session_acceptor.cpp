@@ -6,7 +6,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <optional>
 #include <system_error>
 #include <utility>
 
@@ -91,20 +90,20 @@ void session_acceptor::record_refusal(const greeting& met, const std::string& ad
         return;
     }
     ++state_.counters.refused;
-    bool is_news = true;
+    bool is_new = true;
     if (met.peer.node != 0) {
-        is_news = state_.refusals.add({met.peer.node, address, refusal.what(), state_.loop.wall_now()},
-                                      refusal.reason(), met.is_proven);
+        is_new = state_.refusals.add({met.peer.node, address, refusal.what(), state_.loop.wall_now()},
+                                     refusal.reason(), met.is_proven);
     } else if (refusal.reason() == close_reason::tls_failed ||
                refusal.reason() == close_reason::unprotected) {
-        // TLS fails before the peer names itself. Such peers share one row, so each refusal may be news.
+        // TLS fails before the peer names itself. Such peers share one row, so each refusal may be new.
         state_.refusals.add({0, address, refusal.what(), state_.loop.wall_now()}, refusal.reason(), false);
     }
     const std::string reason = to_string(refusal.reason());
     // The log limits the messages per key. Each reason has its own key, so one reason cannot crowd out the others.
     state_.loop.log(
-        is_news ? net::log_level::warning : net::log_level::debug, session_component,
-        "link_refused:" + reason, text,
+        is_new ? net::log_level::warning : net::log_level::debug, session_component, "link_refused:" + reason,
+        text,
         {{"node", state_.who.self.node}, {"peer", met.peer.node}, {"address", address}, {"reason", reason}});
     state_.check_fenced(refusal);
 }

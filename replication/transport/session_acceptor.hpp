@@ -1,8 +1,8 @@
 // Listens, and opens sessions on accepted connections. Refusals are logged, and listed in mesh_state::refusals.
 //
-//   session_acceptor doors(state, handshaker, host);
-//   doors.listen(endpoint);                         // throws if the address is not available
-//   doors.run_in(children);
+//   session_acceptor acceptor(state, handshaker, host);
+//   acceptor.listen(endpoint);                         // throws if the address is not available
+//   acceptor.run_in(children);
 //
 // Use only on the loop's thread.
 #pragma once
@@ -26,8 +26,8 @@ namespace phoenix::replication {
 class session_acceptor {
 public:
     /// All arguments must outlive this object.
-    session_acceptor(mesh_state& state, handshaker& doorman, session_host& host) noexcept
-        : state_(state), handshaker_(doorman), host_(host) {}
+    session_acceptor(mesh_state& state, handshaker& handshakes, session_host& host) noexcept
+        : state_(state), handshaker_(handshakes), host_(host) {}
 
     session_acceptor(const session_acceptor&) = delete;
     session_acceptor& operator=(const session_acceptor&) = delete;

@@ -74,28 +74,24 @@ net::task<dial_result> session_opener::connect(net::endpoint where, net::nanosec
 
 net::task<dial_result> session_opener::connect_with(net::endpoint where, net::nanoseconds deadline,
                                                     std::size_t secret) {
-    std::exception_ptr failure;
     std::unique_ptr<transport> connection;
     net::endpoint source;
     try {
         connection = co_await net::with_deadline(connect_socket(where, state_.options.stream), deadline);
         source = connection->plain_socket()->local_endpoint();
     } catch (...) {
-        failure = std::current_exception();
+        if (net::loop::is_cancellation(std::current_exception())) {
+            throw;
+        }
+        dial_result failed;
+        failed.failure = connect_failure(std::current_exception(), deadline);
+        co_return failed;
     }
-    if (!failure) {
-        ++state_.counters.dialled;
-        frame_stream frames(std::move(connection), state_.who.frames);
-        frames.set_recorder(state_.recorder, where.to_string());
-        dial_result result = co_await open(std::move(frames), where, secret);
-        result.is_local = result.is_self && acceptor_.is_local(source, where);
-        co_return result;
-    }
-    if (net::loop::is_cancellation(failure)) {
-        std::rethrow_exception(failure);
-    }
-    dial_result result;
-    result.failure = connect_failure(failure, deadline);
+    ++state_.counters.dialled;
+    frame_stream frames(std::move(connection), state_.who.frames);
+    frames.set_recorder(state_.recorder, where.to_string());
+    dial_result result = co_await open(std::move(frames), where, secret);
+    result.is_local = result.is_self && acceptor_.is_local(source, where);
     co_return result;
 }
 

@@ -18,9 +18,9 @@ namespace phoenix::replication {
 class session_opener final : public session_connector {
 public:
     /// All arguments must outlive this object.
-    session_opener(mesh_state& state, handshaker& doorman, session_host& host,
-                   const session_acceptor& doors) noexcept
-        : state_(state), handshaker_(doorman), host_(host), acceptor_(doors) {}
+    session_opener(mesh_state& state, handshaker& handshakes, session_host& host,
+                   const session_acceptor& acceptor) noexcept
+        : state_(state), handshaker_(handshakes), host_(host), acceptor_(acceptor) {}
 
     [[nodiscard]] net::task<dial_result> connect(net::endpoint where, net::nanoseconds deadline) override;
 

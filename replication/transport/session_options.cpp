@@ -2,6 +2,10 @@
 
 #include <phoenix/codec/compressor.hpp>
 #include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/transport/link_compression.hpp>
+
+#include <array>
+#include <cstddef>
 
 namespace phoenix::replication {
 
@@ -26,6 +30,16 @@ void session_options::validate() const {
                compression_window_bytes <= codec::compression_window_max,
            "compression_window_bytes", "4 KiB to 8 MiB");
     stream.validate();
+}
+
+std::optional<link_compression> link_compression_of(std::string_view name) noexcept {
+    constexpr std::array<std::string_view, 6> names{"auto", "none", "zlib", "lz4", "snappy", "zstd"};
+    for (std::size_t number = 0; number < names.size(); ++number) {
+        if (names[number] == name) {
+            return static_cast<link_compression>(number);
+        }
+    }
+    return std::nullopt;
 }
 
 } // namespace phoenix::replication

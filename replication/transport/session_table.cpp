@@ -7,6 +7,7 @@
 
 #include <iterator>
 #include <limits>
+#include <ranges>
 #include <utility>
 
 namespace phoenix::replication {
@@ -45,11 +46,8 @@ session* session_table::find(const crdt::replica_id& process) const noexcept {
 }
 
 std::vector<session*> session_table::all() const {
-    std::vector<session*> found;
-    for (const auto& [process, each] : sessions_) {
-        found.push_back(each);
-    }
-    return found;
+    const auto found = std::views::values(sessions_);
+    return {found.begin(), found.end()};
 }
 
 void session_table::check(const crdt::replica_id& peer, handshake::side side) const {
@@ -60,9 +58,9 @@ void session_table::check(const crdt::replica_id& peer, handshake::side side) co
     const session* const present = find(peer);
     if (present == nullptr && peer.node == codec::admin_node &&
         count(codec::admin_node) >= admin_clients_max) {
-        throw handshake_refused(
-            close_reason::too_many_admin_clients,
-            fmt::format("node {} already serves {} visitors: try again later", self_, admin_clients_max));
+        throw handshake_refused(close_reason::too_many_admin_clients,
+                                fmt::format("node {} already serves {} admin clients: try again later", self_,
+                                            admin_clients_max));
     }
     if (present == nullptr && peer.node == codec::client_node && count(peer.node) >= clients_max_) {
         throw handshake_refused(close_reason::too_many_admin_clients,
@@ -98,7 +96,7 @@ std::size_t session_table::count(node_id node) const noexcept {
 
 void session_table::check_invariants() const {
     PHOENIX_ASSERT(count(codec::admin_node) <= admin_clients_max,
-                   "the number of visitors stays within its limit", count(codec::admin_node));
+                   "the number of admin clients stays within its limit", count(codec::admin_node));
     for (const auto& [process, each] : sessions_) {
         PHOENIX_ASSERT(each->peer().replica == process, "the table lists each session under its peer",
                        process.node, each->peer().replica.node);

@@ -16,7 +16,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/transport/close_reason.hpp>
 #include <phoenix/replication/transport/handshake.hpp>
-#include <phoenix/replication/transport/link_totals.hpp>
+#include <phoenix/replication/transport/mesh_status.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -31,7 +31,7 @@ class session;
 
 class session_table {
 public:
-    /// Maximum number of sessions with visitors. Further visitors are refused.
+    /// Maximum number of sessions with admin clients. Further admin clients are refused.
     static constexpr std::size_t admin_clients_max = 32;
 
     /// The ended sessions with a node.

@@ -147,13 +147,13 @@ net::task<std::unique_ptr<transport>> connect_socket(net::endpoint peer, net::st
 
 transport_listener::transport_listener(net::loop& owner, const net::endpoint& local,
                                        const net::stream_options& options)
-    : door_(owner, local, listener_options_of(options)) {}
+    : listener_(owner, local, listener_options_of(options)) {}
 
 net::task<> transport_listener::serve(handler accepted) {
     const auto wrapped = [&accepted](net::stream connected) {
         return accepted(std::make_unique<socket_transport>(std::move(connected)));
     };
-    co_await net::serve(door_, wrapped);
+    co_await net::serve(listener_, wrapped);
 }
 
 } // namespace phoenix::replication

@@ -2,8 +2,8 @@
 //
 //   std::unique_ptr<transport> peer = co_await connect_socket(address, options);
 //
-//   transport_listener door(loop, address, options);
-//   co_await door.serve(talk);                     // task<> talk(std::unique_ptr<transport>), for each connection
+//   transport_listener listener(loop, address, options);
+//   co_await listener.serve(talk);                     // task<> talk(std::unique_ptr<transport>), for each connection
 //
 // Use only on the loop's thread.
 #pragma once
@@ -43,13 +43,13 @@ public:
     /// Binds and listens. `options` apply to accepted connections. Throws std::system_error.
     transport_listener(net::loop& owner, const net::endpoint& local, const net::stream_options& options);
 
-    [[nodiscard]] net::endpoint local_endpoint() const { return door_.local_endpoint(); }
+    [[nodiscard]] net::endpoint local_endpoint() const { return listener_.local_endpoint(); }
 
     /// Accepts connections until stopped, and runs `accepted` for each. Keeps running if file descriptors run out.
     [[nodiscard]] net::task<> serve(handler accepted);
 
 private:
-    net::listener door_;
+    net::listener listener_;
 };
 
 } // namespace phoenix::replication

@@ -1,6 +1,6 @@
 #include <peer/config/secret_file.hpp>
 
-#include <phoenix/replication/transport/handshake.hpp>
+#include <phoenix/replication/transport/security_options.hpp>
 
 #include <peer/config/flag_file.hpp>
 

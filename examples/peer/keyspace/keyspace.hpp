@@ -10,8 +10,8 @@
 #pragma once
 
 #include <phoenix/replication/shard/store/deadline_index.hpp>
-#include <phoenix/replication/shard/store/object_prefetcher.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/shard/store/object_table.hpp>
 
 #include <peer/keyspace/expiry_clock.hpp>
 #include <peer/keyspace/redis_value.hpp>

@@ -2,13 +2,13 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/raft/core/input_checks.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <iterator>
-#include <string>
 #include <system_error>
 #include <tuple>
 #include <utility>
@@ -83,7 +83,7 @@ bool consensus::is_stray(const message& received) const noexcept {
     const bool is_member = log_.members().has(received.from);
     const bool is_later = received.term > vote().term;
     if (std::holds_alternative<append_request>(received.body)) {
-        // A member that lags behind may not know the new leader, so it accepts a stranger once it has no other.
+        // A member that lags behind may not know the new leader, so it accepts a non-member once it has no other.
         return leader_ && (!is_later || (!is_member && log_.members().has(self())));
     }
     if (std::holds_alternative<vote_request>(received.body)) {
@@ -688,6 +688,22 @@ void consensus::set_leader(const member_id& leader) {
     for (const std::uint64_t each : std::exchange(forwarded_reads_, {})) {
         out_.out.reads.push_back({each, {}, refusal::leader_changed});
     }
+}
+
+void raft_options::validate() const {
+    constexpr options_check expect("raft_options");
+    constexpr net::nanoseconds zero(0);
+    expect(heartbeat_interval >= std::chrono::milliseconds(1), "heartbeat_interval", "at least 1 ms");
+    expect(election_timeout >= 2 * heartbeat_interval, "election_timeout",
+           "at least twice heartbeat_interval");
+    expect(disk_timeout > zero, "disk_timeout", "more than zero");
+    expect(clock_drift_percent < 100, "clock_drift_percent", "less than 100");
+    expect(append_bytes_max > 0, "append_bytes_max", "at least 1");
+    expect(in_flight_messages_max > 0, "in_flight_messages_max", "at least 1");
+    expect(in_flight_bytes_max >= append_bytes_max, "in_flight_bytes_max", "at least append_bytes_max");
+    expect(forwarded_bytes_max > 0, "forwarded_bytes_max", "at least 1");
+    expect(uncommitted_bytes_max > 0, "uncommitted_bytes_max", "at least 1");
+    expect(quiet_after >= heartbeat_interval, "quiet_after", "at least heartbeat_interval");
 }
 
 } // namespace phoenix::replication::raft

@@ -26,7 +26,6 @@
 
 #include <cstdint>
 #include <optional>
-#include <string_view>
 #include <vector>
 
 namespace phoenix::replication::raft {

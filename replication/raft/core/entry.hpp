@@ -3,7 +3,6 @@
 
 #include <phoenix/replication/raft/core/ids.hpp>
 
-#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>

@@ -195,7 +195,7 @@ bool leadership::is_idle(net::monotonic_time now) const noexcept {
            std::ranges::all_of(peers_, [&](const replica_progress& each) {
                return is_silent(each, now) ||
                       (each.state() == replication_state::replicating && each.matched() == log_.last() &&
-                       each.told_commit == log_.committed());
+                       each.sent_commit == log_.committed());
            });
 }
 
@@ -267,7 +267,7 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
                                              : options_.append_bytes_max;
         const index_range sent = log_.prefix({to.next(), log_.last()}, bytes_wanted);
         request.entries = log_.copy(sent);
-        to.told_commit = std::max(to.told_commit, std::min(log_.committed(), sent.last));
+        to.sent_commit = std::max(to.sent_commit, std::min(log_.committed(), sent.last));
         to.sent(sent.last, log_.cost(sent));
         out_.send(to.id, std::move(request));
         has_sent = true;
@@ -285,7 +285,7 @@ void leadership::send_heartbeat(replica_progress& to, std::uint64_t round) {
     }
     append_request request = request_after(to, previous, round);
     request.is_last = is_quiet_;
-    to.told_commit = std::max(to.told_commit, std::min(log_.committed(), previous));
+    to.sent_commit = std::max(to.sent_commit, std::min(log_.committed(), previous));
     out_.send(to.id, std::move(request));
 }
 
@@ -328,10 +328,12 @@ void leadership::drop_former_peers(net::monotonic_time now) {
         each.kept_until = log_.members().has(each.id) ? net::no_deadline : std::min(each.kept_until, limit);
     }
     std::erase_if(peers_, [&](const replica_progress& each) {
-        const bool is_told = each.state() == replication_state::replicating &&
-                             each.next() > log_.members_since() && each.told_commit >= log_.members_since();
-        return !log_.members().has(each.id) && (is_told || each.kept_until <= now || is_silent(each, now) ||
-                                                each.state() == replication_state::unreliable);
+        const bool is_informed = each.state() == replication_state::replicating &&
+                                 each.next() > log_.members_since() &&
+                                 each.sent_commit >= log_.members_since();
+        return !log_.members().has(each.id) &&
+               (is_informed || each.kept_until <= now || is_silent(each, now) ||
+                each.state() == replication_state::unreliable);
     });
 }
 

@@ -23,7 +23,8 @@ namespace phoenix::replication::raft {
 
 class leadership {
 public:
-    /// Begins the term `out.vote().term` by appending a `no_op` entry. `log`, `options` and `out` must outlive this object.
+    /// Begins the term `out.vote().term` by appending a `no_op` entry. `log`, `options` and `out` must outlive this
+    /// object.
     leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
                net::monotonic_time now);
 

@@ -6,20 +6,6 @@
 
 namespace phoenix::replication::raft {
 
-std::string_view to_string(replication_state state) noexcept {
-    switch (state) {
-    case replication_state::probing:
-        return "probing";
-    case replication_state::replicating:
-        return "replicating";
-    case replication_state::restoring:
-        return "restoring";
-    case replication_state::unreliable:
-        return "unreliable";
-    }
-    return "?";
-}
-
 bool replica_progress::can_send(const raft_options& options) const noexcept {
     switch (state_) {
     case replication_state::probing:

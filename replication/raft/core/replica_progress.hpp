@@ -3,6 +3,7 @@
 
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
+#include <phoenix/replication/raft/core/message.hpp>
 #include <phoenix/replication/raft/core/raft_options.hpp>
 
 #include <algorithm>
@@ -10,18 +11,8 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
-#include <string_view>
 
 namespace phoenix::replication::raft {
-
-enum class replication_state : std::uint8_t {
-    probing,     ///< searches for the last common entry, one message at a time
-    replicating, ///< sends new entries without waiting for replies
-    restoring,   ///< waits until the member has installed a snapshot
-    unreliable,  ///< the member has lost durable entries, and is sent nothing more
-};
-
-[[nodiscard]] std::string_view to_string(replication_state state) noexcept;
 
 class replica_progress {
 public:
@@ -46,7 +37,7 @@ public:
     /// True if the member should be told of this commit index.
     [[nodiscard]] bool is_behind(log_index committed) const noexcept {
         return state_ == replication_state::replicating &&
-               told_commit < std::min(committed, next_.previous());
+               sent_commit < std::min(committed, next_.previous());
     }
 
     /// Records that entries up to `last` were sent.
@@ -81,7 +72,7 @@ public:
     /// The last round that the member has answered.
     std::uint64_t answered_round = 0;
     /// The highest commit index that was sent to the member.
-    log_index told_commit;
+    log_index sent_commit;
     /// The time of the last reply in this term.
     std::optional<net::monotonic_time> heard_at;
     /// For a former member, the time at which the leader stops trying to tell it of its removal.

@@ -3,9 +3,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/core/configuration.hpp>
-#include <phoenix/replication/raft/core/election_cause.hpp>
 #include <phoenix/replication/raft/core/message.hpp>
-#include <phoenix/replication/raft/core/replica_progress.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -3,7 +3,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
-#include <phoenix/replication/storage/read_with_retry.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
 
 #include <cstddef>
 #include <system_error>
@@ -63,10 +63,7 @@ net::task<> write_disk_id(std::string folder, std::uint64_t id) {
     // The file gets its name only after its content is durable. Otherwise, a later process could trust an id that is
     // only in the page cache.
     const std::string unnamed = path_in(folder) + ".new";
-    net::file_options options;
-    options.access = net::file_access::read_write;
-    options.creation = net::file_creation::if_missing;
-    net::file file = co_await net::file::open(unnamed, options);
+    net::file file = co_await net::file::open(unnamed, write_or_create);
     crdt::byte_writer content;
     content.write_fixed64(id);
     content.write_fixed64(file.origin());

@@ -4,7 +4,7 @@
 //   disk             the id of the directory (disk_id.hpp)
 //   segment-N        the write-ahead log that all groups share (storage/journal.hpp)
 //   checkpoint       the number of the first record in that log that is still needed
-//   snapshot-GROUP, entries-GROUP-INDEX, incoming-GROUP-INDEX      the files of each group (group_file.hpp)
+//   snapshot-GROUP, entries-GROUP-INDEX, incoming-GROUP-INDEX      the files of each group (group_file)
 //   promise-GROUP    the first configuration of a group, as this node has promised it to the other founders
 //   discarded-GROUP  exists while the data of a group is being removed
 //   damaged-*, contradicted-*      the files of earlier members, kept for the operator (set_aside())
@@ -12,17 +12,42 @@
 
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
-#include <phoenix/replication/raft/log/group_file.hpp>
+#include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/storage/journal_reader.hpp>
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <system_error>
 #include <vector>
 
 namespace phoenix::replication::raft {
+
+/// The suffix of files that are still being written. They are removed at the next start.
+inline constexpr std::string_view unfinished_ending = ".new";
+
+/// The names of the files that a Raft group has in its node's directory.
+struct group_file {
+    enum class kind : std::uint8_t {
+        snapshot,  ///< the latest snapshot; `index` is 0
+        incoming,  ///< the part received so far of another member's snapshot at `index`
+        segment,   ///< committed entries up to `index` that were moved out of the shared log
+        discarded, ///< an empty file: all other data of the group is void, and is being removed; `index` is 0
+        promise,   ///< the first configuration that this node has promised as a founder; `index` is 0
+    };
+
+    kind what;
+    std::uint64_t group;
+    log_index index = {};
+
+    /// Returns a path such as "FOLDER/entries-00c0ffee00c0ffee-00000000000004d2". Names sort by index.
+    [[nodiscard]] std::string path_in(const std::string& folder) const;
+
+    /// Returns nullopt for the names of other files.
+    [[nodiscard]] static std::optional<group_file> parse(std::string_view name);
+};
 
 /// The kind of every record that holds a log_record, in the write-ahead log and in the entries-* files.
 inline constexpr record_kind log_record_kind{1};

@@ -5,11 +5,10 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/storage/block_file.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
-#include <phoenix/replication/storage/read_with_retry.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
 
 #include <fmt/format.h>
 
-#include <array>
 #include <optional>
 
 namespace phoenix::replication::raft {
@@ -27,8 +26,7 @@ std::vector<std::byte> make_record(record_kind kind, std::uint64_t number,
                                    std::span<const std::byte> payload) {
     std::vector<std::byte> made;
     made.reserve(record_bytes(payload.size()));
-    const std::array pieces{payload};
-    append_record(made, {kind, number, 0, 0}, pieces);
+    append_record(made, {kind, number, 0, 0}, payload);
     return made;
 }
 
@@ -81,10 +79,7 @@ net::task<std::span<const std::byte>> memory_records::next() {
 
 net::task<record_writer> record_writer::create(std::string path, codec::compression algorithm,
                                                std::uint64_t kept_bytes) {
-    net::file_options options;
-    options.access = net::file_access::read_write;
-    options.creation = net::file_creation::if_missing;
-    options.truncate = kept_bytes == 0;
+    const net::file_options options = kept_bytes == 0 ? write_truncated : write_or_create;
     net::file file = co_await net::file::open(std::move(path), options);
     if (kept_bytes > 0) {
         co_await file.resize(kept_bytes);

@@ -7,13 +7,12 @@
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/log/log_record.hpp>
 #include <phoenix/replication/raft/log/record_file.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <chrono>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -64,9 +63,7 @@ saved_state shared_log::take(std::uint64_t group) {
         found.vote = index->second.recovered_vote;
         found.snapshot = log.snapshot();
         found.committed = log.ever_committed();
-        for (log_index at = log.base().next(); at <= log.last(); at = at.next()) {
-            found.entries.push_back(log.at(at));
-        }
+        found.entries = log.copy({log.base().next(), log.last()});
     }
     return found;
 }
@@ -89,8 +86,7 @@ log_index shared_log::group_log::filed() const noexcept {
 
 std::uint64_t shared_log::append_record(std::span<const std::byte> payload) {
     is_used_.set();
-    const std::array pieces{payload};
-    const std::uint64_t number = journal_.append(log_record_kind, pieces);
+    const std::uint64_t number = journal_.append(log_record_kind, payload);
     journal_.commit();
     return number;
 }
@@ -126,15 +122,7 @@ net::task<> shared_log::run_both(net::scope& children, shared_log* self) {
     children.spawn(self->journal_.run());
     for (;;) {
         co_await self->checkpoint_due_.wait();
-        std::string failure;
-        try {
-            co_await self->checkpoint();
-        } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
-            failure = e.what();
-        }
+        const std::string failure = co_await io_failure_of(self->checkpoint());
         if (!failure.empty()) {
             self->loop_.log(net::log_level::error, raft_component, "raft_checkpoint_failed",
                             "the log of the Raft groups cannot be shortened: " + failure,

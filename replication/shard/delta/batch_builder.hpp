@@ -5,8 +5,8 @@
 //   const std::uint64_t number = own.close(now);    // every change made until now is in this batch or an earlier one
 //
 // The changes of each object are joined into one delta until the batch is closed. The batch is closed at the end of the
-// event loop's turn if no earlier batch of this node is in flight. Otherwise, frequent changes are paced: their batches are at
-// least delta_options::batch_interval_min apart, and farther apart if a peer has a backlog.
+// event loop's turn if no earlier batch of this node is in flight. Otherwise, frequent changes are paced: their batches
+// are at least delta_options::batch_interval_min apart, and farther apart if a peer has a backlog.
 //
 // If changes that are kept together (object_store::keep_together) fill several batches, these batches form a group.
 // Each batch of a group has a number of its own, but the batch log stores the whole group as one entry. A group is
@@ -33,9 +33,9 @@ namespace phoenix::replication {
 /// How far the slowest peer is behind in acknowledging this node's own batches.
 enum class in_flight : std::uint8_t {
     nothing,
-    /// Some batches are unacknowledged, but possibly only because the peers delay their reports.
+    /// Some batches are unacknowledged, but possibly only because the peers delay their acks.
     little,
-    /// A report that was requested from a peer has not arrived yet, or there is no peer.
+    /// An ack that was requested from a peer has not arrived yet, or there is no peer.
     backlog,
 };
 

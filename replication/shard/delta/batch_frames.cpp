@@ -3,11 +3,10 @@
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
-#include <phoenix/replication/shard/store/invalid_entry.hpp>
+#include <phoenix/replication/shard/store/type_registry.hpp>
 
 #include <algorithm>
 #include <system_error>
-#include <utility>
 
 namespace phoenix::replication {
 

@@ -12,8 +12,8 @@
 #include <phoenix/crdt/buffer_builder.hpp>
 #include <phoenix/replication/shard/delta/large_batch.hpp>
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
-#include <phoenix/replication/shard/store/object_prefetcher.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/shard/store/object_table.hpp>
 
 #include <cstddef>
 #include <cstdint>

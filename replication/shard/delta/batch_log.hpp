@@ -70,8 +70,8 @@ public:
     [[nodiscard]] std::optional<tail> after(const crdt::replica_id& origin, std::uint64_t number) const;
 
     /// Returns the arrival time of an evicted batch of `origin` whose number is above `number`: of the oldest one that
-    /// the log remembers, if any. The log remembers each origin's last batch of each second. Above `samples_max` in all, it
-    /// forgets every second one, so older times are less precise.
+    /// the log remembers, if any. The log remembers each origin's last batch of each second. Above `samples_max` in
+    /// all, it forgets every second one, so older times are less precise.
     [[nodiscard]] std::optional<net::monotonic_time> evicted_after(const crdt::replica_id& origin,
                                                                    std::uint64_t number) const;
 

@@ -139,7 +139,7 @@ void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
     ++context_.counters.batches_joined;
     context_.acks.schedule(net::later(now, context_.options.acks.interval));
     if (origin != from_.peer) {
-        // Report at once: writers on the origin may be waiting, but the origin cannot request this report directly.
+        // Report at once: writers on the origin may be waiting, but the origin cannot request this ack directly.
         context_.acks.schedule(now, origin);
     }
 }

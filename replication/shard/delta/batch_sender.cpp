@@ -9,15 +9,14 @@
 
 #include <algorithm>
 #include <chrono>
-#include <string>
 #include <variant>
 
 namespace phoenix::replication {
 
 namespace {
 
-/// A report is requested once the unacknowledged batches reach this total size.
-/// A report costs little compared with joining this many bytes.
+/// An ack is requested once the unacknowledged batches reach this total size.
+/// An ack costs little compared with joining this many bytes.
 constexpr std::uint64_t unrequested_bytes_max = 16UL * 1024;
 
 } // namespace
@@ -71,7 +70,7 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
     }
     is_window_full_ = !has_room;
     if (large_) [[unlikely]] {
-        // The next calls send the remaining frames. A report is requested after the last one.
+        // The next calls send the remaining frames. An ack is requested after the last one.
         send_parts();
         due = now;
     } else {
@@ -142,7 +141,7 @@ void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin,
         pruned_.erase(origin.node);
     }
     served_last_ = origin;
-    if (to_.awaits_report) {
+    if (to_.awaits_ack) {
         // Send an acknowledgement together with this batch, so that the peer need not delay its own next batch.
         to_.is_acknowledgement_due = true;
     }
@@ -172,13 +171,13 @@ bool batch_sender::has_room_for_part() const noexcept {
 }
 
 void batch_sender::request_ack_if_due(bool has_room) {
-    const bool is_due = is_report_wanted_ || !has_room ||
+    const bool is_due = is_ack_wanted_ || !has_room ||
                         unrequested_bytes_ >= std::min(unrequested_bytes_max, window_bytes_max_ / 2);
     if (is_due && unrequested_bytes_ > 0) {
         context_.out.send(to_.id, codec::encode(codec::ack_request{}, context_.lowest));
         unrequested_bytes_ = 0;
     }
-    is_report_wanted_ = is_report_wanted_ && (!has_room || is_peer_behind_);
+    is_ack_wanted_ = is_ack_wanted_ && (!has_room || is_peer_behind_);
 }
 
 net::monotonic_time batch_sender::earliest(const crdt::replica_id& origin, const logged_batch& batch) const {

@@ -9,8 +9,8 @@
 // sent the batch only after a delay, and only if it has not reported the batch by then. The same holds for origins
 // that the peer has pruned (forwarding_tree.hpp).
 //
-// An acknowledgement costs about as much as a small batch, so the peer delays its reports. The sender requests an
-// immediate report if a caller waits for one, or if many bytes are unacknowledged. The ACK frequency extension of QUIC
+// An acknowledgement costs about as much as a small batch, so the peer delays its acks. The sender requests an
+// immediate ack if a caller waits for one, or if many bytes are unacknowledged. The ACK frequency extension of QUIC
 // works similarly. Not thread-safe.
 #pragma once
 
@@ -47,22 +47,21 @@ public:
     /// Delays the batches of the node `origin`, until one of them has to be sent after all. Ignores an unknown node.
     void prune(std::uint64_t origin);
 
-    /// Makes serve() request a report as soon as it has sent all batches that are due.
+    /// Makes serve() request an ack as soon as it has sent all batches that are due.
     void request_ack() noexcept {
-        is_report_wanted_ = true;
+        is_ack_wanted_ = true;
         recheck();
     }
 
-    /// True if an immediate report is expected from the peer for some of the batches in flight.
-    [[nodiscard]] bool awaits_report() const noexcept {
-        return window_.bytes() > unrequested_bytes_ || large_;
-    }
+    /// True if an immediate ack is expected from the peer for some of the batches in flight.
+    [[nodiscard]] bool awaits_ack() const noexcept { return window_.bytes() > unrequested_bytes_ || large_; }
 
     /// Makes the next serve() check all batches again.
     void recheck() noexcept { next_due_ = {}; }
 
     /// True if the peer lacks a batch that cannot be sent: the batch was evicted, is covered by a watermark
-    /// (shard/progress/watermarks.hpp), exceeds the peer's limits, or uses a version of a type that the peer cannot read.
+    /// (shard/progress/watermarks.hpp), exceeds the peer's limits, or uses a version of a type that the peer cannot
+    /// read.
     [[nodiscard]] bool is_peer_behind() const noexcept { return is_peer_behind_; }
 
     /// Records how many frames of groups and of multi-part batches the peer has received so far (see `batch_ack` in
@@ -124,10 +123,10 @@ private:
     /// The send time of the next delayed batch. Only recheck() or a new batch makes serve() check earlier.
     net::monotonic_time next_due_{};
     send_window window_;
-    /// The size of the batches in `window_` that were sent after the last request for a report.
+    /// The size of the batches in `window_` that were sent after the last request for an ack.
     std::size_t unrequested_bytes_ = 0;
-    /// Initially true, since a caller may have begun to wait for a report before the link came up.
-    bool is_report_wanted_ = true;
+    /// Initially true, since a caller may have begun to wait for an ack before the link came up.
+    bool is_ack_wanted_ = true;
     net::monotonic_time progress_{};
     bool is_peer_behind_ = false;
     bool is_window_full_ = false;

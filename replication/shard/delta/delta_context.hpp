@@ -1,10 +1,10 @@
-// The state shared by the parts of the delta machine.
+// The state shared by the parts of the replicator.
 #pragma once
 
 #include <phoenix/crdt/buffer_builder.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/shard/delta/delta_counters.hpp>
 #include <phoenix/replication/shard/delta/delta_options.hpp>
+#include <phoenix/replication/shard/delta/delta_status.hpp>
 #include <phoenix/replication/shard/delta/forwarding_tree.hpp>
 #include <phoenix/replication/shard/delta/joined_batches.hpp>
 #include <phoenix/replication/shard/delta/unsent_changes.hpp>
@@ -17,7 +17,7 @@
 
 namespace phoenix::replication {
 
-/// Each part keeps a reference to the context. The delta machine owns all referenced objects except the store.
+/// Each part keeps a reference to the context. The replicator owns all referenced objects except the store.
 struct delta_context {
     object_store& objects;
     /// `options.frames` holds this node's own limits, which apply to decoding.

@@ -40,7 +40,7 @@ void delta_options::validate() const {
     expect(batch_interval_max >= net::nanoseconds(0), "batch_interval_max", "no less than zero");
     expect(batch_changes_max > 0, "batch_changes_max", "at least 1");
     expect(batch_objects_max > 0, "batch_objects_max", "at least 1");
-    expect(forward_delay >= acks.interval, "forward_delay", "at least reports.interval");
+    expect(forward_delay >= acks.interval, "forward_delay", "at least acks.interval");
     expect(stall_max > forward_delay, "stall_max", "more than forward_delay");
 }
 

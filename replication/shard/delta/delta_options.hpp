@@ -3,7 +3,7 @@
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/shard/progress/ack_options.hpp>
+#include <phoenix/replication/shard/progress/progress_options.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -51,7 +51,7 @@ struct delta_options {
     std::size_t group_bytes_max = 16UL * 1024 * 1024;
 
     /// Delay before a batch is forwarded to a peer that probably gets it from another node (batch_sender.hpp). If the
-    /// peer's report of the batch takes longer than this to arrive, the peer gets the batch twice.
+    /// peer's ack of the batch takes longer than this to arrive, the peer gets the batch twice.
     net::nanoseconds forward_delay = std::chrono::milliseconds(50);
 
     /// A link is closed if data is in flight and nothing is acknowledged for this long. A transfer is cancelled if it

@@ -8,7 +8,7 @@
 // delta_options::forward_delay. After sending such a batch, the peer stops delaying (batch_sender.hpp). So a broken
 // tree delays batches but loses none, and it repairs itself.
 //
-// Source: J. Leitão, J. Pereira, L. Rodrigues, Epidemic Broadcast Trees (2007). Reports take the place of its IHAVE and
+// Source: J. Leitão, J. Pereira, L. Rodrigues, Epidemic Broadcast Trees (2007). Acks take the place of its IHAVE and
 // GRAFT messages. Not thread-safe.
 #pragma once
 

@@ -7,7 +7,7 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/shard/delta/transfer_status.hpp>
+#include <phoenix/replication/shard/delta/delta_status.hpp>
 
 #include <cstdint>
 #include <string>

@@ -1,4 +1,5 @@
-// A batch, or a group of batches, that contains large deltas. Their frames are encoded one by one, when they are needed.
+// A batch, or a group of batches, that contains large deltas. Their frames are encoded one by one, when they are
+// needed.
 //
 //   const auto batch = std::make_shared<large_batch>(std::move(pieces));
 //   for (large_batch::reader frames(batch); !frames.is_done();) {

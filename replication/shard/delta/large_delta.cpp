@@ -28,7 +28,8 @@ large_delta::large_delta(const codec::batch_head& head, std::uint64_t type, std:
 }
 
 void large_delta::count_frames(std::size_t offset, std::size_t count) {
-    // Removing multiples of 8 bytes from a part does not change the padding, so a frame with 1 to 8 bytes gives the size.
+    // Removing multiples of 8 bytes from a part does not change the padding, so a frame with 1 to 8 bytes gives the
+    // size.
     constexpr std::array<std::byte, 8> word{};
     const std::size_t part = std::min(part_bytes_, delta_.size() - offset);
     const std::size_t rest = (part - 1) % word.size() + 1;

@@ -7,9 +7,9 @@
 //
 // A transfer starts only when the peer requests it, since the peer may get one from another node.
 //
-// A stale node (shard/progress/watermarks.hpp) transfers joined deltas instead of its objects (unsent_changes.hpp). If it
-// has none for the missing batches, it first gives other nodes time to supply them. Only then does it send its objects,
-// reduced to the data of the batches' origins. Not thread-safe.
+// A stale node (shard/progress/watermarks.hpp) transfers joined deltas instead of its objects (unsent_changes.hpp). If
+// it has none for the missing batches, it first gives other nodes time to supply them. Only then does it send its
+// objects, reduced to the data of the batches' origins. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -18,8 +18,8 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/shard/delta/batch_sender.hpp>
 #include <phoenix/replication/shard/delta/delta_context.hpp>
+#include <phoenix/replication/shard/delta/delta_status.hpp>
 #include <phoenix/replication/shard/delta/transfer_source.hpp>
-#include <phoenix/replication/shard/delta/transfer_status.hpp>
 #include <phoenix/replication/shard/progress/peer_link.hpp>
 
 #include <cstddef>

@@ -37,7 +37,7 @@ private:
     delta_context& context_;
     /// The last seen sum of codec::member::listing and `exclusion` in this node's row of the member list.
     std::uint64_t absences_ = 0;
-    /// The search continues at the place `next_`, with the objects that have changed after change number `since_`.
+    /// The search continues at the index `next_`, with the objects that have changed after change number `since_`.
     std::size_t next_ = no_index;
     std::optional<std::uint64_t> since_;
 };

@@ -95,7 +95,7 @@ void replicator::link_down(net::monotonic_time now, link_id link) noexcept {
     }
     // The vector of an absent peer is about to be dropped (peer_table::retire).
     context_.unsent.update_held();
-    // If link_up() failed midway, `reports_` can have a link that is not in `links_`.
+    // If link_up() failed midway, `acks_` can have a link that is not in `links_`.
     acks_.link_down(now, link);
     check();
 }
@@ -120,7 +120,7 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
         return link.sender.acknowledge_parts(now,
                                              codec::decode<codec::batch_ack>(frame.payload(), frames).parts);
     case frame_kind::ack:
-        return receive_report(now, link, codec::decode<codec::ack>(frame.payload(), frames));
+        return receive_ack(now, link, codec::decode<codec::ack>(frame.payload(), frames));
     case frame_kind::batch_prune:
         return link.sender.prune(codec::decode<codec::batch_prune>(frame.payload(), frames).origin);
     case frame_kind::ack_request:
@@ -144,7 +144,7 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
     }
 }
 
-void replicator::receive_report(net::monotonic_time now, link_state& link, const codec::ack& message) {
+void replicator::receive_ack(net::monotonic_time now, link_state& link, const codec::ack& message) {
     if (acks_.receive(now, link.peer, message)) {
         link.sender.set_progress(now);
     }
@@ -153,7 +153,7 @@ void replicator::receive_report(net::monotonic_time now, link_state& link, const
 
 void replicator::receive_ack_request(link_state& from) {
     from.peer.is_acknowledgement_due = true;
-    // The peer may also be waiting for reports from nodes that it reaches only through this node.
+    // The peer may also be waiting for acks from nodes that it reaches only through this node.
     const known_peer* const asking = acks_.peers().find(from.peer.peer);
     for (auto& [id, link] : links_) {
         if (&link != &from && asking != nullptr && !asking->is_neighbour(link.peer.peer.node)) {
@@ -191,7 +191,7 @@ void replicator::tick(net::monotonic_time now, protocol_output& out) {
             // Part of the output may be missing, so the link must be closed.
             out_.fail(id, e.what());
             if (own_.is_open()) {
-                // The time in a report promises that all earlier local changes are in batches. serve_transfer() may have
+                // The time in an ack promises that all earlier local changes are in batches. serve_transfer() may have
                 // added pending changes before it threw. So stop here, and serve the remaining links in the next tick.
                 wake_at(now);
                 break;
@@ -341,7 +341,7 @@ in_flight replicator::own_in_flight() const {
     in_flight most = links_.empty() ? in_flight::backlog : in_flight::nothing;
     for (const auto& [id, link] : links_) {
         if (link.sender.window().has_any_of(objects_.self())) {
-            most = std::max(most, link.sender.awaits_report() ? in_flight::backlog : in_flight::little);
+            most = std::max(most, link.sender.awaits_ack() ? in_flight::backlog : in_flight::little);
         }
     }
     return most;

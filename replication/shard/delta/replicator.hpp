@@ -105,7 +105,7 @@ public:
     /// The allocator for large values. tick() releases its unused memory.
     [[nodiscard]] crdt::buffer_allocator& buffers() noexcept { return context_.buffers; }
 
-    /// Asks all peers for an immediate report on the batches made so far, because a caller is waiting for the reports.
+    /// Asks all peers for an immediate ack on the batches made so far, because a caller is waiting for the acks.
     void request_acks() noexcept;
 
     /// True if some changes are not sent because they are larger than a member accepts.
@@ -124,7 +124,8 @@ public:
 
     /// Puts changes that arrived without their batches (uncovered_objects.hpp) into new batches of this node. Does
     /// nothing if a peer that is not stopping has all of them. Called before a node gives up its objects, since the
-    /// changes might exist nowhere else. Precondition: the node knows whether it is stale, or nothing is ever forgotten.
+    /// changes might exist nowhere else. Precondition: the node knows whether it is stale, or nothing is ever
+    /// forgotten.
     void publish_leftovers(net::monotonic_time now);
 
     /// Like publish_leftovers(), but returns false if the node must first learn whether it is stale. In that case, call
@@ -250,7 +251,7 @@ private:
     /// not count.
     [[nodiscard]] bool is_under_way(const crdt::version_vector& batches) const;
     void receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
-    void receive_report(net::monotonic_time now, link_state& link, const codec::ack& message);
+    void receive_ack(net::monotonic_time now, link_state& link, const codec::ack& message);
     void receive_ack_request(link_state& from);
     void check() const noexcept;
 

@@ -7,14 +7,14 @@
 namespace phoenix::replication {
 
 void send_window::sent(const crdt::replica_id& origin, std::uint64_t last, std::size_t bytes) {
-    auto index = by_origin_.find(origin);
-    if (index == by_origin_.end() && spare_) {
+    auto found = by_origin_.find(origin);
+    if (found == by_origin_.end() && spare_) {
         spare_.key() = origin;
-        index = by_origin_.insert(std::move(spare_)).position;
-    } else if (index == by_origin_.end()) {
-        index = by_origin_.try_emplace(origin).first;
+        found = by_origin_.insert(std::move(spare_)).position;
+    } else if (found == by_origin_.end()) {
+        found = by_origin_.try_emplace(origin).first;
     }
-    index->second.push_back({last, bytes});
+    found->second.push_back({last, bytes});
     ++batches_;
     bytes_ += bytes;
     check();

@@ -7,7 +7,6 @@
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
 
 #include <algorithm>
-#include <string_view>
 #include <utility>
 
 namespace phoenix::replication {

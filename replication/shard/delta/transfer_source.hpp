@@ -16,7 +16,6 @@
 #include <functional>
 #include <optional>
 #include <set>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -35,8 +34,8 @@ struct transfer_mark {
 
 class transfer_source {
 public:
-    /// Sends the objects that changed after change number `since`. The peer already has the objects at places
-    /// below `reached.place`, so those objects are sent only if they changed after `reached.until`. Each object is
+    /// Sends the objects that changed after change number `since`. The peer already has the objects at indices
+    /// below `reached.index`, so those objects are sent only if they changed after `reached.until`. Each object is
     /// encoded in the latest version of its type that the peer can read, according to `readable`.
     transfer_source(std::uint64_t id, const object_store& objects, std::uint64_t since,
                     const transfer_mark& reached = {}, readable_types readable = {});
@@ -96,7 +95,7 @@ private:
     readable_types readable_;
     std::optional<std::vector<crdt::replica_id>> writers_;
     transfer_mark before_;
-    /// The store's last change number and its number of places, both as of the start of the transfer.
+    /// The store's last change number and its number of indices, both as of the start of the transfer.
     std::uint64_t until_;
     std::size_t indices_;
     std::size_t index_ = 0;
@@ -115,7 +114,7 @@ private:
 
     struct flight {
         std::size_t bytes;
-        /// Once the frame has arrived, the receiver has all objects before this place.
+        /// Once the frame has arrived, the receiver has all objects before this index.
         std::size_t index;
     };
 

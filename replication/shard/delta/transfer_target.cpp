@@ -3,11 +3,10 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/delta/batch_frames.hpp>
-#include <phoenix/replication/shard/store/invalid_entry.hpp>
+#include <phoenix/replication/shard/store/type_registry.hpp>
 
 #include <fmt/format.h>
 
-#include <string>
 #include <system_error>
 #include <utility>
 

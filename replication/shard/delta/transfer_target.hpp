@@ -7,13 +7,12 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/shard/delta/delta_status.hpp>
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
-#include <phoenix/replication/shard/delta/transfer_status.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <cstddef>
 #include <cstdint>
-#include <span>
 #include <string_view>
 #include <vector>
 

@@ -83,7 +83,7 @@ private:
     /// Returns the latest time for the next call.
     net::monotonic_time retry_refused(net::monotonic_time now);
     void publish_unnumbered();
-    /// Removes objects from the end of `places`, and publishes them. Stops after delta_options::batch_changes_max
+    /// Removes objects from the end of `indices`, and publishes them. Stops after delta_options::batch_changes_max
     /// objects, or after about as many bytes as fit into the send window of a link.
     void publish_some(std::vector<std::size_t>& indices);
     /// Publishes an object, unless its state is larger than a member accepts. Returns the number of bytes published.

@@ -5,7 +5,8 @@
 //   if (const delta_interval* const next = unsent.find_interval(peer.has)) { ... }
 //
 // Such a majority can go on without this node (shard/gc/absence_monitor.hpp), and forget removals. On its return, the
-// node must then send exactly the changes that the others have never joined. Whole objects could bring removed data back.
+// node must then send exactly the changes that the others have never joined. Whole objects could bring removed data
+// back.
 //
 // The oldest batches are kept as they are, up to about one send window. They may have been in flight when the links
 // failed, so the others may have any number of them. Later batches are joined into intervals, with one delta for each

@@ -7,8 +7,8 @@
 // Expired and removed data stays in memory until all members have confirmed it. Once that data exceeds its bound
 // (gc_options::pinned_bytes_max), the monitor requests a barrier, whose answers name the members to which each
 // node has no link. If the nodes that answer are a majority, they *exclude* the members that none of them can reach:
-// expiry and forgetting no longer wait for these. An excluded node remains a member, and its first link ends the
-// exclusion. Without a majority, the node refuses writes instead. Not thread-safe.
+// expiry and garbage collection no longer wait for these. An excluded node remains a member, and its first link ends
+// the exclusion. Without a majority, the node refuses writes instead. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

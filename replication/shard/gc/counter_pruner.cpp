@@ -82,7 +82,7 @@ void counter_pruner::complete_some() {
     const net::monotonic_time end = context_.clock() + context_.turn_max;
     for (std::size_t left = folds_per_turn; left > 0 && !prepared_.empty() && context_.clock() < end;
          --left, prepared_.pop_back()) {
-        // The object may have been forgotten. If another object has taken its place, fold() finds nothing prepared.
+        // The object may have been forgotten. If another object has taken its index, fold() finds nothing prepared.
         const bool exists = context_.objects.table().find_at(prepared_.back()) != nullptr;
         folded_ += exists && context_.objects.fold(prepared_.back(), fold_step::complete) ? 1 : 0;
     }

@@ -60,9 +60,9 @@ private:
     std::uint64_t request_ = 0;
     /// The value of member_list::arrivals() at the last request.
     std::uint64_t arrivals_ = 0;
-    /// The next place that prepare_some() visits; no_index after the last one.
+    /// The next index that prepare_some() visits; no_index after the last one.
     std::size_t index_ = 0;
-    /// The places of the objects whose folds are prepared.
+    /// The indices of the objects whose folds are prepared.
     std::vector<std::size_t> prepared_;
     std::uint64_t folded_ = 0;
 };

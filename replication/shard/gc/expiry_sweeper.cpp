@@ -53,7 +53,7 @@ net::monotonic_time expiry_sweeper::serve(net::monotonic_time now) {
         if (!index) {
             return due_;
         }
-        // A repair replaces states without notifying the sweeper, so the object at this place may be gone by now.
+        // A repair replaces states without notifying the sweeper, so the object at this index may be gone by now.
         const stored_object* const object = objects.table().find_at(*index);
         if (object == nullptr || object->is_removed()) {
             continue;

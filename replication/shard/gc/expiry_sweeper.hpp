@@ -6,8 +6,8 @@
 
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/shard/gc/gc_context.hpp>
-#include <phoenix/replication/shard/store/change_observer.hpp>
 #include <phoenix/replication/shard/store/deadline_index.hpp>
+#include <phoenix/replication/shard/store/store_observers.hpp>
 
 namespace phoenix::replication {
 

@@ -1,9 +1,10 @@
 #include <phoenix/replication/shard/gc/garbage_collector.hpp>
 
+#include <phoenix/replication/core/options_check.hpp>
+
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 namespace phoenix::replication {
@@ -48,7 +49,8 @@ void garbage_collector::announce_exclusions(protocol_output& out) {
     for (const node_id node : before) {
         if (acks.members().is_awaited(node)) {
             out.log(net::log_level::info, "member_included",
-                    fmt::format("expiry and forgetting wait for node {} again", node), {{"peer", node}});
+                    fmt::format("expiry and garbage collection wait for node {} again", node),
+                    {{"peer", node}});
         }
     }
     // The answers bring the peers' new settled times, so that expired objects are removed at once.
@@ -90,11 +92,11 @@ bool garbage_collector::awaits_disk(net::monotonic_time now, protocol_output& ou
         skips_disk_ = true;
         // Discards the census, which no absence keeps up to date.
         absences_.recheck();
-        out.log(
-            net::log_level::warning, "disk_skipped",
-            "forgetting goes on without this node's disk, which is full or has failed. If the node restarts "
-            "before the disk has caught up, it loads again from its peers",
-            {});
+        out.log(net::log_level::warning, "disk_skipped",
+                "garbage collection goes on without this node's disk, which is full or has failed. If the "
+                "node restarts "
+                "before the disk has caught up, it loads again from its peers",
+                {});
     }
     return !skips_disk_;
 }
@@ -123,6 +125,14 @@ gc_status garbage_collector::status(net::monotonic_time now) const {
     pruner_.describe(status);
     absences_.describe(now, status);
     return status;
+}
+
+void gc_options::validate() const {
+    constexpr options_check expect("gc_options");
+    expect(interval > net::nanoseconds(0), "interval", "above zero");
+    expect(search_interval > net::nanoseconds(0), "search_interval", "above zero");
+    expect(copies_bytes_max > 0, "copies_bytes_max", "at least 1");
+    expect(absence_min >= net::nanoseconds(0), "absence_min", "no less than zero");
 }
 
 } // namespace phoenix::replication

@@ -1,13 +1,14 @@
-// Forgets three kinds of data: removed data (tombstone_collector.hpp), the counter shares of former incarnations (folder.hpp),
-// and expired objects (expiry_sweeper.hpp).
+// Collects three kinds of data: removed data (tombstone_collector.hpp), the counter shares of former incarnations
+// (counter_pruner.hpp), and expired objects (expiry_sweeper.hpp).
 //
-//   garbage_collector forgetting({objects, delta, barrier, members, options, memory_max, is_copying, clock});
-//   self.add(forgetting);                           // after the other protocols of the context
+//   garbage_collector gc({objects, delta, barrier, members, options, memory_max, is_copying, clock});
+//   node.add(gc)        ;                           // after the other protocols of the context
 //
-// The garbage_collector sends no frames of its own. Once all changes of this node are in batches and on disk, the garbage_collector
-// lets the barrier protocol answer the requests of other nodes. Forgetting depends on every member's answer, not on
-// age, so an absent member delays forgetting, folding and the removal of expired objects, within the bound of
-// absence_monitor.hpp. tests/models/garbage_collection.py is a model of the rules. Not thread-safe.
+// The garbage_collector sends no frames of its own. Once all changes of this node are in batches and on disk, the
+// garbage_collector lets the barrier protocol answer the requests of other nodes. Garbage collection depends on every
+// member's answer, not on age, so an absent member delays garbage collection, folding and the removal of expired
+// objects, within the bound of absence_monitor.hpp. tests/models/garbage_collection.py is a model of the rules. Not
+// thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>

@@ -1,4 +1,4 @@
-// Options for forgetting removed data and former incarnations.
+// Options for the garbage collection of removed data and former incarnations.
 #pragma once
 
 #include <phoenix/net/time.hpp>

@@ -1,4 +1,4 @@
-// How much a node has forgotten, and which node keeps it from forgetting more.
+// How much garbage a node has collected, and which node keeps it from collecting more.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -21,17 +21,17 @@ struct gc_status {
     std::size_t pinned_bytes = 0;
     /// The node for which the present collection waits; 0 if there is none. This is the local node's own id in three
     /// cases: the node is sending or receiving a state transfer, its disk lags behind, or changes are too large for the
-    /// node to send or receive. If objects are pinned (tombstone_collector.hpp) and no collection is overdue, this is one of the
-    /// former members that may return.
+    /// node to send or receive. If objects are pinned (tombstone_collector.hpp) and no collection is overdue, this is
+    /// one of the former members that may return.
     node_id blocked_by = 0;
     /// The time since the present collection began, or since objects were pinned. A collection usually takes some
     /// milliseconds.
     net::nanoseconds waiting{0};
-    /// The node that delays the folding of counters (folder.hpp); 0 if there is none. This may be a former member that
-    /// has not been removed permanently with node::forget.
+    /// The node that delays the folding of counters (counter_pruner.hpp); 0 if there is none. This may be a former
+    /// member that has not been removed permanently with node::remove_member.
     node_id fold_blocked_by = 0;
-    /// Ids of the members that cannot be reached, ascending. Expiry and forgetting wait for those in `absent`, and go
-    /// on without those in `excluded` (absence_monitor.hpp).
+    /// Ids of the members that cannot be reached, ascending. Expiry and garbage collection wait for those in `absent`,
+    /// and go on without those in `excluded` (absence_monitor.hpp).
     std::vector<node_id> absent;
     std::vector<node_id> excluded;
     /// The number of objects of which this node keeps a second copy, with the changes that a majority may lack

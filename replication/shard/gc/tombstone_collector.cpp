@@ -14,7 +14,7 @@ namespace {
 constexpr std::size_t objects_per_turn = 2048;
 constexpr std::size_t copied_bytes_per_turn = 64UL * 1024;
 /// The pause after a search is `pause_per_search` times its duration, plus `pause_per_byte` for each byte copied.
-/// Searching and forgetting then take about 1 % of a processor's time at most.
+/// Searching and garbage collection then take about 1 % of a processor's time at most.
 constexpr int pause_per_search = 100;
 constexpr net::nanoseconds pause_per_byte = std::chrono::nanoseconds(500);
 
@@ -30,7 +30,7 @@ net::monotonic_time tombstone_collector::serve(net::monotonic_time now) {
         }
         return now;
     case step::first_barrier:
-        if (is_known_to_all()) {
+        if (context_.barrier.has_passed(request_)) {
             stable_ = context_.delta.joined();
             request_ = context_.barrier.ask();
             step_ = step::second_barrier;
@@ -147,10 +147,6 @@ void tombstone_collector::ask_first() {
     step_ = step::first_barrier;
 }
 
-bool tombstone_collector::is_known_to_all() const {
-    return context_.barrier.has_passed(request_);
-}
-
 bool tombstone_collector::may_erase() const {
     // An object copied before a removal must not arrive after the removal was forgotten. Likewise, a snapshot in
     // progress must keep its removals, or replaying the journal on top of the snapshot could restore removed data.
@@ -228,7 +224,7 @@ bool tombstone_collector::erase(net::monotonic_time now) {
             continue;
         }
         if (objects.collect(erased_until_)) {
-            ++forgotten_;
+            ++collected_objects_;
         } else if (!(retires || (revisit_due_ <= began_ && changed <= left_until_)) ||
                    !objects.retire(erased_until_)) {
             has_left_any_ = true;
@@ -257,7 +253,7 @@ void tombstone_collector::reset() {
 }
 
 void tombstone_collector::describe(net::monotonic_time now, gc_status& status) const {
-    status.collected_objects = forgotten_;
+    status.collected_objects = collected_objects_;
     const bool is_collecting = step_ != step::idle && step_ != step::searching;
     if (is_collecting) {
         status.waiting = now - began_;

@@ -3,8 +3,8 @@
 // A collection records the number of the latest change, and then waits for two barriers (shard/progress/barriers.hpp).
 // After the first, all members have the removals so far, and this node has all writes concurrent with those removals.
 // After the second, all members have these writes too. This node's version vector at the end of the first barrier
-// becomes its watermark (shard/progress/watermarks.hpp). The node then erases each removed object, unless the object has
-// changed since the collection began.
+// becomes its watermark (shard/progress/watermarks.hpp). The node then erases each removed object, unless the object
+// has changed since the collection began.
 //
 // An object that still exists may change at any time. The collector therefore copies the object's state before the
 // first barrier, and later forgets only the removal records that are in the copy.
@@ -55,8 +55,6 @@ private:
     void ask(net::monotonic_time now);
     /// Requests the first barrier.
     void ask_first();
-    /// True once the first barrier has passed: all members have the removals.
-    [[nodiscard]] bool is_known_to_all() const;
     void begin_erasing();
     /// Returns true if the object is pinned, and notes the cause in `pinned_by_`.
     bool skip_if_pinned(std::size_t index);
@@ -89,20 +87,20 @@ private:
     std::uint64_t changes_ = 0;
     std::uint64_t collected_ = 0;
     crdt::version_vector stable_;
-    /// The next place that erase() visits.
+    /// The next index that erase() visits.
     std::size_t erased_until_ = 0;
     /// Usually the member with the lowest id retires removed objects (crdt::retiring) on behalf of all members. At
     /// `revisit_due_`, this node itself retires the remaining objects with change numbers up to `left_until_`.
     std::uint64_t left_until_ = 0;
     net::monotonic_time revisit_due_ = net::no_deadline;
     bool has_left_any_ = false;
-    std::uint64_t forgotten_ = 0;
+    std::uint64_t collected_objects_ = 0;
 
     net::monotonic_time search_due_ = net::no_deadline;
     /// No search continues or begins before this time, so that searches take little of the processor's time.
     net::monotonic_time rest_until_{};
     net::nanoseconds search_time_{0};
-    /// The place that the current search has reached; no_index if no search is in progress. The search checks objects
+    /// The index that the current search has reached; no_index if no search is in progress. The search checks objects
     /// whose change number exceeds `searched_`. `search_changes_` is the latest change number as of the search's start.
     std::size_t search_index_ = no_index;
     std::uint64_t searched_ = 0;

@@ -10,12 +10,12 @@
 #include <phoenix/replication/shard/persistence/inspection.hpp>
 #include <phoenix/replication/shard/persistence/snapshot.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
 #include <phoenix/replication/storage/journal_reader.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <cstring>
 #include <exception>
 #include <optional>
@@ -32,14 +32,6 @@ namespace {
 constexpr std::size_t copied_at_once = 1024UL * 1024;
 /// The last record of a backup. Its payload is the count of the records before it.
 constexpr auto end_record = record_kind{0x454E44};
-
-[[nodiscard]] net::file_options writing(bool truncates) noexcept {
-    net::file_options options;
-    options.access = net::file_access::read_write;
-    options.creation = net::file_creation::if_missing;
-    options.truncate = truncates;
-    return options;
-}
 
 /// Copies a part of a file. Returns the number of bytes copied, which is less than `bytes` if `from` ends early.
 [[nodiscard]] net::task<std::uint64_t> copy(const net::file& from, std::uint64_t offset, net::file& to,
@@ -78,7 +70,7 @@ constexpr auto end_record = record_kind{0x454E44};
 [[nodiscard]] net::task<std::optional<snapshot_head>>
 copy_snapshot(std::string from, snapshot_head head, std::string to, codec::compression algorithm) {
     const net::file original = co_await net::file::open(std::move(from));
-    net::file target = co_await net::file::open(to, writing(true));
+    net::file target = co_await net::file::open(to, write_truncated);
     block_reader in(original, snapshot_head_bytes, snapshot_head_bytes + head.bytes, head.id,
                     on_damage::stop);
     block_writer out(target, snapshot_head_bytes, head.id, algorithm);
@@ -107,8 +99,7 @@ public:
         : file_(to), blocks_(to, snapshot_head_bytes + head.bytes, head.id, algorithm) {}
 
     void add(const record& added) {
-        const std::array pieces{added.payload};
-        append_record(buffer_, added, pieces);
+        append_record(buffer_, added, added.payload);
         ++records_;
     }
 
@@ -118,8 +109,7 @@ public:
     }
 
     [[nodiscard]] net::task<backup_size> finish() {
-        const std::array pieces{std::as_bytes(std::span(&records_, 1))};
-        append_record(buffer_, {end_record, 0, 0}, pieces);
+        append_record(buffer_, {end_record, 0, 0}, std::as_bytes(std::span(&records_, 1)));
         co_await flush();
         co_await blocks_.flush();
         co_await file_.resize(blocks_.end());
@@ -150,7 +140,7 @@ private:
     if (!head) {
         co_return std::nullopt;
     }
-    net::file made = co_await net::file::open(to, writing(false));
+    net::file made = co_await net::file::open(to, write_or_create);
     record_file records(made, *head, algorithm);
     const auto add = [&records](const record& each) {
         records.add(each);
@@ -249,13 +239,12 @@ private:
             append_segment_begin(segment_, begin);
         }
         added.generation = segments_;
-        const std::array pieces{added.payload};
-        append_record(segment_, added, pieces);
+        append_record(segment_, added, added.payload);
         ++next_;
     }
 
     [[nodiscard]] net::task<> write_segment() {
-        net::file file = co_await net::file::open(segment_path(segments_, is_unfinished), writing(true));
+        net::file file = co_await net::file::open(segment_path(segments_, is_unfinished), write_truncated);
         co_await file.write_at(0, segment_);
         co_await file.sync_data();
         segment_.clear();
@@ -339,7 +328,7 @@ net::task<> restore_backup(std::string from, std::string directory) {
     try {
         is_complete = co_await journal.copy_from(backup, snapshot_end, bytes);
         if (is_complete) {
-            net::file made = co_await net::file::open(unfinished, writing(true));
+            net::file made = co_await net::file::open(unfinished, write_truncated);
             co_await copy(backup, 0, made, 0, snapshot_end);
             co_await made.sync_data();
         }

@@ -26,8 +26,8 @@ struct backup_size {
 };
 
 /// Replaces the file `to` with a backup of a node's directory. The backup contains all changes that were durable when
-/// the call began. Throws errc::unreadable_data if the directory is damaged or its journal has a gap. A call that fails or
-/// is cancelled leaves no unfinished file. Throws errc::invalid_options if this build lacks the algorithm.
+/// the call began. Throws errc::unreadable_data if the directory is damaged or its journal has a gap. A call that fails
+/// or is cancelled leaves no unfinished file. Throws errc::invalid_options if this build lacks the algorithm.
 [[nodiscard]] net::task<backup_size> write_backup(std::string directory, std::string to,
                                                   codec::compression algorithm = codec::compression::zlib);
 

@@ -1,7 +1,7 @@
 // Exchanges durable vectors between linked nodes. A durable vector lists the batches a node would have after a crash.
 //
 //   durable_vectors durable(replica, guard, limits);
-//   self.add(durable);
+//   node.add(durable);
 //   durable.set_own(&disk.durable());               // on a node that keeps its objects on disk
 //   durable.request_sync(number, true);             // a caller waits for this node's batches up to `number`
 //   if (durable.is_sync_wanted()) { disk.sync(); }  // in each turn

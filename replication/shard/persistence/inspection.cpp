@@ -5,17 +5,17 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/delta/batch_frames.hpp>
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
 #include <phoenix/replication/shard/persistence/recovery.hpp>
+#include <phoenix/replication/shard/persistence/snapshot.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
-#include <limits>
 #include <span>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -138,11 +138,7 @@ private:
     content.push_back(codec::encode(end, limits));
     content.push_back(codec::encode(covered, limits));
     ++head.id;
-    net::file_options options;
-    options.access = net::file_access::read_write;
-    options.creation = net::file_creation::if_missing;
-    options.truncate = true;
-    net::file file = co_await net::file::open(snapshot_path(directory, head.id), options);
+    net::file file = co_await net::file::open(snapshot_path(directory, head.id), write_truncated);
     block_writer blocks(file, snapshot_head_bytes, head.id, codec::compression::zlib);
     for (const codec::frame& each : content) {
         co_await blocks.add(each.bytes());
@@ -159,23 +155,17 @@ private:
 [[nodiscard]] net::task<> write_records(std::string directory, std::uint64_t first, journal_content found,
                                         std::vector<kept_record> records) {
     std::vector<std::byte> segment;
-    segment_begin begin;
-    begin.first = first;
-    begin.replaces_from = first;
-    begin.durable = first - 1;
-    begin.generation = found.generation + 1;
-    begin.owner = found.owner;
+    const segment_begin begin{.first = first,
+                              .replaces_from = first,
+                              .durable = first - 1,
+                              .generation = found.generation + 1,
+                              .owner = found.owner};
     append_segment_begin(segment, begin);
     for (const kept_record& each : records) {
-        const std::array pieces{std::span<const std::byte>(each.payload)};
-        append_record(segment, {each.kind, first, first - 1, begin.generation}, pieces);
+        append_record(segment, {each.kind, first, first - 1, begin.generation}, each.payload);
         ++first;
     }
-    net::file_options options;
-    options.access = net::file_access::read_write;
-    options.creation = net::file_creation::if_missing;
-    options.truncate = true;
-    net::file file = co_await net::file::open(directory + "/repaired", options);
+    net::file file = co_await net::file::open(directory + "/repaired", write_truncated);
     co_await file.write_at(0, segment);
     co_await file.sync_data();
     // The new segment supersedes the old ones, even if a crash occurs before they are renamed below.
@@ -192,48 +182,6 @@ private:
     }
     co_await net::sync_directory(directory);
 }
-
-} // namespace
-
-std::string describe(const record& each) {
-    if (each.kind == record_kind::all_durable) {
-        return "all earlier records are on disk";
-    }
-    if (each.kind == held_record) {
-        return "the batches that other members hold";
-    }
-    if (each.kind == clock_record) {
-        return "the cluster time";
-    }
-    codec::frame_reader reader(any_limits());
-    std::string text;
-    std::size_t objects = 0;
-    reader.feed(each.payload, [&](const codec::received_frame& frame) {
-        if (frame.kind() == codec::frame_kind::batch) {
-            const auto batch = codec::batch_view::read(frame.payload(), any_limits());
-            const codec::batch_head& head = batch.head();
-            text = fmt::format("batch {}:{}..{}", to_string(from_wire(head.origin)), head.first,
-                               std::max(head.last, head.group_last));
-            objects += batch.entries().size();
-        } else if (frame.kind() == codec::frame_kind::batch_part) {
-            const codec::batch_head head = codec::decode<codec::batch_part>(frame, any_limits()).head;
-            text = fmt::format("batch {}:{}..{}", to_string(from_wire(head.origin)), head.first,
-                               std::max(head.last, head.group_last));
-            objects = std::max<std::size_t>(objects, 1);
-        } else {
-            text = codec::to_string(frame.kind());
-        }
-    });
-    return objects == 0 ? text
-                        : fmt::format("{}, {}{}", text, objects, objects == 1 ? " object" : " objects");
-}
-
-net::task<bool> is_intact(std::string path, snapshot_head head) {
-    const snapshot_frames found = co_await read_frames(std::move(path), head, false);
-    co_return found.is_intact;
-}
-
-namespace {
 
 [[nodiscard]] net::task<directory_report> inspect_once(std::string directory,
                                                        std::function<void(const record&)> visit) {
@@ -261,6 +209,40 @@ namespace {
 }
 
 } // namespace
+
+std::string describe(const record& each) {
+    if (each.kind == record_kind::all_durable) {
+        return "all earlier records are on disk";
+    }
+    if (each.kind == held_record) {
+        return "the batches that other members hold";
+    }
+    if (each.kind == clock_record) {
+        return "the cluster time";
+    }
+    codec::frame_reader reader(any_limits());
+    std::string text;
+    std::size_t objects = 0;
+    reader.feed(each.payload, [&](const codec::received_frame& frame) {
+        if (frame.kind() == codec::frame_kind::batch) {
+            objects += codec::batch_view::read(frame.payload(), any_limits()).entries().size();
+        } else if (frame.kind() == codec::frame_kind::batch_part) {
+            objects = std::max<std::size_t>(objects, 1);
+        } else {
+            text = codec::to_string(frame.kind());
+            return;
+        }
+        const codec::batch_head head = head_of(frame.share(), any_limits());
+        text = fmt::format("batch {}:{}..{}", to_string(from_wire(head.origin)), head.first, head.last);
+    });
+    return objects == 0 ? text
+                        : fmt::format("{}, {}{}", text, objects, objects == 1 ? " object" : " objects");
+}
+
+net::task<bool> is_intact(std::string path, snapshot_head head) {
+    const snapshot_frames found = co_await read_frames(std::move(path), head, false);
+    co_return found.is_intact;
+}
 
 net::task<directory_report> inspect_directory(std::string directory,
                                               std::function<void(const record&)> visit) {

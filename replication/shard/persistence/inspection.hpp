@@ -9,7 +9,7 @@
 #pragma once
 
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/shard/persistence/snapshot.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/storage/journal_reader.hpp>
 
 #include <cstdint>

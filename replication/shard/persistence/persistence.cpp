@@ -1,6 +1,8 @@
 #include <phoenix/replication/shard/persistence/persistence.hpp>
 
+#include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/messages.hpp>
+#include <phoenix/codec/state_compression.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
@@ -8,16 +10,20 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
-#include <phoenix/replication/shard/persistence/batch_payload.hpp>
+#include <phoenix/replication/shard/delta/large_batch.hpp>
 #include <phoenix/replication/shard/persistence/recovery.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
-#include <phoenix/replication/storage/snapshot_space.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
+#include <phoenix/replication/storage/journal.hpp>
 
 #include <algorithm>
-#include <array>
 #include <chrono>
+#include <cstddef>
+#include <memory>
 #include <new>
+#include <span>
 #include <system_error>
 #include <utility>
 
@@ -25,9 +31,37 @@ namespace phoenix::replication {
 
 namespace {
 
+/// The frames of a large batch, as the payload of a record in the journal.
+class batch_payload final : public large_payload {
+public:
+    explicit batch_payload(std::shared_ptr<large_batch> batch) noexcept
+        : batch_(std::move(batch)), frames_(batch_) {}
+
+    [[nodiscard]] std::size_t size() const noexcept override { return batch_->bytes(); }
+
+    [[nodiscard]] std::span<const std::byte> next() override {
+        current_ = frames_.is_done() ? codec::frame() : frames_.next();
+        if (batch_->is_damaged()) {
+            throw_error(errc::not_durable,
+                        "the memory of a batch has changed by itself. Check the memory of this machine");
+        }
+        return current_.bytes();
+    }
+
+    void rewind() override { frames_ = large_batch::reader(batch_); }
+
+private:
+    std::shared_ptr<large_batch> batch_;
+    large_batch::reader frames_;
+    codec::frame current_;
+};
+
 /// Timeouts of finish().
 constexpr net::nanoseconds finish_usual = std::chrono::seconds(5);
 constexpr net::nanoseconds finish_if_full = std::chrono::milliseconds(200);
+/// Pause after a failed snapshot. Doubles with each further failure up to the maximum.
+constexpr net::nanoseconds snapshot_pause_min = std::chrono::seconds(1);
+constexpr net::nanoseconds snapshot_pause_max = std::chrono::seconds(15);
 
 } // namespace
 
@@ -101,9 +135,7 @@ void persistence::append_members() {
     members_seen_ = all.changes().count();
     codec::members page;
     const auto append = [&] {
-        const codec::frame encoded = codec::encode(page, any_limits());
-        const std::array pieces{encoded.bytes()};
-        journal_->append(members_record, pieces);
+        journal_->append(members_record, codec::encode(page, any_limits()).bytes());
         page.rows.clear();
     };
     for (const auto& [node, row] : all.rows()) {
@@ -124,8 +156,7 @@ void persistence::append_held_if_due() {
     batches_since_held_ = bytes_since_held_ = 0;
     const codec::frame encoded =
         codec::encode(codec::behind{to_wire(delta_.unsent().update_held())}, any_limits());
-    const std::array pieces{encoded.bytes()};
-    journal_->append(held_record, pieces);
+    journal_->append(held_record, encoded.bytes());
 }
 
 void persistence::append_clock() {
@@ -134,8 +165,7 @@ void persistence::append_clock() {
         crdt::byte_writer out;
         out.write_fixed64(clock_seen_->time_us);
         out.write_fixed64(clock_seen_->wall_us);
-        const std::array<std::span<const std::byte>, 1> pieces{out.bytes()};
-        journal_->append(clock_record, pieces);
+        journal_->append(clock_record, out.bytes());
     }
 }
 
@@ -349,14 +379,6 @@ durability_status persistence::status() const {
             .needs_restart = is_open() && !has_all_durable()};
 }
 
-namespace {
-
-/// Pause after a failed snapshot. Doubles with each further failure up to the maximum.
-constexpr net::nanoseconds snapshot_pause_min = std::chrono::seconds(1);
-constexpr net::nanoseconds snapshot_pause_max = std::chrono::seconds(15);
-
-} // namespace
-
 bool persistence::needs_snapshot() const noexcept {
     if (is_writing_snapshot() || delta_.is_receiving_transfer()) {
         return false;
@@ -383,15 +405,7 @@ net::task<> persistence::write_snapshots() {
     for (;;) {
         co_await snapshot_due_.wait();
         const std::uint64_t overflows = journal_->overflows();
-        std::string failure;
-        try {
-            co_await write_snapshot();
-        } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
-            failure = e.what();
-        }
+        const std::string failure = co_await io_failure_of(write_snapshot());
         next_.reset();
         journal_->use_reserve(false);
         if (failure.empty()) {
@@ -489,6 +503,14 @@ net::task<> persistence::reserve_snapshot() {
                   "there is not enough space in reserve for the next snapshot: " + failure,
                   {{"directory", directory_}, {"reason", failure}});
     }
+}
+
+void durability_options::validate() const {
+    constexpr options_check expect("durability_options");
+    expect(snapshot_after_bytes > 0, "snapshot_after_bytes", "at least 1");
+    expect(codec::is_available(snapshot_compression), "snapshot_compression",
+           "an algorithm that this build has, such as zlib");
+    journal.validate();
 }
 
 } // namespace phoenix::replication

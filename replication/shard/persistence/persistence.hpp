@@ -3,7 +3,7 @@
 //   persistence disk(loop, objects, delta, members, clocks, cluster, directory, options, wake);
 //   co_await disk.recover(has_peers);                   // before the first link
 //   children.spawn(disk.run());
-//   disk.tick();                                        // in each turn, before the delta machine's tick
+//   disk.tick();                                        // in each turn, before the replicator's tick
 //   co_await disk.until_durable();                      // all changes made here so far
 //
 // Every batch is appended to a journal in its encoded form. When the journal has grown enough, a snapshot of all
@@ -66,7 +66,7 @@ public:
     /// Writes the journal and snapshots until the task is cancelled. Call it after recover().
     [[nodiscard]] net::task<> run();
 
-    /// Must be called in each turn of the event loop, before the delta machine's tick().
+    /// Must be called in each turn of the event loop, before the replicator's tick().
     void tick();
 
     /// Waits until all changes made here so far are durable. After an overflow of the journal, that takes a snapshot.

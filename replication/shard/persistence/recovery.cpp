@@ -6,6 +6,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
 
 #include <fmt/format.h>
 
@@ -146,10 +147,7 @@ void recovery::report_damage(const std::string& what) {
 }
 
 net::task<> recovery::mark_damage() {
-    net::file_options options;
-    options.access = net::file_access::read_write;
-    options.creation = net::file_creation::if_missing;
-    const net::file mark = co_await net::file::open(damage_mark(directory_), options);
+    const net::file mark = co_await net::file::open(damage_mark(directory_), write_or_create);
     co_await net::sync_directory(directory_);
 }
 

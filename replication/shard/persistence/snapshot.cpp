@@ -4,7 +4,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
-#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/delta/batch_frames.hpp>
@@ -12,14 +12,13 @@
 #include <phoenix/replication/shard/delta/transfer_target.hpp>
 #include <phoenix/replication/shard/progress/watermarks.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <cstring>
-#include <limits>
 #include <span>
 #include <system_error>
 #include <utility>
@@ -60,9 +59,8 @@ struct head_payload {
                                head.next_record,       head.bytes,
                                head.owner.cluster,     head.owner.node,
                                head.owner.incarnation, head.raw_bytes};
-    const std::array pieces{std::as_bytes(std::span(&payload, 1))};
     std::vector<std::byte> encoded;
-    append_record(encoded, {head_kind, head.id, 0}, pieces);
+    append_record(encoded, {head_kind, head.id, 0}, std::as_bytes(std::span(&payload, 1)));
     encoded.resize(snapshot_head_bytes);
     return encoded;
 }
@@ -100,8 +98,7 @@ struct head_payload {
     begin.transfer = interval.first;
     begin.has.push_back({to_wire(interval.origin), interval.last});
     begin.objects = interval.deltas->size();
-    const codec::frame encoded = codec::encode(begin, limits);
-    co_await to.add(encoded.bytes());
+    co_await write_snapshot_frame(to, codec::encode(begin, limits));
     co_await write_objects(to, interval.first, *interval.deltas, limits);
 }
 
@@ -111,10 +108,7 @@ net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, sn
                                         const object_store& objects, codec::limits limits,
                                         codec::compression algorithm, snapshot_gate until_durable) {
     const codec::limits vectors = any_limits();
-    net::file_options options;
-    options.access = net::file_access::read_write;
-    options.creation = net::file_creation::if_missing;
-    net::file file = co_await net::file::open(path, options);
+    net::file file = co_await net::file::open(path, write_or_create);
     co_await net::sync_directory(directory_of(path));
     // While the file is overwritten, it must not look like a complete snapshot.
     const std::vector<std::byte> no_head(snapshot_head_bytes);
@@ -185,9 +179,7 @@ net::task<std::optional<snapshot_head>> find_snapshot(std::string directory) {
 }
 
 net::task<> renew_snapshot_head(std::string path, snapshot_head head) {
-    net::file_options options;
-    options.access = net::file_access::read_write;
-    net::file file = co_await net::file::open(std::move(path), options);
+    net::file file = co_await net::file::open(std::move(path), write_existing);
     const std::vector<std::byte> encoded = encode_head(head);
     co_await file.write_at(0, encoded);
     co_await file.sync_data();
@@ -195,7 +187,6 @@ net::task<> renew_snapshot_head(std::string path, snapshot_head head) {
 
 net::task<std::optional<snapshot_head>> read_snapshot_head(std::string path) {
     std::vector<std::byte> encoded(snapshot_head_bytes);
-    bool exists = true;
     try {
         const net::file file = co_await net::file::open(std::move(path));
         const std::size_t taken = co_await file.read_at(0, encoded);
@@ -204,9 +195,9 @@ net::task<std::optional<snapshot_head>> read_snapshot_head(std::string path) {
         if (e.code() != std::errc::no_such_file_or_directory) {
             throw;
         }
-        exists = false;
+        co_return std::nullopt;
     }
-    const std::optional<record> found = exists ? read_record(encoded, 0) : std::nullopt;
+    const std::optional<record> found = read_record(encoded, 0);
     if (!found || found->kind != head_kind) {
         co_return std::nullopt;
     }

@@ -14,8 +14,8 @@
 // also in the journal. The head is written last, once these changes are durable in the journal. So a snapshot with a
 // head is complete, and never contains a change whose batch could be lost.
 //
-// The transfer is followed by the node's unsent changes (shard/delta/unsent_changes.hpp): batches as they were encoded, and
-// one further transfer for each delta interval. The id of such a transfer is the number of its first batch.
+// The transfer is followed by the node's unsent changes (shard/delta/unsent_changes.hpp): batches as they were encoded,
+// and one further transfer for each delta interval. The id of such a transfer is the number of its first batch.
 #pragma once
 
 #include <phoenix/codec/frame_reader.hpp>
@@ -29,27 +29,16 @@
 #include <phoenix/replication/shard/delta/unsent_changes.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/storage/block_file.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/storage/segment.hpp>
 
 #include <cstddef>
-#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
 #include <vector>
 
 namespace phoenix::replication {
-
-struct snapshot_head {
-    /// The snapshot's number, higher than that of any earlier snapshot of the node.
-    std::uint64_t id = 0;
-    /// The first journal record whose changes may be missing from the snapshot.
-    std::uint64_t next_record = 0;
-    /// Size of the content in the file, and its size without compression, in bytes.
-    std::uint64_t bytes = 0;
-    std::uint64_t raw_bytes = 0;
-    journal_owner owner = {};
-};
 
 struct snapshot_content {
     /// The batches that the snapshot's objects contain completely.
@@ -60,7 +49,8 @@ struct snapshot_content {
     /// The batches whose removals the node may have forgotten (shard/progress/watermarks.hpp).
     std::vector<crdt::version_vector> watermarks;
     /// A version vector that covers every change in the objects. It exceeds `has` if the objects changed while the
-    /// snapshot was being written, or if they contain changes from batches that were not joined (uncovered_objects.hpp).
+    /// snapshot was being written, or if they contain changes from batches that were not joined
+    /// (uncovered_objects.hpp).
     crdt::version_vector covered;
     /// The changes in `has` that a majority of the members may lack. Of a batch, only the frames are restored.
     std::vector<unsent_part> unsent;
@@ -99,7 +89,8 @@ inline constexpr std::size_t snapshot_head_bytes = 4096;
 using frame_visitor = std::function<void(const codec::received_frame&)>;
 
 /// Calls visit(frame) for each frame of a snapshot. Returns false if any of them is damaged, or if the visitor
-/// refuses one. Yields to other tasks often. Throws errc::unsupported_format if this build lacks the compression algorithm.
+/// refuses one. Yields to other tasks often. Throws errc::unsupported_format if this build lacks the compression
+/// algorithm.
 [[nodiscard]] net::task<bool> visit_frames(std::string path, snapshot_head head, frame_visitor visit,
                                            on_damage reaction);
 

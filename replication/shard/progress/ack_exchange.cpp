@@ -3,6 +3,7 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/shard/progress/ack_writer.hpp>
 
 #include <fmt/format.h>
@@ -27,8 +28,8 @@ peer_link& ack_exchange::link_up(net::monotonic_time now, link_id link, const cr
     update_neighbourhood();
     peers_.set_present(peer.node);
     all_due_ = net::no_deadline;
-    made.report_due = now;
-    // The report to the other peers is less urgent: it only tells them about the new link.
+    made.ack_due = now;
+    // The ack to the other peers is less urgent: it only tells them about the new link.
     schedule(net::later(now, options_.interval));
     check();
     return made;
@@ -87,7 +88,7 @@ void ack_exchange::time_stepped_back() {
     }
 }
 
-// --- Outgoing reports.
+// --- Outgoing acks.
 
 void ack_exchange::schedule(net::monotonic_time due) noexcept {
     if (due >= all_due_) {
@@ -95,14 +96,14 @@ void ack_exchange::schedule(net::monotonic_time due) noexcept {
     }
     all_due_ = due;
     for (auto& [id, link] : links_) {
-        link.report_due = std::min(link.report_due, due);
+        link.ack_due = std::min(link.ack_due, due);
     }
 }
 
 void ack_exchange::schedule(net::monotonic_time due, const crdt::replica_id& origin) noexcept {
     for (auto& [id, link] : links_) {
         if (link.peer == origin) {
-            link.report_due = std::min(link.report_due, due);
+            link.ack_due = std::min(link.ack_due, due);
         }
     }
 }
@@ -110,7 +111,7 @@ void ack_exchange::schedule(net::monotonic_time due, const crdt::replica_id& ori
 net::monotonic_time ack_exchange::next_due() const noexcept {
     net::monotonic_time next = net::no_deadline;
     for (const auto& [id, link] : links_) {
-        next = std::min({next, link.report_due, link.page_due});
+        next = std::min({next, link.ack_due, link.page_due});
     }
     return next;
 }
@@ -125,7 +126,7 @@ bool ack_exchange::needs_closed_batch(net::monotonic_time now) const noexcept {
 
 void ack_exchange::serve(net::monotonic_time now, peer_link& to) {
     settle_claim(now, to);
-    if (to.report_due <= now || to.page_due <= now) {
+    if (to.ack_due <= now || to.page_due <= now) {
         send(now, to);
     } else if (to.is_acknowledgement_due) {
         acknowledge(to);
@@ -138,20 +139,20 @@ codec::ack ack_exchange::empty_ack() const {
 }
 
 void ack_exchange::acknowledge(peer_link& to) {
-    to.awaits_report = to.is_acknowledgement_due = false;
+    to.awaits_ack = to.is_acknowledgement_due = false;
     codec::peer_ack own{.about = to_wire(objects_.self()), .has = to.own.take_unreported(joined_)};
     if (!own.has.empty()) {
         ack_writer writer(empty_ack(), frames_, out_, to.id);
         writer.add(std::move(own));
-        writer.finish(!to.has_told_all);
+        writer.finish(!to.has_relayed_all);
     }
 }
 
 void ack_exchange::send(net::monotonic_time now, peer_link& to) {
     const bool has_page = to.page_due <= now;
     const bool has_time = is_timed(to, now);
-    to.report_due = net::no_deadline;
-    to.awaits_report = to.is_acknowledgement_due = false;
+    to.ack_due = net::no_deadline;
+    to.awaits_ack = to.is_acknowledgement_due = false;
     all_due_ = net::no_deadline;
     codec::peer_ack own;
     own.about = to_wire(objects_.self());
@@ -167,7 +168,7 @@ void ack_exchange::send(net::monotonic_time now, peer_link& to) {
                        "a report with a time covers everything that was written before it",
                        objects_.pending());
         // Subtract one microsecond, since further writes can still happen in the current microsecond.
-        own.joined_us = objects_.is_time_provisional() ? ++provisional_reports_
+        own.joined_us = objects_.is_time_provisional() ? ++provisional_acks_
                                                        : std::max<std::uint64_t>(objects_.wall_time(), 2) - 1;
         own.stable_us = settled_here();
     }
@@ -178,10 +179,10 @@ void ack_exchange::send(net::monotonic_time now, peer_link& to) {
     }
     const bool tells_all = to.others.has_sent_all();
     if (own.has.empty() && !own.tells_neighbours && !has_time && rows.empty() && !to.probes.has_unsent() &&
-        tells_all == to.has_told_all) {
+        tells_all == to.has_relayed_all) {
         return;
     }
-    to.has_told_all = tells_all;
+    to.has_relayed_all = tells_all;
     to.neighbours_revision = around_.revision();
     to.reported_phase = phase_;
     codec::ack head = empty_ack();
@@ -204,9 +205,9 @@ void ack_exchange::add_rival(const peer_link& to, std::vector<codec::peer_ack>& 
     }
 }
 
-// --- Incoming reports.
+// --- Incoming acks.
 
-void ack_exchange::check_report(const peer_link& from, const codec::ack& message) {
+void ack_exchange::check_ack(const peer_link& from, const codec::ack& message) {
     static const crdt::version_vector nothing;
     for (const codec::peer_ack& each : message.peers) {
         const known_peer* const known = peers_.find(from_wire(each.about));
@@ -224,9 +225,9 @@ void ack_exchange::check_report(const peer_link& from, const codec::ack& message
 }
 
 bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec::ack& message) {
-    check_report(from, message);
-    // Local writes must get later timestamps than the objects of a state transfer. So a peer sends a report before such
-    // objects, and the report's field `latest` is at least as late as every timestamp in the objects.
+    check_ack(from, message);
+    // Local writes must get later timestamps than the objects of a state transfer. So a peer sends an ack before such
+    // objects, and the ack's field `latest` is at least as late as every timestamp in the objects.
     receive_timestamp({message.latest.wall_us, message.latest.logical});
     from.phase = message.phase;
     from.reported = {};
@@ -249,7 +250,7 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
             joined_us.emplace_back(about, credible(each.joined_us));
         }
     }
-    // The times of an earlier report stay pending until this node has joined all batches that the peer had then. If
+    // The times of an earlier ack stay pending until this node has joined all batches that the peer had then. If
     // newer times replaced them, no time would ever be applied under constant load.
     if (!from.claim && !joined_us.empty()) {
         from.claim = peer_link::joined_claim{from.has, std::move(joined_us)};
@@ -257,11 +258,11 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
     }
     if (message.asks != 0) {
         from.probes.receive_probe(message.asks);
-        from.report_due = now;
+        from.ack_due = now;
     }
     const bool is_answer = from.probes.receive_answer(message.answers);
     if (is_answer && from.others.has_more()) {
-        from.report_due = now;
+        from.ack_due = now;
     }
     check();
     return is_answer;
@@ -283,12 +284,12 @@ void ack_exchange::receive_own_row(net::monotonic_time now, peer_link& from, con
             }
         }
         known->neighbours = from_wire(row.neighbours);
-        // The peer may have lost links to nodes that reported to it directly. Relay the reports that it now lacks.
+        // The peer may have lost links to nodes that reported to it directly. Relay the acks that it now lacks.
         from.others.restart();
         schedule(net::later(now, options_.interval));
     }
-    const bool has_news = peers_.raise_vector(from.peer, from.reported);
-    if (peers_.raise_times(from.peer, 0, credible(row.stable_us)) || has_news) {
+    const bool has_advanced = peers_.raise_vector(from.peer, from.reported);
+    if (peers_.raise_times(from.peer, 0, credible(row.stable_us)) || has_advanced) {
         schedule(net::later(now, options_.interval));
     }
 }
@@ -302,31 +303,31 @@ void ack_exchange::receive_relayed_row(net::monotonic_time now, peer_link& from,
         return;
     }
     if (before != nullptr && before->replica == about && around_.is_linked(about.node)) {
-        // That node reports to this node directly, and direct reports are more recent than relayed ones.
+        // That node reports to this node directly, and direct acks are more recent than relayed ones.
         return;
     }
     const bool is_new = before == nullptr || before->replica != about;
     const known_peer& known = *peers_.meet(about);
     const bool was_up_to_date = from.others.is_up_to_date(known) || is_new;
-    bool has_news = false;
+    bool has_advanced = false;
     for (const codec::vector_entry& each : row.has) {
         if (const crdt::replica_id origin = from_wire(each.origin); !guard_.is_unmade(origin, each.number)) {
-            has_news = peers_.raise_vector(about, origin, each.number) || has_news;
+            has_advanced = peers_.raise_vector(about, origin, each.number) || has_advanced;
         }
     }
     const bool is_settled_further = peers_.raise_times(about, 0, credible(row.stable_us));
     from.others.received(known, credible(row.joined_us), credible(row.stable_us), was_up_to_date);
-    if (has_news || is_settled_further || row.joined_us > known.joined_us) {
+    if (has_advanced || is_settled_further || row.joined_us > known.joined_us) {
         peers_.set_relayed(about, now);
     }
-    if (is_new || has_news || is_settled_further) {
+    if (is_new || has_advanced || is_settled_further) {
         schedule(net::later(now, options_.interval));
     }
 }
 
 void ack_exchange::correct_incarnation(const peer_link& to, const crdt::replica_id& latest) {
     codec::ack message = empty_ack();
-    message.tells_more = !to.has_told_all;
+    message.tells_more = !to.has_relayed_all;
     message.peers.emplace_back().about = to_wire(latest);
     out_.send(to.id, codec::encode(message, frames_));
 }
@@ -334,8 +335,8 @@ void ack_exchange::correct_incarnation(const peer_link& to, const crdt::replica_
 void ack_exchange::receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
                                  std::uint64_t number) {
     from.has.advance(origin, number);
-    from.awaits_report = true;
-    from.report_due = std::min(from.report_due, net::later(now, options_.interval));
+    from.awaits_ack = true;
+    from.ack_due = std::min(from.ack_due, net::later(now, options_.interval));
     if (peers_.raise_vector(from.peer, origin, number)) {
         schedule(net::later(now, options_.interval));
     }
@@ -410,6 +411,14 @@ void ack_exchange::check() const noexcept {
                    "the neighbourhood has the nodes of the links", links_.size(), around_.linked().size());
     PHOENIX_ASSERT(has_opened_ ? phase_ != codec::node_phase::loading : phase_ != codec::node_phase::open,
                    "an open node has opened, and a loading one has not", phase_, has_opened_);
+}
+
+void ack_options::validate() const {
+    constexpr options_check expect("ack_options");
+    expect(interval >= net::nanoseconds(0), "interval", "no less than zero");
+    expect(repeat_interval > net::nanoseconds(0), "repeat_interval", "more than zero");
+    expect(nodes_max > 0, "nodes_max", "at least 1");
+    expect(origins_max > 0, "origins_max", "at least 1");
 }
 
 } // namespace phoenix::replication

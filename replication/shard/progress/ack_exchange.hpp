@@ -1,13 +1,13 @@
-// The exchange of reports: which batches each node has joined, which nodes it is linked to, and its phase.
+// The exchange of acks: which batches each node has joined, which nodes it is linked to, and its phase.
 //
-//   ack_exchange reports(objects, joined, options, limits, out, members);
-//   peer_link& peer = reports.link_up(now, link, replica);
-//   reports.receive(now, peer, message);
-//   reports.schedule(now);                          // there is something new to report
-//   reports.serve(now, peer);                       // sends a report if one is due
+//   ack_exchange acks(objects, joined, options, limits, out, members);
+//   peer_link& peer = acks.link_up(now, link, replica);
+//   acks.receive(now, peer, message);
+//   acks.schedule(now);                             // there is something new to report
+//   acks.serve(now, peer);                          // sends an ack if one is due
 //
 // A node reports its own version vector, and relays those of nodes that the receiver is not linked to. Reports
-// acknowledge batches. Some reports also contain the sender's time: once the receiver has joined all batches in the
+// acknowledge batches. Some acks also contain the sender's time: once the receiver has joined all batches in the
 // report's vector, it has everything that the sender had at that time. A node remembers the latest such time of every
 // other member. The earliest of these times is the node's settled time: the node has everything that any member had
 // then. stable_time() returns the earliest settled time of all members, so every member has all changes that were
@@ -26,21 +26,19 @@
 #include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/progress/ack_guard.hpp>
-#include <phoenix/replication/shard/progress/ack_options.hpp>
 #include <phoenix/replication/shard/progress/change_history.hpp>
 #include <phoenix/replication/shard/progress/neighbourhood.hpp>
 #include <phoenix/replication/shard/progress/peer_link.hpp>
 #include <phoenix/replication/shard/progress/peer_table.hpp>
+#include <phoenix/replication/shard/progress/progress_options.hpp>
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
 #include <phoenix/replication/shard/progress/tracked_vector.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <optional>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -74,13 +72,13 @@ public:
         return around_.is_present(now, known);
     }
 
-    // --- Incoming reports.
+    // --- Incoming acks.
 
-    /// Applies a report. Returns true if it answers a question of this node (probe_log.hpp). Throws
+    /// Applies an ack. Returns true if it answers a probe of this node (probe_log.hpp). Throws
     /// std::system_error if the peer violated the protocol.
     bool receive(net::monotonic_time now, peer_link& from, const codec::ack& message);
 
-    /// Records that a peer has the batch that it has just sent, and schedules a report as the acknowledgement. The peer
+    /// Records that a peer has the batch that it has just sent, and schedules an ack for it. The peer
     /// also has all earlier batches of the same origin, since nodes join batches in order.
     void receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
                        std::uint64_t number);
@@ -99,18 +97,18 @@ public:
 
     [[nodiscard]] const ack_guard& guard() const noexcept { return guard_; }
 
-    // --- Outgoing reports.
+    // --- Outgoing acks.
 
-    /// Schedules a report to every linked peer.
+    /// Schedules an ack to every linked peer.
     void schedule(net::monotonic_time due) noexcept;
 
-    /// Schedules a report to the process `origin`, if it is linked.
+    /// Schedules an ack to the process `origin`, if it is linked.
     void schedule(net::monotonic_time due, const crdt::replica_id& origin) noexcept;
 
-    /// True if a report with the current time is due. Before that report is sent, put all local changes into batches.
+    /// True if an ack with the current time is due. Before that ack is sent, put all local changes into batches.
     [[nodiscard]] bool needs_closed_batch(net::monotonic_time now) const noexcept;
 
-    /// Sends a report to the peer if one is due. If only an acknowledgement is due, the report has nothing but the new
+    /// Sends an ack to the peer if one is due. If it only acknowledges batches, the ack has nothing but the new
     /// entries of this node's vector.
     void serve(net::monotonic_time now, peer_link& to);
 
@@ -134,10 +132,10 @@ public:
     /// `expects_peers` must return true if this node may be dialling another node. knows_members() needs this.
     void set_expects_peers(std::function<bool()> expects_peers) { expects_peers_ = std::move(expects_peers); }
 
-    /// Asks one peer to report everything that it has, and returns the number of the question (probe_log.hpp).
+    /// Asks one peer to report everything that it has, and returns the number of the probe (probe_log.hpp).
     /// Precondition: the link is up.
     [[nodiscard]] std::uint64_t ask(link_id id) {
-        link(id).report_due = {};
+        link(id).ack_due = {};
         return link(id).probes.ask();
     }
 
@@ -225,20 +223,20 @@ public:
     [[nodiscard]] change_history& history() noexcept { return history_; }
 
 private:
-    /// Returns a report without rows and questions.
+    /// Returns an ack without rows and probes.
     [[nodiscard]] codec::ack empty_ack() const;
     void acknowledge(peer_link& to);
     /// If a later process of the peer's node is linked here, adds a row with the current time as its sign of life.
     void add_rival(const peer_link& to, std::vector<codec::peer_ack>& rows) const;
     void update_neighbourhood();
     void retire_absent(net::monotonic_time now);
-    void check_report(const peer_link& from, const codec::ack& message);
+    void check_ack(const peer_link& from, const codec::ack& message);
     void receive_own_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row);
     void receive_relayed_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row);
     /// Tells a peer that a later incarnation of a node exists.
     void correct_incarnation(const peer_link& to, const crdt::replica_id& latest);
-    /// Applies the pending times of the peer's report (peer_link::claim) if this node has joined all batches that the
-    /// peer had when it sent the report.
+    /// Applies the pending times of the peer's ack (peer_link::claim) if this node has joined all batches that the
+    /// peer had when it sent the ack.
     void settle_claim(net::monotonic_time now, peer_link& from);
     [[nodiscard]] bool is_timed(const peer_link& to, net::monotonic_time now) const noexcept;
 
@@ -262,7 +260,7 @@ private:
     ack_guard guard_;
     change_history history_;
     std::map<link_id, peer_link> links_;
-    /// Every link already has a report scheduled at or before this time, so schedule() can ignore later times.
+    /// Every link already has an ack scheduled at or before this time, so schedule() can ignore later times.
     net::monotonic_time all_due_ = net::no_deadline;
     codec::node_phase phase_ = codec::node_phase::open;
     bool has_opened_ = true;
@@ -272,7 +270,7 @@ private:
     };
     std::uint64_t refused_timestamps_ = 0;
     /// Reported instead of a provisional time. It settles nothing, but shows distant nodes that this node is present.
-    std::uint64_t provisional_reports_ = 0;
+    std::uint64_t provisional_acks_ = 0;
 };
 
 } // namespace phoenix::replication

@@ -6,9 +6,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-#include <string>
-
 namespace phoenix::replication {
 
 void ack_guard::check_vector(const crdt::replica_id& from, const std::vector<codec::vector_entry>& has,

@@ -1,11 +1,11 @@
-// Validates reports about nodes and their batches before the reports are applied. A failed check closes only the link
-// of the sender. A report can also reveal that another process runs with this node's id. Not thread-safe.
+// Validates acks about nodes and their batches before the acks are applied. A failed check closes only the link
+// of the sender. An ack can also reveal that another process runs with this node's id. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/shard/progress/ack_options.hpp>
 #include <phoenix/replication/shard/progress/peer_table.hpp>
+#include <phoenix/replication/shard/progress/progress_options.hpp>
 #include <phoenix/replication/shard/progress/tracked_vector.hpp>
 
 #include <cstddef>
@@ -16,7 +16,7 @@
 
 namespace phoenix::replication {
 
-/// A failed check throws std::system_error. The message names `from`, the sender of the report.
+/// A failed check throws std::system_error. The message names `from`, the sender of the ack.
 class ack_guard {
 public:
     /// `self` is the local replica and `joined` its vector. All arguments must outlive the guard.

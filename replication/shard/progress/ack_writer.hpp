@@ -1,4 +1,4 @@
-// Writes the rows of a report into one or more frames.
+// Writes the rows of an ack into one or more frames.
 //
 //   ack_writer writer(head, limits, out, link);
 //   writer.add(std::move(row));
@@ -21,7 +21,7 @@ namespace phoenix::replication {
 
 class ack_writer {
 public:
-    /// `head` has no rows. Its question and answer (probe_log.hpp) are sent in the last frame.
+    /// `head` has no rows. Its probe and answer (probe_log.hpp) are sent in the last frame.
     ack_writer(codec::ack head, const codec::limits& limits, protocol_output& out, link_id to);
 
     void add(codec::peer_ack row);

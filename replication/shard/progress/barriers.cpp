@@ -43,7 +43,7 @@ void barriers::receive(net::monotonic_time /*now*/, link_id link, const codec::r
     auto row = codec::decode<codec::barrier>(frame.payload(), frames_);
     const auto from = links_.find(link);
     const node_id node = row.about.node;
-    // Rows about unknown nodes can be ignored, since a peer sends its member list and reports before any row.
+    // Rows about unknown nodes can be ignored, since a peer sends its member list and acks before any row.
     const bool is_known = acks_.members().rows().contains(node) || acks_.peers().find(node) != nullptr;
     if (from == links_.end() || node == self_.node || !is_known) {
         return;
@@ -127,7 +127,7 @@ void barriers::send_rows(net::monotonic_time now, const peer_link& to, link_stat
         return;
     }
     if (!acks_.has_reported_all(to)) {
-        // The delta machine sends the report at the beginning of the next tick.
+        // The replicator sends the ack at the beginning of the next tick.
         acks_.schedule(now, to.peer);
         request_tick();
         return;

@@ -39,7 +39,7 @@ namespace phoenix::replication {
 class barriers final : public protocol {
 public:
     /// The first three arguments must outlive the protocol. `frames` holds limits that all members accept. Add the
-    /// protocol to a node after the delta machine.
+    /// protocol to a node after the replicator.
     barriers(const crdt::replica_id& self, ack_exchange& acks, const codec::limits& frames,
              const ack_options& options) noexcept
         : self_(self), acks_(acks), frames_(frames), options_(options) {}

@@ -1,6 +1,6 @@
 // The handover of a stopping node: decides when its process may end.
 //
-//   handover stop(reports, met, now, at_most);
+//   handover stop(acks, met, now, at_most);
 //   if (stop.is_done(now, named)) { ... }          // after each tick, and at the time next()
 //
 // The process may end once a peer has everything that this node had when the handover began. That peer must not be
@@ -13,7 +13,7 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
-#include <phoenix/replication/shard/progress/named_peers.hpp>
+#include <phoenix/replication/shard/progress/peer_table.hpp>
 
 #include <cstdint>
 #include <set>
@@ -23,7 +23,7 @@ namespace phoenix::replication {
 
 class handover {
 public:
-    /// `met` contains the nodes linked so far. `reports` must outlive this object. Precondition: no pending changes.
+    /// `met` contains the nodes linked so far. `acks` must outlive this object. Precondition: no pending changes.
     /// Set `has_leftovers` if some changes have yet to be put into batches (shard/delta/uncovered_objects.hpp).
     handover(const ack_exchange& acks, std::set<node_id> met, net::monotonic_time now,
              net::nanoseconds at_most, bool has_leftovers = false)

@@ -61,7 +61,8 @@ void life_cycle::link_down(link_id link) {
 bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer) {
     if (loading_ && loading_->is_done(now, named, needs_open_peer)) {
         skipped_peers_ = loading_->stalls().stalled();
-        open();
+        loading_.reset();
+        acks_.set_phase(node_phase::open);
     } else if (handover_ && !is_over_ && handover_->is_done(now, named)) {
         is_over_ = true;
     } else {
@@ -69,11 +70,6 @@ bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool
     }
     check();
     return true;
-}
-
-void life_cycle::open() {
-    loading_.reset();
-    acks_.set_phase(node_phase::open);
 }
 
 void life_cycle::stop(net::monotonic_time now, bool has_leftovers) {

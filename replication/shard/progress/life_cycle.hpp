@@ -1,6 +1,6 @@
 // The life cycle of a node: loading, open, stopping.
 //
-//   life_cycle life(reports, options);
+//   life_cycle life(acks, options);
 //   life.begin(now);
 //   life.advance(now, named);                         // after each tick, and at the time next()
 //   life.stop(now);
@@ -13,9 +13,9 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/progress/handover.hpp>
-#include <phoenix/replication/shard/progress/life_cycle_options.hpp>
 #include <phoenix/replication/shard/progress/loading.hpp>
-#include <phoenix/replication/shard/progress/named_peers.hpp>
+#include <phoenix/replication/shard/progress/peer_table.hpp>
+#include <phoenix/replication/shard/progress/progress_options.hpp>
 
 #include <cstdint>
 #include <optional>
@@ -25,7 +25,7 @@ namespace phoenix::replication {
 
 class life_cycle {
 public:
-    /// `reports` must outlive this object.
+    /// `acks` must outlive this object.
     life_cycle(ack_exchange& acks, const life_cycle_options& options);
 
     void begin(net::monotonic_time now);
@@ -38,7 +38,7 @@ public:
 
     void link_up(node_id node) { met_.insert(node); }
 
-    /// Must be called before the link is removed from the reports.
+    /// Must be called before the link is removed from the ack_exchange.
     void link_down(link_id link);
 
     /// Makes the next transition if it is due. Returns true if there was one. For `needs_open_peer`, see loading.hpp.
@@ -79,7 +79,6 @@ public:
     [[nodiscard]] net::monotonic_time next() const noexcept;
 
 private:
-    void open();
     void check() const noexcept;
 
     ack_exchange& acks_;

@@ -1,6 +1,6 @@
 // The loading phase of a node: decides when it has caught up with its peers.
 //
-//   loading start(reports, options, now);
+//   loading start(acks, options, now);
 //   if (start.is_done(now, named)) { ... }          // after each tick, and at the time next()
 //
 // A node has caught up once it is linked with all of its configured peers and has joined everything that they had when
@@ -15,12 +15,11 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
-#include <phoenix/replication/shard/progress/life_cycle_options.hpp>
-#include <phoenix/replication/shard/progress/named_peers.hpp>
+#include <phoenix/replication/shard/progress/peer_table.hpp>
+#include <phoenix/replication/shard/progress/progress_options.hpp>
 #include <phoenix/replication/shard/progress/stall_watch.hpp>
 
 #include <cstddef>
-#include <cstdint>
 #include <map>
 #include <optional>
 
@@ -28,7 +27,7 @@ namespace phoenix::replication {
 
 class loading {
 public:
-    /// `reports` must outlive this object.
+    /// `acks` must outlive this object.
     loading(ack_exchange& acks, const loading_options& options, net::monotonic_time now) noexcept
         : acks_(acks), options_(options), stalls_(acks, options, now), began_(now) {}
 

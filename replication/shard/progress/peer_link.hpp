@@ -1,4 +1,4 @@
-// The state of the reports that are exchanged on one link.
+// The state of the acks that are exchanged on one link.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>
@@ -10,7 +10,6 @@
 #include <phoenix/replication/shard/progress/relay.hpp>
 #include <phoenix/replication/shard/progress/vector_ack.hpp>
 
-#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <utility>
@@ -32,13 +31,13 @@ struct peer_link {
     bool has_reported = false;
     /// The batches that the peer has joined: those that it has reported or sent.
     crdt::version_vector has;
-    /// The entries of `has` that the peer's last report contained.
+    /// The entries of `has` that the peer's last ack contained.
     crdt::version_vector reported;
     codec::node_phase phase = codec::node_phase::loading;
     /// True if the peer knows of nodes that it has not reported yet.
     bool has_more = true;
 
-    /// The (replica, time) pairs of a report. Once this node has joined the batches in `until`, it has everything that
+    /// The (replica, time) pairs of an ack. Once this node has joined the batches in `until`, it has everything that
     /// each of these replicas had at the given time.
     struct joined_claim {
         crdt::version_vector until;
@@ -57,23 +56,23 @@ struct peer_link {
     vector_ack own;
     relay others;
     /// True once the peer was told of every node that was known when its link came up.
-    bool has_told_all = false;
-    /// True if the peer has sent a batch since the last report to it.
-    bool awaits_report = false;
+    bool has_relayed_all = false;
+    /// True if the peer has sent a batch since the last ack to it.
+    bool awaits_ack = false;
     /// True if the peer's batches must be acknowledged in this turn.
     bool is_acknowledgement_due = false;
-    /// When the next report is due; no_deadline if there is nothing to report.
-    net::monotonic_time report_due = net::no_deadline;
+    /// When the next ack is due; no_deadline if there is nothing to report.
+    net::monotonic_time ack_due = net::no_deadline;
     /// When to repeat the next part of this node's version vector.
     net::monotonic_time page_due{};
     std::uint64_t neighbours_revision = 0;
     std::optional<codec::node_phase> reported_phase;
 
     probe_log probes;
-    /// The number of the last question that ack_exchange::ask_all() asked on this link.
+    /// The number of the last probe that ack_exchange::ask_all() asked on this link.
     std::uint64_t last_of_all = 0;
 
-    /// True if the peer has answered that question, and has reported all nodes that it knows.
+    /// True if the peer has answered that probe, and has reported all nodes that it knows.
     [[nodiscard]] bool has_answered() const noexcept {
         return has_reported && !has_more && probes.is_answered(last_of_all);
     }

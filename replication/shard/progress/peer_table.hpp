@@ -1,6 +1,6 @@
 // Everything that this node knows about other nodes: the batches that they have joined, and their links.
 // Only the latest incarnation of a node counts, since a restart can lose batches. Within an incarnation, a node's
-// version vector only grows, so late or duplicate reports do no harm, whatever their route. To save memory, the links
+// version vector only grows, so late or duplicate acks do no harm, whatever their route. To save memory, the links
 // of an absent node are forgotten, and its vector keeps only the entries for the local node's batches. Not thread-safe.
 #pragma once
 
@@ -17,6 +17,15 @@
 
 namespace phoenix::replication {
 
+/// A configured address at which another node is expected. A node may wait for it when it starts and before it stops.
+struct named_peer {
+    /// The node that last answered there; 0 if none has.
+    node_id node = 0;
+    bool is_linked = false;
+};
+
+using named_peers = std::vector<named_peer>;
+
 /// A node more than two hops away counts as absent once no peer has reported anything new about it for this long.
 inline constexpr net::nanoseconds absent_after = std::chrono::seconds(30);
 
@@ -24,7 +33,7 @@ struct known_peer {
     crdt::replica_id replica;
     /// The batches that the node is known to have joined.
     tracked_vector has;
-    /// Ids of the nodes that this peer is linked to, according to its own reports.
+    /// Ids of the nodes that this peer is linked to, according to its own acks.
     std::vector<node_id> neighbours;
     /// The local node has joined everything that this peer had at this cluster time, in microseconds since 1970.
     std::uint64_t joined_us = 0;

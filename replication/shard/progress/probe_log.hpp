@@ -1,8 +1,8 @@
-// Lets a node find out whether the reports of a linked node are up to date. A question is just a number in a report.
-// The other node echoes this number once it has reported all batches that it had when the question arrived.
+// Lets a node find out whether the acks of a linked node are up to date. A probe is just a number in an ack.
+// The other node echoes this number once it has reported all batches that it had when the probe arrived.
 //
-//   const std::uint64_t number = questions.ask();          // goes out with the next report
-//   if (questions.is_answered(number)) { ... }
+//   const std::uint64_t number = probes.ask();          // goes out with the next ack
+//   if (probes.is_answered(number)) { ... }
 //
 // Not thread-safe.
 #pragma once
@@ -19,25 +19,25 @@ namespace phoenix::replication {
 
 class probe_log {
 public:
-    /// Adds a question to the next report, and returns its number.
+    /// Adds a probe to the next ack, and returns its number.
     std::uint64_t ask() noexcept { return ++last_; }
 
     [[nodiscard]] bool is_answered(std::uint64_t probe) const noexcept { return answered_ >= probe; }
 
     [[nodiscard]] bool has_asked() const noexcept { return last_ > 0; }
 
-    /// True if the peer has answered any question, and so has received a report.
+    /// True if the peer has answered any probe, and so has received an ack.
     [[nodiscard]] bool has_answer() const noexcept { return answered_ > 0; }
 
-    /// True if a question waits for the next report.
+    /// True if a probe waits for the next ack.
     [[nodiscard]] bool has_unsent() const noexcept { return sent_ != last_; }
 
-    /// Returns the question to send with a report; 0 if there is none.
+    /// Returns the probe to send with an ack; 0 if there is none.
     [[nodiscard]] std::uint64_t take_probe() noexcept {
         return std::exchange(sent_, last_) != last_ ? last_ : 0;
     }
 
-    /// Throws errc::protocol_violation if `question` was never sent.
+    /// Throws errc::protocol_violation if `probe` was never sent.
     void check_answer(std::uint64_t probe) const {
         if (probe > sent_) {
             throw_error(errc::protocol_violation,
@@ -54,13 +54,13 @@ public:
         return is_new;
     }
 
-    /// Records a question of the peer; 0 for none.
+    /// Records a probe of the peer; 0 for none.
     void receive_probe(std::uint64_t probe) noexcept { unanswered_ = probe != 0 ? probe : unanswered_; }
 
     /// True if the peer waits for an answer.
     [[nodiscard]] bool has_unanswered() const noexcept { return unanswered_ != 0; }
 
-    /// Returns the peer's question to answer with a report; 0 if there is none.
+    /// Returns the peer's probe to answer with an ack; 0 if there is none.
     [[nodiscard]] std::uint64_t take_unanswered() noexcept { return std::exchange(unanswered_, 0); }
 
 private:

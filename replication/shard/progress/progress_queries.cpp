@@ -35,7 +35,7 @@ bool is_held_by_members(const peer_table& peers, const member_list& members, con
     const auto row_holds = [&](const auto& row) {
         return holds(row.first);
     };
-    // A member may be configured, known from the member list, or known from reports.
+    // A member may be configured, known from the member list, or known from acks.
     return std::ranges::all_of(members.configured(), holds) &&
            std::ranges::all_of(members.rows(), row_holds) && std::ranges::all_of(peers.all(), row_holds);
 }

@@ -39,7 +39,7 @@ namespace phoenix::replication {
                                                    const crdt::replica_id& origin);
 
 /// Returns the minimum of the field `time` over awaited_members(), or `2^64 - 1` if there are none. Returns 0 if this
-/// process has no report of one of them, since that member may have changes that no other node knows of.
+/// process has no ack of one of them, since that member may have changes that no other node knows of.
 [[nodiscard]] std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
                                           std::uint64_t known_peer::* time) noexcept;
 

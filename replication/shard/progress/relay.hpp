@@ -1,6 +1,6 @@
-// Relays reports about other nodes to one peer. Each node is described by one row. Nodes with a link to the peer are
+// Relays acks about other nodes to one peer. Each node is described by one row. Nodes with a link to the peer are
 // left out, since they report to the peer directly. Each change is sent once. If the peer is new or its links have
-// changed, the relay goes through all nodes, page by page, and sends the reports that the peer still lacks. The next
+// changed, the relay goes through all nodes, page by page, and sends the acks that the peer still lacks. The next
 // page is sent once the peer has acknowledged the previous one. Not thread-safe.
 #pragma once
 
@@ -30,7 +30,7 @@ public:
     relay(const crdt::replica_id& to, const peer_table& peers, const neighbourhood& around) noexcept
         : to_(to), peers_(peers), around_(around) {}
 
-    /// Adds the rows of the next report to `rows`. If another page follows, also asks the peer a question
+    /// Adds the rows of the next ack to `rows`. If another page follows, also sends the peer a probe
     /// (probe_log.hpp). The answer shows that the current page has arrived.
     void add_rows(net::monotonic_time now, probe_log& probes, std::vector<codec::peer_ack>& rows);
 
@@ -79,7 +79,7 @@ private:
     /// True if the relay must go through all nodes once more after the last page.
     bool is_to_repeat_ = false;
     bool has_sent_all_ = false;
-    /// The question whose answer shows that the previous page has arrived.
+    /// The probe whose answer shows that the previous page has arrived.
     std::uint64_t page_probe_ = 0;
 };
 

@@ -1,10 +1,10 @@
 // Finds the linked peers that keep a node loading without making progress.
 //
-//   stall_watch stalls(reports, options, now);
+//   stall_watch stalls(acks, options, now);
 //   stalls.update(now);                             // after each tick, and at the time next()
 //   if (stalls.is_stalled(node)) { ... }            // loading does not wait for this peer
 //
-// A peer owes an answer to this node's question, and then the batches that it has reported. Its time runs only while it
+// A peer owes an answer to this node's probe, and then the batches that it has reported. Its time runs only while it
 // is linked, and a new link or incarnation does not reset it. Not thread-safe.
 #pragma once
 
@@ -12,7 +12,7 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
-#include <phoenix/replication/shard/progress/life_cycle_options.hpp>
+#include <phoenix/replication/shard/progress/progress_options.hpp>
 
 #include <cstdint>
 #include <map>
@@ -25,7 +25,7 @@ using stalled_peers = std::map<std::uint64_t, std::string_view>;
 
 class stall_watch {
 public:
-    /// `reports` must outlive this object.
+    /// `acks` must outlive this object.
     stall_watch(const ack_exchange& acks, const loading_options& options, net::monotonic_time now) noexcept
         : acks_(acks), options_(options), updated_(now) {}
 

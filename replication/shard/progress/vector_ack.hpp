@@ -11,7 +11,7 @@
 
 namespace phoenix::replication {
 
-/// Number of vector entries after which a page of a report ends.
+/// Number of vector entries after which a page of an ack ends.
 inline constexpr std::size_t page_entries = 1024;
 
 class vector_ack {

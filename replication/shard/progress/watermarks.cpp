@@ -7,7 +7,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 namespace phoenix::replication {
@@ -121,15 +120,15 @@ bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) 
             continue;
         }
         peer.lacks_watermark = true;
-        if (peer.has_reported && link.told != revision_) {
+        if (peer.has_reported && link.sent_revision != revision_) {
             for (codec::frame& each : encode_watermark(mark, frames_)) {
                 out.send(peer.id, std::move(each));
             }
         }
     }
-    link.told = peer.has_reported ? revision_ : 0;
-    if (!link.has_told_stale && is_stale_for(link)) {
-        link.has_told_stale = true;
+    link.sent_revision = peer.has_reported ? revision_ : 0;
+    if (!link.has_sent_stale && is_stale_for(link)) {
+        link.has_sent_stale = true;
         out.send(peer.id, codec::encode(codec::watermark{.is_stale = true}, frames_));
         if (!acks_.is_complete(peer)) {
             out.log(net::log_level::warning, "reload_waiting",
@@ -181,9 +180,9 @@ watermarks::writers_to_hand_over(std::optional<link_id> link) const {
 bool watermarks::probe_staleness() {
     bool is_known = !acks_.links().empty();
     for (const auto& [id, peer] : acks_.links()) {
-        // A peer sends its watermarks before it answers a report. Each of them consists of batches that the peer has.
-        const bool has_no_news = peer.has_reported && !peer.has_more && peer.has.leq(acks_.joined());
-        if (peer.probes.has_answer() || has_no_news) {
+        // A peer sends its watermarks before it answers an ack. Each of them consists of batches that the peer has.
+        const bool is_caught_up = peer.has_reported && !peer.has_more && peer.has.leq(acks_.joined());
+        if (peer.probes.has_answer() || is_caught_up) {
             continue;
         }
         is_known = false;

@@ -1,7 +1,7 @@
 // Watermarks: the batches whose removals a node has forgotten. This protocol notifies peers that lack such batches.
 //
-//   watermarks marks(reports, sources, frames);
-//   self.add(marks);                                // before the delta machine
+//   watermarks marks(acks, sources, frames);
+//   node.add(marks);                                // before the replicator
 //   marks.raise(stable);                            // before anything is forgotten
 //   if (const peer_link* const source = marks.find_source()) { ... }    // this node must load again
 //
@@ -73,7 +73,7 @@ public:
     writers_to_hand_over(std::optional<link_id> link = {}) const;
 
     /// Returns true if this node has peers, and knows for each of them whether it is stale. Otherwise, asks the peers
-    /// in the next reports. Their answers cause a tick.
+    /// in the next acks. Their answers cause a tick.
     [[nodiscard]] bool probe_staleness();
 
     /// Returns the peer from which this node must reload, or null. That peer is in the phase `open`. No reload is
@@ -83,13 +83,13 @@ public:
 private:
     struct link_state {
         /// The value of `revision_` when the peer was last told the watermarks that it lacks.
-        std::uint64_t told = 0;
+        std::uint64_t sent_revision = 0;
         /// The peer's watermarks that this node lacks. `partial` holds a watermark whose frames are still arriving.
         std::vector<crdt::version_vector> theirs = {};
         crdt::version_vector partial = {};
         bool is_peer_stale = false;
-        bool has_told_stale = false;
-        /// A watermark can precede the report of its batches, but not the answer to this question (probe_log.hpp).
+        bool has_sent_stale = false;
+        /// A watermark can precede the ack of its batches, but not the answer to this probe (probe_log.hpp).
         std::uint64_t probe = 0;
 
         /// True if the peer has reported all batches in `theirs`.

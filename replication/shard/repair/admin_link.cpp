@@ -22,7 +22,7 @@ admin_link::admin_link(const repair_context& context, state_budget& states, link
 void admin_link::receive(const codec::received_frame& frame) {
     if (probe_ || answers_.is_busy()) {
         throw_error(errc::protocol_violation,
-                    "expected a visitor to wait for an answer before the next question");
+                    "expected an admin client to wait for an answer before the next request");
     }
     probe_ = frame.share();
     if (frame.kind() == codec::frame_kind::state_digest) {
@@ -38,25 +38,25 @@ net::monotonic_time admin_link::serve(net::monotonic_time now, protocol_output& 
             errc::unavailable,
             "expected the members to keep their types during a comparison, found a change: connect again");
     }
-    if (auto question = std::exchange(probe_, std::nullopt)) {
-        switch (question->kind()) {
+    if (auto request = std::exchange(probe_, std::nullopt)) {
+        switch (request->kind()) {
         case codec::frame_kind::state_digest:
             out.send(id_, digest());
             scope_ = index_.summary().scope;
             break;
         case codec::frame_kind::merkle_request:
-            answers_.begin(codec::decode<codec::merkle_request>(question->payload(), context_.frames));
+            answers_.begin(codec::decode<codec::merkle_request>(request->payload(), context_.frames));
             break;
         case codec::frame_kind::object_request:
-            if (!send_objects(*question, out)) {
-                probe_ = std::move(question);
+            if (!send_objects(*request, out)) {
+                probe_ = std::move(request);
                 return net::later(now, std::chrono::milliseconds(50));
             }
             objects_sent_ = now;
             break;
         default:
-            throw_error(errc::protocol_violation, "expected only questions from a visitor, found " +
-                                                      std::string(codec::to_string(question->kind())));
+            throw_error(errc::protocol_violation, "expected only requests from an admin client, found " +
+                                                      std::string(codec::to_string(request->kind())));
         }
     }
     if (server_.kept_state() != nullptr) {
@@ -68,12 +68,12 @@ net::monotonic_time admin_link::serve(net::monotonic_time now, protocol_output& 
     return answers_.is_busy() ? now : net::no_deadline;
 }
 
-bool admin_link::send_objects(const codec::frame& question, protocol_output& out) {
+bool admin_link::send_objects(const codec::frame& request, protocol_output& out) {
     if (states_.is_queued(id_) && states_.next() != id_) {
         return false;
     }
     codec::frame answer =
-        server_.answer(codec::decode<codec::object_request>(question.payload(), context_.frames), bounds_,
+        server_.answer(codec::decode<codec::object_request>(request.payload(), context_.frames), bounds_,
                        std::numeric_limits<std::uint64_t>::max());
     if (const auto state = server_.kept_state();
         state != nullptr && !states_.admit(id_, state, state->size())) {

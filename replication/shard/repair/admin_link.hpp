@@ -1,8 +1,9 @@
-// Answers the questions of a visitor: a process that is not a node, but compares the objects of nodes (comparison.hpp).
+// Answers the requests of an admin client: a process that is not a node, but compares the objects of nodes
+// (comparison.hpp).
 //
-// A visitor first sends an empty `state_digest`, and gets the digest of the node's present objects. It then sends
-// `merkle_request` and `object_request` frames. The answers may include changes made after the digest. The visitor must
-// wait for each answer before it asks again. Not thread-safe.
+// An admin client first sends an empty `state_digest`, and gets the digest of the node's present objects. It then sends
+// `merkle_request` and `object_request` frames. The answers may include changes made after the digest. The admin client
+// must wait for each answer before it asks again. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -27,37 +28,37 @@ public:
     admin_link(const repair_context& context, state_budget& states, link_id id, const link_peer& to,
                std::shared_ptr<state_index> partial);
 
-    /// Keeps a question until serve(). Throws errc::protocol_violation if the previous one was not answered yet.
+    /// Keeps a request until serve(). Throws errc::protocol_violation if the previous one was not answered yet.
     void receive(const codec::received_frame& frame);
 
-    /// Hashes about `bytes` bytes, if a question needs that. Returns true once serve() may be called.
+    /// Hashes about `bytes` bytes, if a request needs that. Returns true once serve() may be called.
     [[nodiscard]] bool prepare(std::size_t bytes) {
         return (!probe_ && !answers_.is_busy()) || index_.update(bytes, changes_);
     }
 
     [[nodiscard]] bool has_partial_index() const noexcept { return partial_ != nullptr; }
 
-    /// Answers a question. Returns the time for the next call.
+    /// Answers a request. Returns the time for the next call.
     net::monotonic_time serve(net::monotonic_time now, protocol_output& out);
 
 private:
     [[nodiscard]] codec::frame digest() const;
     /// Returns false if the answer must wait for memory.
-    [[nodiscard]] bool send_objects(const codec::frame& question, protocol_output& out);
+    [[nodiscard]] bool send_objects(const codec::frame& request, protocol_output& out);
 
     const repair_context& context_;
     state_budget& states_;
     std::shared_ptr<state_index> partial_;
     state_index& index_;
     link_id id_;
-    /// The limits of the visitor.
+    /// The limits of the admin client.
     codec::limits bounds_;
     std::optional<codec::frame> probe_;
     difference_server answers_;
     object_server server_;
     net::monotonic_time objects_sent_{};
     std::uint64_t changes_ = 0;
-    /// The scope of the last digest, unless the visitor has asked for a new one.
+    /// The scope of the last digest, unless the admin client has asked for a new one.
     std::optional<std::uint64_t> scope_;
 };
 

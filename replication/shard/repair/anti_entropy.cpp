@@ -1,13 +1,15 @@
 #include <phoenix/replication/shard/repair/anti_entropy.hpp>
 
 #include <phoenix/codec/messages.hpp>
-#include <phoenix/replication/shard/repair/copy_vote.hpp>
+#include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/shard/repair/field_element.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
 #include <exception>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -15,6 +17,17 @@
 namespace phoenix::replication {
 
 namespace {
+
+/// Returns the value hash that more than half of the copies of an object have, if any. Unknown copies are nullopt.
+///
+/// If two copies still differ after each was joined into the other, they contradict each other. This can happen if a
+/// bit flipped in one copy before that copy was hashed. The copy that most nodes have is then considered correct.
+[[nodiscard]] std::optional<field_element>
+majority_copy(std::span<const std::optional<field_element>> copies) {
+    const auto found = std::ranges::find_if(
+        copies, [&](const auto& each) { return 2 * std::ranges::count(copies, each) > std::ssize(copies); });
+    return found != copies.end() ? *found : std::nullopt;
+}
 
 /// Number of bytes to hash in one turn of the event loop. Hashing this many takes about 0.1 ms.
 constexpr std::size_t bytes_a_turn = 64UL * 1024;
@@ -53,7 +66,7 @@ void anti_entropy::link_up(net::monotonic_time now, link_id link, const link_pee
         return;
     }
     links_.try_emplace(link, context_, link, peer);
-    has_news_ = true;
+    has_work_ = true;
     if (regular_due_ == net::no_deadline && options_.interval > net::nanoseconds(0)) {
         regular_due_ = next_interval(now);
         thorough_period_ = period_of(objects_.wall_time());
@@ -91,9 +104,9 @@ void anti_entropy::link_down(net::monotonic_time /*now*/, link_id link) noexcept
 }
 
 void anti_entropy::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
-    has_news_ = true;
-    if (const auto visitor = admin_links_.find(link); visitor != admin_links_.end()) {
-        return visitor->second.receive(frame);
+    has_work_ = true;
+    if (const auto admin = admin_links_.find(link); admin != admin_links_.end()) {
+        return admin->second.receive(frame);
     }
     const auto found = links_.find(link);
     if (found == links_.end()) {
@@ -163,7 +176,7 @@ void anti_entropy::schedule_round(net::monotonic_time due, const round_plan& pla
         extra_plan_.include(plan);
     }
     extra_due_ = std::min(extra_due_, due);
-    has_news_ = true;
+    has_work_ = true;
 }
 
 void anti_entropy::begin_due_rounds(net::monotonic_time now) {
@@ -212,8 +225,8 @@ void anti_entropy::begin_round(std::uint64_t round, const round_plan& plan) {
 }
 
 bool anti_entropy::hash(net::monotonic_time now, protocol_output& out) {
-    for (auto& [id, visitor] : admin_links_) {
-        if (!visitor.has_partial_index() && !visitor.prepare(bytes_a_turn)) {
+    for (auto& [id, admin] : admin_links_) {
+        if (!admin.has_partial_index() && !admin.prepare(bytes_a_turn)) {
             return false;
         }
     }
@@ -256,7 +269,7 @@ bool anti_entropy::is_corrupt(std::size_t index) {
     }
     if (had_content) {
         corrupt_.push_back(index);
-        has_news_ = true;
+        has_work_ = true;
         request_tick();
     }
     return true;
@@ -303,16 +316,11 @@ void anti_entropy::replace_damaged_copies(protocol_output& out) {
     }
     for (const field_element name : names) {
         const field_element ours = index_.state_of(name);
-        copy_vote vote;
-        vote.add(ours);
+        std::vector<std::optional<field_element>> copies{ours};
         for (const auto& [id, link] : links_) {
-            if (const auto theirs = link.state_of(name)) {
-                vote.add(*theirs);
-            } else {
-                vote.add_unknown();
-            }
+            copies.push_back(link.state_of(name));
         }
-        const std::optional<field_element> correct = vote.majority();
+        const std::optional<field_element> correct = majority_copy(copies);
         if (!correct || *correct != ours) {
             out.log(net::log_level::warning, "copies_contradict",
                     "this node's copy of an object contradicts those of peers" + describe(name) +
@@ -333,10 +341,10 @@ void anti_entropy::replace_damaged_copies(protocol_output& out) {
 
 void anti_entropy::tick(net::monotonic_time now, protocol_output& out) {
     // Called in every turn of the event loop, so the usual case must be fast.
-    if (!has_news_ && now < next_tick_) {
+    if (!has_work_ && now < next_tick_) {
         return;
     }
-    has_news_ = false;
+    has_work_ = false;
     next_tick_ = net::no_deadline;
     wake_at(scrub(now));
     for (const std::size_t index : std::exchange(corrupt_, {})) {
@@ -433,6 +441,14 @@ convergence_status anti_entropy::status() const {
     all.compared_us = digest_ ? digest_->round : 0;
     all.repaired = repaired();
     return all;
+}
+
+void repair_options::validate() const {
+    constexpr options_check expect("repair_options");
+    expect(interval >= net::nanoseconds(0), "interval", "no less than zero");
+    expect(scrub_interval >= net::nanoseconds(0), "scrub_interval", "no less than zero");
+    expect(divergence_threshold >= 0, "divergence_threshold", "no less than zero");
+    expect(bytes_per_second_max > 0, "bytes_per_second_max", "at least 1");
 }
 
 } // namespace phoenix::replication

@@ -1,14 +1,14 @@
 // Anti-entropy: compares this node's objects with those of its peers, and repairs differences.
 //
 //   anti_entropy repair(objects, members, options, frames, key);
-//   self.add(repair);
+//   node.add(repair);
 //   repair.repair_now();                            // otherwise at intervals
 //
 // Delta synchronization keeps nodes equal unless a merge goes wrong or memory is damaged. This protocol checks their
 // equality in rounds. In each round, all nodes hash their changed objects at the same cluster time (state_index), and
-// send their Merkle roots to all peers. If two roots differ, the node with the lower id searches for the differing objects
-// (difference_search). Both nodes skip objects with changes in flight (ack_exchange::last_change_at). The searching node
-// requests the remaining differing objects, joins (merges) them, and offers its own copies to the peer
+// send their Merkle roots to all peers. If two roots differ, the node with the lower id searches for the differing
+// objects (difference_search). Both nodes skip objects with changes in flight (ack_exchange::last_change_at). The
+// searching node requests the remaining differing objects, joins (merges) them, and offers its own copies to the peer
 // (object_fetcher).
 //
 // In the background, the memory of all objects is checked. If the hash of an unchanged object has changed, the copy is
@@ -44,7 +44,7 @@ namespace phoenix::replication {
 class anti_entropy final : public protocol {
 public:
     /// `objects` and `others` must outlive the protocol. All nodes need the same `key`. Throws errc::invalid_options.
-    /// `admin_bytes_max` is the state_budget of the objects that visitors and clients request.
+    /// `admin_bytes_max` is the state_budget of the objects that admin clients and clients request.
     anti_entropy(object_store& objects, const ack_exchange& others, const repair_options& options,
                  const codec::limits& frames, std::span<const std::byte> key,
                  std::size_t admin_bytes_max = 0);
@@ -59,7 +59,7 @@ public:
     void tick(net::monotonic_time now, protocol_output& out) override;
 
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override {
-        return has_news_ ? net::monotonic_time() : next_tick_;
+        return has_work_ ? net::monotonic_time() : next_tick_;
     }
 
     [[nodiscard]] bool serves_admin_clients() const noexcept override { return true; }
@@ -72,8 +72,8 @@ public:
     /// peer, or if the peer does not support repairs.
     bool repair_now(node_id peer);
 
-    /// Checks the memory of the object at this place (shard/store/object_table.hpp). If the object is damaged, logs an error,
-    /// schedules a repair, and returns true. Objects that have changed since the last round cannot be checked.
+    /// Checks the memory of the object at this index (shard/store/object_table.hpp). If the object is damaged, logs an
+    /// error, schedules a repair, and returns true. Objects that have changed since the last round cannot be checked.
     [[nodiscard]] bool is_corrupt(std::size_t index);
 
     /// True while this node searches for differences, or waits for copies of objects.
@@ -123,7 +123,8 @@ private:
     void serve_links(net::monotonic_time now, protocol_output& out);
     /// Checks the memory of the next object if a check is due. Returns the time of the next check.
     net::monotonic_time scrub(net::monotonic_time now);
-    /// Finds the damaged copies among contradictory ones by majority vote (copy_vote.hpp), and starts replacing them.
+    /// Finds the damaged copies among contradictory ones by majority vote (anti_entropy.cpp), and starts replacing
+    /// them.
     void replace_damaged_copies(protocol_output& out);
     [[nodiscard]] std::string describe(field_element name) const;
     /// Returns an index of only the types that a client reads. Returns null if it reads all, or if there are too many
@@ -154,11 +155,11 @@ private:
     /// The last period in which this node began a thorough round with all of its peers.
     std::uint64_t thorough_period_ = 0;
     bool is_hashing_ = false;
-    /// The place of the next object for check_memory().
+    /// The index of the next object for check_memory().
     std::size_t checked_ = 0;
     /// Number of extra rounds that follow_up() may still schedule for the last repair_now().
     int follow_ups_ = 0;
-    /// The places of corrupt objects. The next tick() logs these objects.
+    /// The indices of corrupt objects. The next tick() logs these objects.
     std::vector<std::size_t> corrupt_;
     /// This node's digest in the last completed round.
     std::optional<codec::state_digest> digest_;
@@ -168,9 +169,9 @@ private:
     round_plan extra_plan_;
     net::monotonic_time next_tick_{};
     /// True if the next tick() has work to do, even before next_tick_.
-    bool has_news_ = false;
+    bool has_work_ = false;
     net::monotonic_time scrub_due_{};
-    /// The place of the next object for scrub().
+    /// The index of the next object for scrub().
     std::size_t scrubbed_ = 0;
     /// The value of repaired() when the last verification was scheduled.
     std::uint64_t verified_ = 0;

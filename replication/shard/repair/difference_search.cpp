@@ -24,7 +24,8 @@ static_assert(codec::name_bits == field_element::bits);
 /// Beside sketches, hashes are cut to this size. One differing subtree in 2^24 is then missed, but the roots still
 /// differ, and the next round finds its objects with the first sketch.
 constexpr std::size_t short_hash_bytes = 3;
-/// Without sketches, a subtree of up to this many objects is listed, which is no larger than the hashes of its children.
+/// Without sketches, a subtree of up to this many objects is listed, which is no larger than the hashes of its
+/// children.
 constexpr double listed_objects_max = 32;
 /// Maximum average number of differences for one sketch. A higher average would overflow many sketches.
 constexpr double sketched_differences_max = 13;

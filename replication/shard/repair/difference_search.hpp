@@ -18,7 +18,7 @@
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/repair_messages.hpp>
-#include <phoenix/replication/shard/repair/key_range.hpp>
+#include <phoenix/replication/shard/repair/merkle_tree.hpp>
 #include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/shard/repair/state_index.hpp>
 

@@ -1,7 +1,6 @@
 #include <phoenix/replication/shard/repair/difference_server.hpp>
 
 #include <algorithm>
-#include <iterator>
 #include <map>
 #include <span>
 #include <utility>

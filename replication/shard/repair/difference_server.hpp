@@ -9,8 +9,7 @@
 #pragma once
 
 #include <phoenix/codec/repair_messages.hpp>
-#include <phoenix/replication/shard/repair/difference.hpp>
-#include <phoenix/replication/shard/repair/key_range.hpp>
+#include <phoenix/replication/shard/repair/merkle_tree.hpp>
 #include <phoenix/replication/shard/repair/state_index.hpp>
 
 #include <cstddef>

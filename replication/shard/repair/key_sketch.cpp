@@ -3,7 +3,6 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/shard/repair/polynomial.hpp>
 
-#include <algorithm>
 #include <span>
 
 namespace phoenix::replication {

@@ -2,14 +2,14 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/shard/store/invalid_entry.hpp>
+#include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/shard/store/type_registry.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <memory>
 #include <span>
-#include <string>
 #include <string_view>
 #include <system_error>
 #include <utility>
@@ -28,10 +28,6 @@ constexpr std::size_t objects_a_request = 512;
     crdt::byte_writer mine;
     object.write_state(mine);
     return !copy->join_if_new(mine.bytes(), nullptr);
-}
-
-[[nodiscard]] std::string_view text_of(std::span<const std::byte> bytes) noexcept {
-    return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
 } // namespace
@@ -117,7 +113,7 @@ std::optional<std::vector<std::byte>> object_fetcher::take_part(const codec::obj
 }
 
 difference object_fetcher::join_checked(const codec::object_copy& copy) {
-    const std::string_view key = text_of(copy.key);
+    const std::string_view key = key_text(copy.key);
     try {
         if (copy.type != 0 && index_.name_of(copy.type, key) != field_element(wanted_.front().name)) {
             throw_error(errc::protocol_violation, "expected the object that was requested, found another");
@@ -137,7 +133,7 @@ difference object_fetcher::join(const codec::object_copy& copy) {
     const std::optional<std::size_t> known = index_.find(field_element(wanted.name));
     const stored_object* object = known ? &objects_.at(*known) : nullptr;
     if (copy.type != 0) {
-        const std::string_view key = text_of(copy.key);
+        const std::string_view key = key_text(copy.key);
         const bool is_corrupt = known && index_.is_corrupt(*known);
         if (wanted.why == purpose::replace && known && !is_corrupt && !is_contained(*object, copy.state)) {
             // The peer's copy lacks some of this node's changes. Replacing the local copy would lose these changes.

@@ -14,7 +14,6 @@
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/repair_messages.hpp>
-#include <phoenix/replication/shard/repair/difference.hpp>
 #include <phoenix/replication/shard/repair/state_index.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 

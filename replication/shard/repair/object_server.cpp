@@ -2,6 +2,7 @@
 
 #include <phoenix/codec/object_part.hpp>
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/replication/core/identity.hpp>
 
 #include <algorithm>
 #include <optional>
@@ -14,10 +15,6 @@ namespace {
 
 /// Bytes that each copy takes in a frame, in addition to its key and state.
 constexpr std::size_t bytes_a_copy = 24;
-
-[[nodiscard]] std::span<const std::byte> bytes_of(std::string_view text) noexcept {
-    return std::as_bytes(std::span(text));
-}
 
 } // namespace
 
@@ -75,7 +72,7 @@ codec::frame object_server::answer(const codec::object_request& request, const c
         left -= bytes;
         states.push_back(std::move(state));
         answer.copies.push_back(
-            {object->type().id(), bytes_of(object->key()), states.back(), index_.hash(*object).value()});
+            {object->type().id(), key_bytes_of(object->key()), states.back(), index_.hash(*object).value()});
         sent_.insert(field_element(request.names[row]));
     }
     return codec::encode(answer, bounds);
@@ -89,7 +86,7 @@ codec::frame object_server::answer_part(const codec::object_request& request, co
     const std::span<const std::byte> part = whole.subspan(offset, std::min(most, whole.size() - offset));
     codec::object_copies answer{
         .request = request.request, .copies = {}, .offset = offset, .total = whole.size()};
-    answer.copies.push_back({large_.type, bytes_of(large_.key), part, large_.hash});
+    answer.copies.push_back({large_.type, key_bytes_of(large_.key), part, large_.hash});
     codec::frame made = codec::encode(answer, bounds);
     if (offset + part.size() == whole.size()) {
         sent_.insert(field_element(large_.name));

@@ -15,7 +15,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// A peer sends its next question or request only after the answer to the previous one, so few frames wait here.
+/// A peer sends its next request only after the answer to the previous one, so few frames wait here.
 constexpr std::size_t inbox_max = 16;
 /// Maximum size of a frame with an answer. Larger frames would delay other frames for too long.
 constexpr std::uint32_t answer_bytes = 128UL * 1024;
@@ -222,8 +222,8 @@ void repair_link::continue_search(protocol_output& out) {
     if (!search_ || search_->is_waiting()) {
         return;
     }
-    if (const auto question = search_->ask(bounds_)) {
-        out.send(id_, codec::encode(*question, bounds_));
+    if (const auto request = search_->ask(bounds_)) {
+        out.send(id_, codec::encode(*request, bounds_));
         return;
     }
     // The search is over. A last request tells the peer which part of the objects was compared.
@@ -278,13 +278,13 @@ void repair_link::handle(net::monotonic_time now, const codec::frame& frame, pro
     }
 }
 
-void repair_link::take_probe(codec::merkle_request question) {
-    if (question.query == codec::merkle_query::end) {
-        if (question.request == round_) {
-            end_comparison({question.bits, question.prefixes.front()});
+void repair_link::take_probe(codec::merkle_request request) {
+    if (request.query == codec::merkle_query::end) {
+        if (request.request == round_) {
+            end_comparison({request.bits, request.prefixes.front()});
         }
     } else {
-        answers_.begin(std::move(question));
+        answers_.begin(std::move(request));
     }
 }
 

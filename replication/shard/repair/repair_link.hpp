@@ -11,10 +11,9 @@
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/repair/convergence.hpp>
-#include <phoenix/replication/shard/repair/difference.hpp>
 #include <phoenix/replication/shard/repair/difference_search.hpp>
 #include <phoenix/replication/shard/repair/difference_server.hpp>
-#include <phoenix/replication/shard/repair/key_range.hpp>
+#include <phoenix/replication/shard/repair/merkle_tree.hpp>
 #include <phoenix/replication/shard/repair/object_fetcher.hpp>
 #include <phoenix/replication/shard/repair/object_server.hpp>
 #include <phoenix/replication/shard/repair/repair_options.hpp>
@@ -27,7 +26,6 @@
 #include <optional>
 #include <set>
 #include <span>
-#include <vector>
 
 namespace phoenix::replication {
 
@@ -103,7 +101,7 @@ private:
     void handle(net::monotonic_time now, const codec::frame& frame, protocol_output& out);
     /// Warns once if the scopes keep differing. They may differ briefly during an upgrade.
     void check_scope(std::uint64_t ours, protocol_output& out);
-    void take_probe(codec::merkle_request question);
+    void take_probe(codec::merkle_request request);
     void take_copies(net::monotonic_time now, const codec::frame& frame, protocol_output& out);
     void record(const difference& found);
     void record_unknown(field_element name);

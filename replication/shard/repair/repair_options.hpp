@@ -25,7 +25,8 @@ struct repair_options {
     /// Duration of one background scan, which checks the memory of every object; 0 turns the scan off.
     net::nanoseconds scrub_interval = std::chrono::hours(24);
 
-    /// If more than this fraction of a subtree's objects differs, a node lists their hashes instead of sending a sketch.
+    /// If more than this fraction of a subtree's objects differs, a node lists their hashes instead of sending a
+    /// sketch.
     double divergence_threshold = 0.4;
 
     /// Maximum rate at which this node requests objects from each peer for repairs, in bytes per second.

@@ -12,8 +12,8 @@
 // different versions of that type, since the older version cannot hold all the content.
 //
 // Each object has a name, which is a hash of its type and key, and a state, which is a hash of its content. A Merkle
-// tree maps names to states. Objects are also divided into groups by the first bits of their names, with a sketch for each
-// group. Sketches are linear, so the sketch of a larger range is the sum of its groups' sketches. Use only on the
+// tree maps names to states. Objects are also divided into groups by the first bits of their names, with a sketch for
+// each group. Sketches are linear, so the sketch of a larger range is the sum of its groups' sketches. Use only on the
 // store's thread.
 #pragma once
 
@@ -36,6 +36,16 @@
 #include <vector>
 
 namespace phoenix::replication {
+
+/// An object that differs between this node and a peer.
+struct difference {
+    /// The hash of the object's type and key.
+    field_element name;
+    /// The hash of the content of the peer's copy; 0 if that copy is missing or has no content.
+    field_element theirs;
+
+    friend bool operator==(const difference&, const difference&) = default;
+};
 
 /// Returns the key of an object in the Merkle tree, which begins with the bits of its name.
 [[nodiscard]] constexpr std::uint64_t tree_key(field_element name) noexcept {
@@ -98,7 +108,8 @@ public:
     /// Returns the names and states of the objects in a range, sorted by name. Omits objects without content.
     [[nodiscard]] std::vector<std::pair<field_element, field_element>> list(const key_range& of) const;
 
-    /// Returns the place (shard/store/object_table.hpp) of an object, even an empty one; nothing if the name is unknown.
+    /// Returns the index (shard/store/object_table.hpp) of an object, even an empty one; nothing if the name is
+    /// unknown.
     [[nodiscard]] std::optional<std::size_t> find(field_element name) const noexcept;
 
     [[nodiscard]] field_element name(std::size_t index) const noexcept { return rows_[index].name; }
@@ -118,7 +129,7 @@ public:
     /// Returns the size of the object's encoded content.
     [[nodiscard]] std::size_t bytes(std::size_t index) const noexcept { return rows_[index].bytes; }
 
-    /// False for free places, and for objects that were created since the last update().
+    /// False for free indices, and for objects that were created since the last update().
     [[nodiscard]] bool is_known(std::size_t index) const noexcept {
         return rows_[index].name != field_element();
     }
@@ -135,7 +146,7 @@ public:
     /// original key.
     [[nodiscard]] bool is_corrupt(std::size_t index);
 
-    /// Returns the places of objects in which update() has found a damaged key since the last call.
+    /// Returns the indices of objects in which update() has found a damaged key since the last call.
     [[nodiscard]] std::vector<std::size_t> take_damaged_keys() noexcept {
         return std::exchange(damaged_keys_, {});
     }
@@ -226,7 +237,7 @@ private:
     /// Does not throw if the value is zero.
     void set_value(std::size_t index, const digest256& value);
     void add_state(field_element name, field_element state) noexcept;
-    /// link() adds an object to its group, and unlink() removes it. Objects from place `linked_` on are in no group.
+    /// link() adds an object to its group, and unlink() removes it. Objects from index `linked_` on are in no group.
     void link(std::size_t index);
     void unlink(std::size_t index) noexcept;
     /// Adds objects to their groups. Returns false if the budget runs out before all are added.
@@ -246,16 +257,16 @@ private:
     std::uint64_t scope_ = 0;
     /// A row for each object that was hashed.
     sparse_array<row> rows_;
-    /// The number of places when the present pass began.
+    /// The number of indices when the present pass began.
     std::size_t indices_ = 0;
     merkle_tree tree_;
     std::vector<group> groups_;
     unsigned group_bits_ = 0;
-    /// The objects before this place are in groups.
+    /// The objects before this index are in groups.
     std::size_t linked_ = 0;
     std::uint64_t work_ = 0;
     /// The index covers all changes up to number `covered_`. The present pass over the objects has reached
-    /// `place_`. For the objects before that place, the index covers all changes up to `next_covered_`.
+    /// `index_`. For the objects before that index, the index covers all changes up to `next_covered_`.
     std::uint64_t covered_ = 0;
     std::uint64_t next_covered_ = 0;
     std::size_t index_ = 0;

@@ -46,7 +46,7 @@ subscription change_feed::subscribe(const object_type& type, std::string key, ca
         }
     }
     if (wants_delta) {
-        watched->collect_news();
+        watched->collect_deltas();
     }
     return watched->interested.add(std::move(handler));
 }
@@ -118,7 +118,7 @@ void change_feed::collect_due() {
         object_watch* const watch = each.object->is_watched()
                                         ? objects_.find_watch(each.object->type(), each.object->key())
                                         : nullptr;
-        due_.push_back({each, watch != nullptr ? watch->take_news() : nullptr});
+        due_.push_back({each, watch != nullptr ? watch->take_delta() : nullptr});
     }
 }
 
@@ -138,17 +138,17 @@ void change_feed::deliver(const error_handler& failed, std::size_t objects) {
         const notification next = std::move(due_.back());
         due_.pop_back();
         const stored_object& object = *next.change.object;
-        const change callback{object, next.change.here, next.change.elsewhere, next.news.get()};
-        to_all_.call(callback, failed);
-        if (callback.elsewhere) {
-            to_changes_elsewhere_.call(callback, failed);
+        const change event{object, next.change.here, next.change.elsewhere, next.delta.get()};
+        to_all_.call(event, failed);
+        if (event.elsewhere) {
+            to_changes_elsewhere_.call(event, failed);
         }
         if (!object.is_watched()) {
             continue;
         }
         watched_object* const watched = find_watched(object.type(), object.key());
         notified_ = watched;
-        watched->interested.call(callback, failed);
+        watched->interested.call(event, failed);
         notified_ = nullptr;
         if (watched->interested.empty()) {
             objects_.remove_watch(*watched);

@@ -73,7 +73,7 @@ private:
 
     struct notification {
         seen change;
-        std::unique_ptr<object_delta> news;
+        std::unique_ptr<object_delta> delta;
     };
 
     void changed_locally(const stored_object& object) noexcept override;

@@ -1,6 +1,6 @@
 // An index of objects by the time at which each must be checked next, for expiry or for deletion.
 //
-// Objects are identified by their places (indexes) in the store. Each entry takes about 130 bytes. Postponing a check
+// Objects are identified by their indices in the store. Each entry takes about 130 bytes. Postponing a check
 // needs no update: pop() still returns the object at the earlier time, and the caller then adds it again. So it is
 // cheap to extend a deadline frequently. Not thread-safe.
 #pragma once

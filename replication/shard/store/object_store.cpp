@@ -5,7 +5,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
-#include <phoenix/replication/shard/store/delta_observer.hpp>
+#include <phoenix/replication/shard/store/store_observers.hpp>
 
 #include <fmt/format.h>
 

@@ -5,7 +5,7 @@
 //   objects.edit<crdt::pn_counter>("hits", [](auto counter) { counter.increment(3); });
 //   objects.read<crdt::or_set<std::string>>("basket").contains("tea");
 //
-// An object exists from its first change until collect() erases it. Its index in the store is called its *place*. Local
+// An object exists from its first change until collect() erases it. Local
 // changes are joined into the object's state and into its pending delta. That delta is later sent to other nodes in a
 // batch (shard/delta/replicator.hpp). Deltas from other nodes are joined only into the state. All changes, local and
 // remote, are numbered in one sequence, so that a state transfer can be limited to recent changes. References into a
@@ -16,13 +16,9 @@
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/shard/store/change_observer.hpp>
-#include <phoenix/replication/shard/store/erasure_observer.hpp>
-#include <phoenix/replication/shard/store/object_order.hpp>
 #include <phoenix/replication/shard/store/object_table.hpp>
-#include <phoenix/replication/shard/store/object_watch.hpp>
 #include <phoenix/replication/shard/store/provisional_deadlines.hpp>
-#include <phoenix/replication/shard/store/store_options.hpp>
+#include <phoenix/replication/shard/store/store_observers.hpp>
 #include <phoenix/replication/shard/store/stored_object.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
 #include <phoenix/replication/shard/store/typed_object.hpp>
@@ -43,7 +39,12 @@
 
 namespace phoenix::replication {
 
-class delta_observer;
+struct store_options {
+    /// Local changes of objects with longer keys are refused.
+    std::size_t key_bytes_max = 64UL * 1024;
+
+    crdt::hybrid_clock_options clock;
+};
 
 class object_store {
 public:
@@ -75,7 +76,7 @@ public:
         return found != nullptr ? *found : bottom;
     }
 
-    /// Calls `edit(editor)`. The methods of the editor change the object. Throws errc::stopping, overtaken, reloading,
+    /// Calls `edit(editor)`. The methods of the editor change the object. Throws errc::stopping, fenced, reloading,
     /// storage_full, unsupported_type or limit_exceeded if the node cannot accept a change of this object.
     template <class T, class Edit>
     void edit(std::string_view key, Edit&& edit) {
@@ -101,19 +102,19 @@ public:
         }
     }
 
-    /// Joins a received delta. Creates the object if needed, and returns the object's place. If the type is unknown,
+    /// Joins a received delta. Creates the object if needed, and returns the object's index. If the type is unknown,
     /// adds the type to skipped_types() and returns nothing. Throws crdt::decode_error without changing any object.
     std::optional<std::size_t> join(std::uint64_t type, std::string_view key,
                                     std::span<const std::byte> delta);
     /// Like the overload above, but the object shares large strings with `delta`.
     std::optional<std::size_t> join(std::uint64_t type, std::string_view key, const crdt::byte_rope& delta);
 
-    /// Like join(), but for a whole state. Returns the object's place if the state contained anything new.
+    /// Like join(), but for a whole state. Returns the object's index if the state contained anything new.
     std::optional<std::size_t> join_state(std::uint64_t type, std::string_view key,
                                           const crdt::byte_source& state);
 
     /// Replaces an object's state with one from a snapshot or a peer. Creates the object if needed. This counts as a
-    /// change made elsewhere, but subscribers get no delta. Pending changes are kept. Returns the object's place.
+    /// change made elsewhere, but subscribers get no delta. Pending changes are kept. Returns the object's index.
     /// Throws errc::unknown_type or crdt::decode_error without changing anything. Precondition: `state` contains all
     /// writes of this node's current incarnation to the object, except for pending changes.
     std::size_t restore(std::uint64_t type, std::string_view key, std::span<const std::byte> state);
@@ -139,8 +140,8 @@ public:
     /// members know the latest one; find_unsent() then finds that data. Call this when the members have changed.
     void select_versions(const wire_versions::member_search& find_without);
 
-    /// Appends the places of objects whose data was held back because the previously selected version could not express
-    /// it. Each call continues the search, and checks up to `count` objects. Pass the places to publish().
+    /// Appends the indices of objects whose data was held back because the previously selected version could not
+    /// express it. Each call continues the search, and checks up to `count` objects. Pass the indices to publish().
     void find_unsent(std::size_t count, std::vector<std::size_t>& indices);
 
     /// True until find_unsent() has checked all objects.
@@ -224,7 +225,7 @@ public:
     /// Continues as a later incarnation of the same node. Precondition: nothing is pending.
     void set_self(const crdt::replica_id& self) noexcept;
 
-    /// Makes local changes throw `why`, errc::overtaken or errc::stopping, until thaw(). Deltas are still joined.
+    /// Makes local changes throw `why`, errc::fenced or errc::stopping, until thaw(). Deltas are still joined.
     void freeze(errc why) noexcept;
     void thaw() noexcept;
 
@@ -254,13 +255,13 @@ public:
     /// if the state stays the same. So an object's last change is never older than the last batch containing it.
     [[nodiscard]] std::uint64_t changes() const noexcept { return changes_; }
 
-    /// The objects, for searches by place. Only the store may change them.
+    /// The objects, for searches by index. Only the store may change them.
     [[nodiscard]] const object_table& table() const noexcept { return objects_; }
 
-    /// One more than the highest place in use. Places below it may be free.
+    /// One more than the highest index in use. Indices below it may be free.
     [[nodiscard]] std::size_t indices() const noexcept { return objects_.indices(); }
 
-    /// Precondition: the place is in use.
+    /// Precondition: the index is in use.
     [[nodiscard]] const stored_object& at(std::size_t index) const noexcept { return objects_.at(index); }
 
     /// The number of objects, including removed ones that are not forgotten yet.
@@ -271,7 +272,7 @@ public:
         return objects_.find(type, key);
     }
 
-    // --- Forgetting. `stable` is an encoded stable state (crdt/gc.hpp); empty means the current state.
+    // --- Garbage collection. `stable` is an encoded stable state (crdt/gc.hpp); empty means the current state.
 
     /// Removes all of an object's content that this node has seen. Throws like edit().
     void remove(std::size_t index);
@@ -434,7 +435,7 @@ private:
     std::uint64_t delta_bytes_max_ = UINT64_MAX;
     wire_versions versions_;
     std::vector<std::uint64_t> skipped_types_;
-    /// The types whose objects find_unsent() checks, and the place from which it continues.
+    /// The types whose objects find_unsent() checks, and the index from which it continues.
     std::vector<const object_type*> upgraded_;
     std::size_t unchecked_ = 0;
     std::uint64_t last_removal_ = 0;

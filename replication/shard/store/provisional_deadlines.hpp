@@ -71,7 +71,8 @@ private:
         /// The value of `steps_` that `deadline` includes.
         std::chrono::microseconds steps;
         deadline_access access;
-        /// True if another node has changed the object since. `deadline` may then hide an earlier deadline of that node.
+        /// True if another node has changed the object since. `deadline` may then hide an earlier deadline of that
+        /// node.
         bool is_contested = false;
     };
 

@@ -42,11 +42,11 @@ public:
 
     [[nodiscard]] std::string_view key() const noexcept { return key_; }
 
-    /// Joins a delta, and adds its effect to `news` if that is not null. Throws crdt::decode_error before any change.
-    virtual void join(std::span<const std::byte> delta, object_delta* news) = 0;
+    /// Joins a delta, and adds the change to `effect` if that is not null. Throws crdt::decode_error before any change.
+    virtual void join(std::span<const std::byte> delta, object_delta* effect) = 0;
 
     /// Joins a state unless all of it is known already. Returns true if it was joined.
-    virtual bool join_if_new(const crdt::byte_source& state, object_delta* news) = 0;
+    virtual bool join_if_new(const crdt::byte_source& state, object_delta* effect) = 0;
 
     /// Replaces the state with the join of `state` and the pending changes, which stay pending. Later writes by the
     /// replica `here` never reuse a dot or a counter total of the replaced state.
@@ -81,7 +81,7 @@ public:
     /// Adds the state of `part` to the pending changes. `part` is this object, or a result of part_of().
     virtual void publish(const stored_object& part) = 0;
 
-    // --- Forgetting (crdt/gc.hpp). Each function does nothing if the type lacks support.
+    // --- Garbage collection (crdt/gc.hpp). Each function does nothing if the type lacks support.
     // `stable` is an encoded state; empty means the current state.
 
     /// True if readers see nothing. The store caches the result in is_removed().
@@ -99,8 +99,8 @@ public:
     virtual bool retire(const crdt::replica_id& here, const crdt::byte_source& stable) = 0;
     virtual bool fold(const crdt::replica_id& here, fold_step step) = 0;
 
-    /// Adds the change to `news` if that is not null.
-    virtual void remove_all(const crdt::replica_id& here, object_delta* news) = 0;
+    /// Adds the change to `effect` if that is not null.
+    virtual void remove_all(const crdt::replica_id& here, object_delta* effect) = 0;
 
     /// Returns a copy with all removals, and with only the live data that `writers` wrote. It has no pending changes.
     /// Returns null if the type is not removable.

@@ -1,6 +1,7 @@
 #include <phoenix/replication/shard/store/type_registry.hpp>
 
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 
 #include <fmt/format.h>
@@ -105,6 +106,13 @@ void type_registry::throw_unregistered() {
         errc::unknown_type,
         "opening an object: its C++ type is not registered: call type_registry::add first, or "
         "use with_opened_types(). If two types have the same default name, add one under another name");
+}
+
+std::string describe_invalid(const type_registry& types, std::uint64_t type, std::string_view key,
+                             const std::exception& why) {
+    const object_type* const known = types.find(type);
+    return fmt::format("key {} of type {}: {}", quote_key(key),
+                       known != nullptr ? quote_key(known->name()) : type_to_string(type), why.what());
 }
 
 } // namespace phoenix::replication

@@ -29,6 +29,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <exception>
 #include <memory>
 #include <span>
 #include <string>
@@ -269,5 +270,9 @@ template <class T>
 void type_registry::add(durability kept) {
     add<T>(default_name<T>(), default_version<T>(), kept);
 }
+
+/// Returns a text that names the type and the key of an entry, followed by the reason why it is invalid.
+[[nodiscard]] std::string describe_invalid(const type_registry& types, std::uint64_t type,
+                                           std::string_view key, const std::exception& why);
 
 } // namespace phoenix::replication

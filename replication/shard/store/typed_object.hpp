@@ -63,37 +63,37 @@ public:
     [[nodiscard]] bool has_delta() const { return pending_ != nullptr && !crdt::is_bottom(pending_->state); }
 
     /// Calls `change(state, pending)`, which changes the state and joins the effect into `pending`. If `change` throws,
-    /// other nodes get whatever `pending` contains by then. If `news` is not null, also adds the effect to `news`.
+    /// other nodes get whatever `pending` contains by then. If `effect` is not null, also adds the change to `effect`.
     template <class Change>
-    void change(Change&& change, object_delta* news) {
+    void change(Change&& change, object_delta* effect) {
         pending_state* earlier = nullptr;
-        if (news != nullptr) [[unlikely]] {
+        if (effect != nullptr) [[unlikely]] {
             // Starts with an empty pending delta, to collect the effect of this change alone.
             earlier = pending_.release();
         }
         try {
             std::forward<Change>(change)(state_, pending());
         } catch (...) {
-            if (news != nullptr) {
-                add_news(std::unique_ptr<pending_state>(earlier), *news);
+            if (effect != nullptr) {
+                add_effect(std::unique_ptr<pending_state>(earlier), *effect);
             }
             throw;
         }
-        if (news != nullptr) [[unlikely]] {
-            add_news(std::unique_ptr<pending_state>(earlier), *news);
+        if (effect != nullptr) [[unlikely]] {
+            add_effect(std::unique_ptr<pending_state>(earlier), *effect);
         }
     }
 
-    void join(std::span<const std::byte> delta, object_delta* news) override {
-        join_state(crdt::decode<T>(delta), news);
+    void join(std::span<const std::byte> delta, object_delta* effect) override {
+        join_state(crdt::decode<T>(delta), effect);
     }
 
-    bool join_if_new(const crdt::byte_source& state, object_delta* news) override {
+    bool join_if_new(const crdt::byte_source& state, object_delta* effect) override {
         T theirs = crdt::decode<T>(state);
         if (theirs.leq(state_)) {
             return false;
         }
-        join_state(std::move(theirs), news);
+        join_state(std::move(theirs), effect);
         return true;
     }
 
@@ -227,9 +227,9 @@ public:
         return false;
     }
 
-    [[gnu::cold]] void remove_all(const crdt::replica_id& here, object_delta* news) override {
+    [[gnu::cold]] void remove_all(const crdt::replica_id& here, object_delta* effect) override {
         if constexpr (crdt::removable<T>) {
-            change([&](T& state, T& delta) { delta.join(state.remove_all(here)); }, news);
+            change([&](T& state, T& delta) { delta.join(state.remove_all(here)); }, effect);
         }
     }
 
@@ -296,22 +296,23 @@ private:
         return true;
     }
 
-    void join_state(T&& theirs, object_delta* news) {
-        if (news == nullptr && changed() == 0) {
+    void join_state(T&& theirs, object_delta* effect) {
+        if (effect == nullptr && changed() == 0) {
             replace(std::move(theirs)); // the object is new
-        } else if (news == nullptr) {
+        } else if (effect == nullptr) {
             state_.join(theirs);
         } else {
-            static_cast<typed_delta<T>*>(news)->delta.join(crdt::delta_and_merge(state_, theirs));
+            static_cast<typed_delta<T>*>(effect)->delta.join(crdt::delta_and_merge(state_, theirs));
         }
     }
 
-    [[gnu::cold, gnu::noinline]] void add_news(std::unique_ptr<pending_state> earlier, object_delta& news) {
+    [[gnu::cold, gnu::noinline]] void add_effect(std::unique_ptr<pending_state> earlier,
+                                                 object_delta& effect) {
         const std::unique_ptr<pending_state> latest = std::exchange(pending_, std::move(earlier));
         if (latest != nullptr) {
-            // Update the pending delta first, so that other nodes get the change even if updating `news` throws.
+            // Update the pending delta first, so that other nodes get the change even if updating `effect` throws.
             pending().join(latest->state);
-            static_cast<typed_delta<T>&>(news).delta.join(latest->state);
+            static_cast<typed_delta<T>&>(effect).delta.join(latest->state);
         }
     }
 

@@ -9,6 +9,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/shard/persistence/backup.hpp>
 #include <phoenix/replication/shard/persistence/inspection.hpp>
+#include <phoenix/replication/shard/persistence/snapshot.hpp>
 #include <phoenix/replication/state_compression.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/storage/segment.hpp>

@@ -636,8 +636,8 @@ BOOST_AUTO_TEST_CASE(a_node_serves_a_limited_number_of_visitors) {
         return crowd_first_node(self.here(), &admitted, &refusal);
     }) == "");
     BOOST_TEST(admitted == 32U);
-    BOOST_TEST(contains(refusal, "too many visitors"), refusal);
-    BOOST_TEST((one.has_said("too many visitors") && two.is_linked(1)));
+    BOOST_TEST(contains(refusal, "too many admin clients"), refusal);
+    BOOST_TEST((one.has_said("too many admin clients") && two.is_linked(1)));
 }
 
 BOOST_AUTO_TEST_CASE(nothing_follows_the_fragment_of_a_cancelled_tls_write) {

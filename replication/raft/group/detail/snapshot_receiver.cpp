@@ -4,7 +4,7 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/raft/core/input_checks.hpp>
-#include <phoenix/replication/raft/log/group_file.hpp>
+#include <phoenix/replication/raft/log/log_directory.hpp>
 
 #include <fmt/format.h>
 

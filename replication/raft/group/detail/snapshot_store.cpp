@@ -3,7 +3,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/raft/log/group_file.hpp>
+#include <phoenix/replication/raft/log/log_directory.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
 
 #include <fmt/format.h>

@@ -1,13 +1,15 @@
-// The state of an address that a node dials.
+// The status and the counters of the connections of a node.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/time.hpp>
 
 #include <cstdint>
 #include <string>
 
 namespace phoenix::replication {
 
+/// The state of an address that a node dials.
 struct target_status {
     /// The name or address that was given to mesh::dial(). A name can stand for several addresses. For a
     /// service name, this is the target of one of its SRV records, with the port.
@@ -36,6 +38,41 @@ struct target_status {
 
     /// True if a peer is expected at this address but not linked.
     [[nodiscard]] bool is_missing() const noexcept { return !is_linked && !is_self && !is_spare; }
+};
+
+/// A connection from another node that did not become a session, because one side refused the other.
+struct refusal_status {
+    /// The id that the node claimed; 0 if TLS failed before that.
+    node_id node = 0;
+    std::string address;
+    std::string reason;
+    net::wall_time at{};
+};
+
+/// Counters of all sessions with one node since this process started. They never decrease, even if that node restarts.
+struct link_totals {
+    std::uint64_t sessions = 0;
+    std::uint64_t received_bytes = 0;
+    std::uint64_t sent_bytes = 0;
+    /// For the frames that this node has compressed: their size before and after, and the time spent compressing.
+    std::uint64_t raw_bytes = 0;
+    std::uint64_t packed_bytes = 0;
+    net::nanoseconds compression_time{0};
+};
+
+/// Counters of connections and sessions since the start of the node.
+struct mesh_counters {
+    std::uint64_t accepted = 0;
+    std::uint64_t dialled = 0;
+    std::uint64_t sessions = 0;
+    /// Connections that did not become sessions, except for harmless ones, such as a second connection to a peer.
+    std::uint64_t refused = 0;
+    /// Connections that were closed during their handshake, to make room for others.
+    std::uint64_t evicted = 0;
+    /// Total traffic of the sessions that have ended, in bytes. If a new session with the same peer continues the
+    /// counters of an ended one, the bytes of the ended session are subtracted from these totals.
+    std::uint64_t ended_received_bytes = 0;
+    std::uint64_t ended_sent_bytes = 0;
 };
 
 } // namespace phoenix::replication

@@ -1,0 +1,29 @@
+// Access to files on disks that may be full or damaged.
+#pragma once
+
+#include <phoenix/net/file.hpp>
+#include <phoenix/net/task.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+
+namespace phoenix::replication {
+
+/// Options for writing to a file that must exist, that is created if needed, or that is also emptied.
+inline constexpr net::file_options write_existing{.access = net::file_access::read_write};
+inline constexpr net::file_options write_or_create{.access = net::file_access::read_write,
+                                                   .creation = net::file_creation::if_missing};
+inline constexpr net::file_options write_truncated{
+    .access = net::file_access::read_write, .creation = net::file_creation::if_missing, .truncate = true};
+
+/// Runs `work`. Returns the message of its std::system_error, or an empty string if it succeeds. Rethrows cancellation.
+[[nodiscard]] net::task<std::string> io_failure_of(net::task<> work);
+
+/// Reads like net::file::read_at(), but retries after an I/O error. If the disk still cannot read some blocks, returns
+/// zeros in their place. The caller needs checksums to detect this. `from` and `to` must exist until the task ends.
+[[nodiscard]] net::task<std::size_t> read_with_retry(const net::file& from, std::uint64_t at,
+                                                     std::span<std::byte> to);
+
+} // namespace phoenix::replication
