@@ -1,5 +1,5 @@
 # Installs phoenix-peer, phoenix-bench, phoenix-admin, phoenix-top, the libraries, the public headers as
-# <phoenix/net/...>, and the package that cmake/README.md describes.
+# <phoenix/net/...>, and the package that docs/reference/building.md describes.
 include(CMakePackageConfigHelpers)
 set(package_dir "${CMAKE_INSTALL_LIBDIR}/cmake/phoenix")
 

@@ -8,7 +8,7 @@
 //
 // In a partial mesh, every node's version vector travels over every link, so acks outweigh small batches. An entry
 // of a vector takes 24 bytes in an `ack`, and two to four bytes in a `compact_ack`. Unlike a `short_ack`
-// (short_frames.hpp), this form can express every ack. WIRE.md specifies the format. Not thread-safe.
+// (short_frames.hpp), this form can express every ack. docs/reference/wire.md specifies the format. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/delta_messages.hpp>

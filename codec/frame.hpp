@@ -7,7 +7,7 @@
 //   constexpr auto chat = frame_kind{192};                       // a kind of your own
 //   peer.queue(frame::of(chat, lane::control, bytes, bounds));
 //
-// WIRE.md specifies the format. Frames are aligned to 8 bytes, so that payloads can be read in place.
+// docs/reference/wire.md specifies the format. Frames are aligned to 8 bytes, so that payloads can be read in place.
 #pragma once
 
 #include <phoenix/codec/compression.hpp>

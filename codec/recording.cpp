@@ -22,7 +22,7 @@ constexpr std::uint32_t recording_format = 1;
 
 using secret_field = std::pair<frame_kind, std::string_view>;
 
-/// The proof, and the hashes of repairs, whose key is derived from the secret (WIRE.md, "Repairs").
+/// The proof, and the hashes of repairs, whose key is derived from the secret (docs/reference/wire.md, "Repairs").
 constexpr secret_field secret_fields[] = {
     {frame_kind::proof, "mac"},
     {frame_kind::state_digest, "scope"},

@@ -39,7 +39,7 @@ struct rpc_reply {
 
     std::uint64_t id = 0;
     rpc_outcome outcome = rpc_outcome::ok;
-    /// The cause, unless the outcome is `ok`. WIRE.md lists the numbers.
+    /// The cause, unless the outcome is `ok`. docs/reference/wire.md lists the numbers.
     std::uint8_t error = 0;
     std::string reason = {};
     /// Empty if the outcome is `rejected` or `unknown`.

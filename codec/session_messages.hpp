@@ -3,7 +3,7 @@
 //   const frame greeting = encode(hello{.cluster = "tea", .self = here, .wall_us = now, .nonce = fresh});
 //   const hello theirs = decode<hello>(received, bounds);
 //
-// WIRE.md specifies the handshake and the contents of a proof.
+// docs/reference/wire.md specifies the handshake and the contents of a proof.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -17,7 +17,7 @@
 
 namespace phoenix::codec {
 
-/// The lowest and the highest version of WIRE.md that this library supports.
+/// The lowest and the highest version of docs/reference/wire.md that this library supports.
 inline constexpr std::uint16_t wire_version_min = 4;
 inline constexpr std::uint16_t wire_version_max = 4;
 
@@ -104,7 +104,7 @@ struct capabilities {
     friend bool operator==(const capabilities&, const capabilities&) = default;
 };
 
-/// The conditions on which the sender of a `welcome` links with its receiver (WIRE.md, "Admission"). By default, there
+/// The conditions on which the sender of a `welcome` links with its receiver (docs/reference/wire.md, "Admission"). By default, there
 /// are none.
 struct admission_terms {
     /// The receiver is not a member, and must not restrict the types and limits of the sender's cluster.

@@ -5,7 +5,7 @@
 //   replication::node node(loop, types, options);
 //   const auto left = co_await node.members()->leave();
 //
-// A running node that is not in the list joins by itself, and is loading until it has joined. MEMBERS.md describes the
+// A running node that is not in the list joins by itself, and is loading until it has joined. docs/operating/membership.md describes the
 // rules. Use the service only on the loop's thread, and only while its node runs.
 #pragma once
 

@@ -55,10 +55,10 @@
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/rpc.hpp>
 #include <phoenix/replication/shard/delta/delta_options.hpp>
-#include <phoenix/replication/shard/delta/transfer_status.hpp>
+#include <phoenix/replication/shard/delta/delta_status.hpp>
 #include <phoenix/replication/shard/gc/gc_options.hpp>
 #include <phoenix/replication/shard/persistence/durability_options.hpp>
-#include <phoenix/replication/shard/progress/life_cycle_options.hpp>
+#include <phoenix/replication/shard/progress/progress_options.hpp>
 #include <phoenix/replication/shard/repair/repair_options.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
@@ -151,7 +151,7 @@ struct node_options {
     /// Name and version of the program, shown in the status of peers.
     std::string software = "phoenix";
     /// Admits newcomers that lack a type that all members have, or that have lower limits. Such a node restricts the
-    /// writes of all members until it is upgraded or forgotten (BEHAVIOUR.md, "Newcomers").
+    /// writes of all members until it is upgraded or forgotten (docs/reference/guarantees.md, "Newcomers").
     bool admits_restrictive_nodes = false;
     /// Set this for a member list on which the nodes agree: see node::members().
     std::optional<member_options> raft_members = {};
@@ -243,7 +243,7 @@ public:
     [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = raft::default_timeout);
 
     /// True until this node has caught up or is stopped. Objects can be changed during this time, too. Becomes true
-    /// again if the node has missed removals that the other nodes have forgotten (BEHAVIOUR.md). In that case, writes
+    /// again if the node has missed removals that the other nodes have forgotten (docs/reference/guarantees.md). In that case, writes
     /// throw errc::reloading until a peer has all earlier changes of this node.
     [[nodiscard]] bool is_loading() const noexcept;
 
@@ -257,7 +257,7 @@ public:
     /// election timeouts, and on all groups after `timeout`.
     [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout = std::chrono::minutes(10));
 
-    /// Returns the cluster time, in microseconds since 1970 (see BEHAVIOUR.md).
+    /// Returns the cluster time, in microseconds since 1970 (see docs/reference/guarantees.md).
     [[nodiscard]] std::uint64_t cluster_time() const;
 
     /// True until enough members have confirmed cluster_time(), which can still jump in either direction. Meanwhile,
@@ -391,7 +391,7 @@ public:
     [[nodiscard]] std::optional<net::endpoint> local_endpoint() const;
 
     /// Sends all local changes without further delay, and returns a mark that identifies them. If one of the changes is
-    /// withheld (BEHAVIOUR.md, "Withheld changes"), no other node and no disk ever acknowledges the mark.
+    /// withheld (docs/reference/guarantees.md, "Withheld changes"), no other node and no disk ever acknowledges the mark.
     [[nodiscard]] write_mark mark();
 
     /// Returns the members that are known to have all writes up to `mark`. Copies lost in a restart
@@ -430,7 +430,7 @@ public:
     /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Concurrent
     /// callers share one disk sync. Throws errc::not_durable if the disk is full or fails, and errc::invalid_options if
     /// node_options::directory is empty. In both cases, the changes stay in memory and are sent to the peers.
-    /// Also throws errc::not_durable while a change is withheld (BEHAVIOUR.md, "Withheld changes").
+    /// Also throws errc::not_durable while a change is withheld (docs/reference/guarantees.md, "Withheld changes").
     [[nodiscard]] net::task<> until_durable();
 
     /// True while changes are made faster than the disk can write them. Await until_durable() before making more. Once
@@ -445,7 +445,7 @@ public:
     /// If objects are repaired, a comparison with all peers follows.
     bool repair_now(node_id peer);
 
-    /// Fetches all ordinary objects of a linked peer and joins them, even if the nodes seem to be equal (BEHAVIOUR.md,
+    /// Fetches all ordinary objects of a linked peer and joins them, even if the nodes seem to be equal (docs/reference/guarantees.md,
     /// "Full sync"). Local changes are kept, and both nodes go on serving. The value counts the objects that have
     /// arrived; they stay joined after a failure, whose outcome is then `unknown`. The errors are errc::not_linked,
     /// `busy`, `not_ready`, `stale`, `incomplete`, `closed` and `interrupted`. Cancelling the task ends only the wait,
@@ -493,7 +493,7 @@ public:
     /// The log behind recent_updates(). Pass it to an operation_label (update_log.hpp) to name writes.
     [[nodiscard]] update_log& updates() noexcept;
 
-    /// The metrics of this node (telemetry/METRICS.md), to which you can add your own.
+    /// The metrics of this node (docs/reference/metrics.md), to which you can add your own.
     [[nodiscard]] telemetry::registry& metrics() noexcept;
 
 private:

@@ -1,4 +1,4 @@
-"""The counter and the set of hello-clients. See "Canonical bytes" and "Operations" in codec/WIRE.md.
+"""The counter and the set of hello-clients. See "Canonical bytes" and "Operations" in docs/reference/wire.md.
 
 A type is a class with the `name` and `version` under which the members have registered it. Its `operations` give the
 number of each alternative, and an encoder for each argument. An instance is a decoded state: it has a `value`, a

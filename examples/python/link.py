@@ -1,4 +1,4 @@
-"""An authenticated connection to a member. See "Frames", "Payloads" and "Opening a connection" in codec/WIRE.md."""
+"""An authenticated connection to a member. See "Frames", "Payloads" and "Opening a connection" in docs/reference/wire.md."""
 
 import hashlib
 import hmac

@@ -1,4 +1,4 @@
-"""The keys of phoenix-peer. See "redis_value" in codec/WIRE.md."""
+"""The keys of phoenix-peer. See "redis_value" in docs/reference/wire.md."""
 
 import re
 

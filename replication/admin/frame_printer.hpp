@@ -1,4 +1,4 @@
-// Prints frames as text or as JSON lines, with keys, type names and decoded deltas (telemetry/TRAFFIC.md).
+// Prints frames as text or as JSON lines, with keys, type names and decoded deltas (docs/operating/admin.md).
 //
 //   printable_types types;
 //   types.add<counter>();

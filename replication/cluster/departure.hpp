@@ -5,7 +5,7 @@
 
 namespace phoenix::replication {
 
-/// Says whether a removed node may return. BEHAVIOUR.md explains the folding of counters.
+/// Says whether a removed node may return. docs/internals/garbage-collection.md explains the folding of counters.
 enum class departure : std::uint8_t {
     /// If the node returns, none of its changes are lost. Counters are not folded while it is away.
     for_now,

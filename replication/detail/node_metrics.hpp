@@ -1,4 +1,4 @@
-// The metrics of a node. telemetry/METRICS.md lists them.
+// The metrics of a node. docs/reference/metrics.md lists them.
 #pragma once
 
 #include <phoenix/net/loop.hpp>

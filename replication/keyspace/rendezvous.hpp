@@ -5,7 +5,7 @@
 //
 // Each node has a pseudo-random score for each group, and the nodes with the highest scores hold the group. So a new
 // member only takes groups over, and a departing member only gives groups away: no group moves between two other nodes.
-// All releases and machines calculate the same results (codec/WIRE.md). Source: D. Thaler, C. Ravishankar, Using
+// All releases and machines calculate the same results (docs/reference/wire.md). Source: D. Thaler, C. Ravishankar, Using
 // Name-Based Mappings to Increase Hit Rates (1998).
 #pragma once
 

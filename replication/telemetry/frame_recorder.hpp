@@ -1,4 +1,4 @@
-// Records the frames of a node's links, without ever making the node wait for the disk (TRAFFIC.md).
+// Records the frames of a node's links, without ever making the node wait for the disk (docs/operating/admin.md).
 //
 //   frame_recorder recorder(loop, options, start);
 //   frame_recorder::link link(recorder, "10.0.0.2:7000");        // one for each connection

@@ -1,4 +1,4 @@
-// Options for recording the frames of a node's links to a file (TRAFFIC.md).
+// Options for recording the frames of a node's links to a file (docs/operating/admin.md).
 #pragma once
 
 #include <cstddef>

@@ -4,13 +4,12 @@
 //
 // All members write only the types that all of them know, within the lowest limits. A single newcomer could therefore
 // stop the writes of a cluster. The verdict depends only on the two `welcome` frames, so both sides reach the same one,
-// and neither adds a refused peer to its member list. codec/WIRE.md, "Admission", lists the rules.
+// and neither adds a refused peer to its member list. docs/reference/wire.md, "Admission", lists the rules.
 #pragma once
 
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 
-#include <cstdint>
 #include <string>
 
 namespace phoenix::replication {

@@ -1,5 +1,5 @@
 // A transport that sends its data in numbered records with a MAC, so that a relay cannot alter, drop, repeat or reorder
-// any of it unnoticed. The data is not encrypted. codec/WIRE.md specifies the records.
+// any of it unnoticed. The data is not encrypted. docs/reference/wire.md specifies the records.
 //
 //   authenticated_transport safe(std::move(connection), keys, {});
 //   co_await safe.write(bytes);

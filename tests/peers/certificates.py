@@ -3,7 +3,7 @@
 
   certificates.py PHOENIX_PEER [--rounds N] [--seed N] [--short]
 
-The steps are those of replication/SECURITY.md. The test checks that
+The steps are those of docs/operating/security.md. The test checks that
 - all peers have every acknowledged write in the end, and each command is accepted within 5 s;
 - after each restart, all peers are linked with each other;
 - while certificates and their authority are replaced, no peer restarts, refuses a command, or is without a link;

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Scrapes the metrics of peers, by hand and with Prometheus. Checks the output with promtool and against the table in
-METRICS.md, and evaluates the alerts. Also tests the HTTP server while the event loop is stuck, while clients are
+docs/reference/metrics.md, and evaluates the alerts. Also tests the HTTP server while the event loop is stuck, while clients are
 silent, and while the peer stops."""
 
 import ctypes

@@ -1,4 +1,4 @@
-"""A small part of the wire protocol (codec/WIRE.md): names the kinds of frames, splits a stream into frames, builds frames
+"""A small part of the wire protocol (docs/reference/wire.md): names the kinds of frames, splits a stream into frames, builds frames
 with a correct or wrong checksum, and changes fields of a captured `hello` frame."""
 
 import re
@@ -40,7 +40,7 @@ assert crc32c(b"123456789") == 0xE3069283
 
 
 def frame(kind, payload, lane=0, compression=0, flags=0, length=None, wrong_crc=False):
-    """Returns a frame as in WIRE.md, with the deviations that the arguments request."""
+    """Returns a frame as in docs/reference/wire.md, with the deviations that the arguments request."""
     length = len(payload) if length is None else length
     rest = HEADER.pack(0, kind, lane, compression, flags, length, length)[4:] + payload
     crc = crc32c(rest) ^ (1 if wrong_crc else 0)

@@ -188,7 +188,7 @@ private:
     net::task<> remove_others(replication::node* node) {
         const replication::write_mark unreachable{node->self(), ~std::uint64_t{0}};
         const auto members = node->acknowledged(unreachable, replication::consistency_level::all);
-        for (const std::uint64_t id : members.value.missing) {
+        for (const node_id id : members.value.missing) {
             if (!ledger_.sound.contains(id) && is_agreed_) {
                 const auto outcome =
                     co_await node->members()->remove(id, replication::departure::for_good, 1s);

@@ -5,7 +5,7 @@
 //   send(bugs.strikes(frame.kind()) ? bugs.alter(frame) : frame);
 //
 // Each seed has bugs in some of the frame kinds. Half of these bugs repeat the same mistake. The lies that
-// replication/THREATS.md lists as undetectable are left out.
+// docs/reference/threats.md lists as undetectable are left out.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>

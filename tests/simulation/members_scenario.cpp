@@ -555,7 +555,7 @@ private:
     }
 
     /// True if a stale node had to send or accept whole objects. Removed data may then reappear, and nodes may differ until
-    /// they compare their objects (replication/BEHAVIOUR.md).
+    /// they compare their objects (docs/reference/guarantees.md).
     [[nodiscard]] bool has_stale_handover() const {
         return stale_handovers_ > 0 || std::ranges::any_of(machines_, [](const member_machine& each) {
                    return each.running != nullptr && each.running->peer.status().delta.stale_handovers > 0;

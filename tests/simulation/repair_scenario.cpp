@@ -158,7 +158,7 @@ net::sim::outcome run_repair_by(replication::repair_method method, const net::si
         shape = cluster_shape::orderly_from(random);
     }
     if (kind == damage::lost_changes) {
-        // With more keys, nodes can differ in more objects than one sketch (codec/WIRE.md) can identify.
+        // With more keys, nodes can differ in more objects than one sketch (docs/reference/wire.md) can identify.
         shape.keys *= random.between(1, 5);
     }
     shape.compares_only_content = true;

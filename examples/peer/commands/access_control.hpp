@@ -1,4 +1,4 @@
-// The users of one peer, the logins of its clients, and the record of refused requests. See ACCESS.md.
+// The users of one peer, the logins of its clients, and the record of refused requests. See docs/operating/access.md.
 //
 //   access_control access;                            // has only the user "default", who may do anything
 //   access.configure(options);

@@ -1,4 +1,4 @@
-// The flags of phoenix-peer that say who may connect, and how. Their names are those of Redis. See ACCESS.md.
+// The flags of phoenix-peer that say who may connect, and how. Their names are those of Redis. See docs/operating/access.md.
 //
 //   access_flags given;
 //   given.add_to(app);

@@ -1,4 +1,4 @@
-// The flags that protect links to nodes: --node-certificate and others. replication/SECURITY.md explains them.
+// The flags that protect links to nodes: --node-certificate and others. docs/operating/security.md explains them.
 //
 //   link_flags links(app, "--node", "this node's certificate");
 //   links.add_modes(app);                           // only for a node; a client uses TLS if it has a certificate

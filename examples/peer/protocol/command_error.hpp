@@ -1,11 +1,12 @@
 // Error replies, as exceptions. A command may throw one only before it has changed anything.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
+
 #include <cstdint>
 #include <stdexcept>
 #include <string>
 #include <string_view>
-#include <phoenix/crdt/replica.hpp>
 
 namespace resp {
 

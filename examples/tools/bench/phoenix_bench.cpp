@@ -1,4 +1,4 @@
-// phoenix-bench: measures throughput and latency between two machines. See README.md.
+// phoenix-bench: measures throughput and latency between two machines. See docs/guides/benchmarking.md.
 #include <phoenix/net/listener.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/serve.hpp>

@@ -19,7 +19,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/shard/delta/delta_context.hpp>
-#include <phoenix/replication/shard/delta/transfer_status.hpp>
+#include <phoenix/replication/shard/delta/delta_status.hpp>
 #include <phoenix/replication/shard/delta/transfer_target.hpp>
 #include <phoenix/replication/shard/delta/uncovered_objects.hpp>
 #include <phoenix/replication/shard/progress/peer_link.hpp>

@@ -255,7 +255,7 @@ BOOST_AUTO_TEST_SUITE(cache_tier)
 BOOST_AUTO_TEST_CASE(concurrent_misses_share_a_request_and_leave_a_copy) {
     cache_lab lab(5);
     lab.settle();
-    BOOST_TEST(lab[1].owner_of("price") == 2U); // the example in WIRE.md
+    BOOST_TEST(lab[1].owner_of("price") == 2U); // the example in docs/reference/wire.md
     const std::string key = lab.key_of(1);
     BOOST_TEST(lab.put(2, key, "tea") == "ok");
     const auto first = lab.begin(3, lab[3].get(key, 1s));
@@ -280,7 +280,7 @@ BOOST_AUTO_TEST_CASE(an_update_removes_all_copies_without_waiting_for_their_leas
     const net::nanoseconds began = lab.world.elapsed();
     BOOST_TEST(lab.remove(2, key) == "ok");
     BOOST_TEST((lab.world.elapsed() - began < 100ms));
-    for (const std::uint64_t id : {2, 3, 1}) {
+    for (const node_id id : {2, 3, 1}) {
         BOOST_TEST(lab.find(id, key) == "miss");
     }
 }
@@ -332,7 +332,7 @@ BOOST_AUTO_TEST_CASE(a_ttl_ends_on_all_nodes_and_frees_the_memory) {
     lab.world.unclog(lab.machine(1), lab.machine(2));
     BOOST_TEST(cached_text(lab.finish(delayed)) == "miss");
     lab.settle();
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(lab[id].status().bytes == 0U);
         BOOST_TEST((lab[id].next_tick() == net::no_deadline));
     }
@@ -343,7 +343,7 @@ BOOST_AUTO_TEST_CASE(a_restarted_owner_outwaits_the_leases_that_it_forgot) {
     const std::string key = lab.lease_to_third();
     const std::uint64_t version = lab[3].find(key)->version;
     // Node 1 gets its next promise from node 2, which must not remember the previous one.
-    for (const std::uint64_t id : {1, 2}) {
+    for (const node_id id : {1, 2}) {
         lab.world.kill(lab.machine(id));
         lab.at(id).cache = {.lease = 100ms, .previous_lease = 4s};
     }
@@ -371,7 +371,7 @@ BOOST_AUTO_TEST_CASE(a_removed_owner_serves_nothing_and_returns_empty) {
     lab.world.rejoin(lab.machine(1));
     lab.run_until([&] { return lab[2].owner_of(key) == 1 && lab[3].owner_of(key) == 1; });
     BOOST_TEST(lab.put(2, lab.key_of(1, 1), "other", 0s, 20s) == "ok");
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(lab.get(id, key) == "miss");
     }
 }
@@ -413,7 +413,7 @@ BOOST_AUTO_TEST_CASE(an_overtaken_process_stops_serving_before_its_successor_beg
     const std::string key = lab.lease_to_third();
     lab.add(1, {.lease = 100ms});
     // Node 1 hears nothing of its successor, and relies on the promises that it already has.
-    for (const std::uint64_t id : {2, 3, 4}) {
+    for (const node_id id : {2, 3, 4}) {
         lab.world.clog(lab.machine(id), lab.machine(1));
     }
     lab.world.run_for(1ms);
@@ -522,7 +522,7 @@ BOOST_AUTO_TEST_CASE(no_read_is_stale_under_random_faults) {
         BOOST_TEST_INFO_SCOPE("PHOENIX_TEST_SEED=" << seed);
         std::mt19937_64 random(seed);
         cache_lab lab(4, {.entries_max = 8}, seed);
-        for (const std::uint64_t id : {1, 2, 3, 4}) {
+        for (const node_id id : {1, 2, 3, 4}) {
             lab.at(id).options.members = {1, 2, 3};
             lab.at(id).cache->lease = 100ms * (1 + random() % 4);
         }

@@ -185,7 +185,7 @@ BOOST_AUTO_TEST_CASE(defaults) {
 BOOST_AUTO_TEST_CASE(request_count) {
     BOOST_TEST(to_string(policy::request_count) == "crdt, factor 3, semantic, memory, no TTL");
     world.isolate(machine(3));
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(is_immediate([&] { apply(id, on(id).request_count.update(increment)); }));
     }
     world.rejoin(machine(3));
@@ -337,7 +337,7 @@ BOOST_AUTO_TEST_CASE(consensus_state) {
 }
 
 BOOST_AUTO_TEST_CASE(persistent_state) {
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         apply(id, on(id).audit.update(append("entry")));
     }
     restart_all();
@@ -346,12 +346,12 @@ BOOST_AUTO_TEST_CASE(persistent_state) {
 
 BOOST_AUTO_TEST_CASE(cache_state) {
     apply(1, on(1).page.set("old"));
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(value_of(id, on(id).page.read()) == "old");
         BOOST_TEST(is_immediate([&] { value_of(id, on(id).page.read()); }));
     }
     apply(2, on(2).page.remove());
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(!value_of(id, on(id).page.find()));
     }
     apply(3, on(3).page.set("new"));
@@ -499,7 +499,7 @@ net::task<> count_for_a_second(field<int>* number, int* done) {
 BOOST_AUTO_TEST_CASE(concurrent_updates_are_atomic_and_no_node_starves) {
     for (const auto member : {&worker::sequence, &worker::cached_count}) {
         std::array<int, 3> done{};
-        for (const std::uint64_t id : {1, 1, 2, 3}) {
+        for (const node_id id : {1, 1, 2, 3}) {
             machine(id).here().spawn(count_for_a_second(&(on(id).*member), &done[id - 1]));
         }
         world.run_for(7s);
@@ -538,7 +538,7 @@ BOOST_AUTO_TEST_CASE(the_changes_before_an_exception_expire_too) {
 BOOST_AUTO_TEST_CASE(the_later_commit_wins_in_a_consensus_map_even_if_the_clocks_were_set_back) {
     const std::string job = "job";
     apply(1, on(1).jobs.update(put(job, 1)));
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         world.jump_clock(machine(id), -30s);
     }
     restart_all();
@@ -763,7 +763,7 @@ BOOST_AUTO_TEST_CASE(a_value_survives_every_move) {
     std::int64_t expected = 0;
     for (const tier next : {tier::crdt, tier::consensus, tier::persistent, tier::local, tier::consensus,
                             tier::local, tier::persistent, tier::crdt}) {
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             apply(id, on(id).local_count.update(increment));
             ++expected;
         }
@@ -864,7 +864,7 @@ BOOST_AUTO_TEST_CASE(different_declarations_are_errors_on_both_sides_and_harm_no
     BOOST_TEST(says(lab.text_of(1, lab[1].bid.set(1)), {"rejected", "strategy highest", "same declaration"}));
     BOOST_TEST(
         says(lab.text_of(3, newer.is_new.update([](auto on) { on.enable(); })), {"rejected", "node 1"}));
-    for (const std::uint64_t id : {1, 3}) {
+    for (const node_id id : {1, 3}) {
         BOOST_TEST(lab.at(id).has_said("worker.is_new"));
         BOOST_TEST(lab.node(id).agents().disputes().size() == (id == 3 ? 10U : 5U));
     }
@@ -910,7 +910,7 @@ BOOST_AUTO_TEST_CASE(a_missing_group_answers_nothing_and_all_nodes_may_found_it_
     state_lab<worker> lab;
     BOOST_TEST(says(lab.text_of(1, lab[1].sequence.set(1)), {"rejected", "bootstrap()"}));
     BOOST_TEST(lab.value_of(1, lab[1].snapshot())[&worker::sequence] == 0);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         lab.machine(id).here().spawn(lab.node(id).bootstrap());
     }
     lab.settle();

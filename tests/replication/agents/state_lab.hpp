@@ -90,7 +90,7 @@ public:
             addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
             members.push_back(id);
         }
-        for (const std::uint64_t id : members) {
+        for (const node_id id : members) {
             agent_machine& added = machines_.emplace_back();
             added.options = sim_lab::options(id, addresses);
             added.options.members = members;

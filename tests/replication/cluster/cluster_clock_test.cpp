@@ -63,9 +63,9 @@ struct clock_lab {
         types.add<visits>("visits");
         std::vector<node_id> ids(size);
         std::iota(ids.begin(), ids.end(), 1);
-        for (const std::uint64_t id : ids) {
+        for (const node_id id : ids) {
             machine& added = all.emplace_back(types, id, ids);
-            for (const std::uint64_t other : ids) {
+            for (const node_id other : ids) {
                 if (other != id && std::max(id, other) - std::min(id, other) <= reach) {
                     added.clocks.link_up(added.now, link_id{other}, {.replica = {other, 1}});
                 }

@@ -25,7 +25,9 @@ codec::member row(node_id node, std::uint64_t listing = 0) {
 struct member_lab {
     explicit member_lab(node_id node) : self(node), members(node, {}) { exchange.merge(row(node)); }
 
-    void link(node_id node) { exchange.link_up(now, link_id{std::uint64_t{node}}, {{node, 1}, 1000, 0, row(node)}); }
+    void link(node_id node) {
+        exchange.link_up(now, link_id{std::uint64_t{node}}, {{node, 1}, 1000, 0, row(node)});
+    }
 
     void receive(const codec::members& message) { exchange.receive(now, link_id{2}, codec::encode(message)); }
 

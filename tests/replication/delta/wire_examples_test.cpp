@@ -1,4 +1,4 @@
-// Checks the examples in codec/WIRE.md against the bytes that nodes send. Updates the file if `PHOENIX_REWRITE` is set.
+// Checks the examples in docs/reference/wire.md against the bytes that nodes send. Updates the file if `PHOENIX_REWRITE` is set.
 #include <phoenix/codec/frame_compression.hpp>
 #include <phoenix/codec/frame_shortener.hpp>
 #include <phoenix/codec/messages.hpp>
@@ -46,7 +46,7 @@ constexpr std::string_view block_mark = "```hex ";
 
 [[nodiscard]] std::string path_of_document() {
     const char* const source = std::getenv("PHOENIX_SOURCE");
-    return std::string(source != nullptr ? source : ".") + "/codec/WIRE.md";
+    return std::string(source != nullptr ? source : ".") + "/docs/reference/wire.md";
 }
 
 [[nodiscard]] std::string in_hexadecimal(const std::vector<std::byte>& bytes) {
@@ -91,7 +91,8 @@ constexpr std::string_view block_mark = "```hex ";
                                  : is_row ? line.substr(2, line.find(" |", 2) - 2)
                                           : std::string();
         const auto example = made.extract(name);
-        BOOST_TEST((!is_block || !example.empty()), "WIRE.md: this test has no bytes for " << line);
+        BOOST_TEST((!is_block || !example.empty()),
+                   "docs/reference/wire.md: this test has no bytes for " << line);
         if (!example.empty() && is_block) {
             line += "\n" + in_hexadecimal(example.mapped()) + "```";
             in.ignore(std::numeric_limits<std::streamsize>::max(), '`').ignore(3);
@@ -101,7 +102,7 @@ constexpr std::string_view block_mark = "```hex ";
         out += line + "\n";
     }
     for (const auto& [name, bytes] : made) {
-        BOOST_TEST(false, "WIRE.md: expected an example named " << name);
+        BOOST_TEST(false, "docs/reference/wire.md: expected an example named " << name);
     }
     return out;
 }

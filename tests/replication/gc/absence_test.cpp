@@ -152,7 +152,7 @@ void expect_exact_handover(cluster& here) {
     here.all.rejoin(here.machine(3));
     here.all.run_for(20s);
     BOOST_TEST(here.gc(3).reloads == 1U);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(here[id]->open<names>("basket")->size() == 300U);
         BOOST_TEST(here[id]->open<tally>("hits")->value() == 300);
         BOOST_TEST(here[id]->open<price_list>("prices")->size() == 1U);
@@ -175,7 +175,7 @@ struct divided_cluster : cluster {
         // A node can only be stale if it shares some history with the others.
         count((*this)[1], 1);
         all.run_for(1s);
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             all.cut(machine(id), machine(4));
             all.cut(machine(id), machine(5));
         }
@@ -184,7 +184,7 @@ struct divided_cluster : cluster {
     }
 
     void bring_back(std::uint64_t returning) {
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             all.heal(machine(id), machine(returning));
         }
         all.run_for(20s);
@@ -227,7 +227,7 @@ BOOST_AUTO_TEST_CASE(lone_start_deletes_renewed_keys) {
         here.all.start(here.machine(2));
         here.all.start(here.machine(3));
         here.all.run_for(20s);
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             BOOST_TEST(here[id]->open<page>("session")->size() == 1U);
         }
     }
@@ -279,7 +279,7 @@ BOOST_AUTO_TEST_CASE(above_the_bound_a_majority_goes_on_although_its_clocks_disa
         cluster here(3, with_disk);
         store(here[1], "session", 10, 30min);
         here.all.run_for(3s);
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             here.all.kill(here.machine(id));
         }
         here.all.run_for(20s);
@@ -293,7 +293,7 @@ BOOST_AUTO_TEST_CASE(above_the_bound_a_majority_goes_on_although_its_clocks_disa
         BOOST_TEST(here[1]->status().objects == 1U);
         here.all.start(here.machine(3));
         here.all.run_for(30s);
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             BOOST_TEST(here[id]->open<page>("session")->size() == 1U);
         }
     }
@@ -318,7 +318,7 @@ BOOST_AUTO_TEST_CASE(a_failed_disk_pins_removals_only_within_the_bound) {
     here.all.change_disk(here.machine(3), {});
     here.all.start(here.machine(3));
     here.all.run_for(60s);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(here[id]->open<names>("basket")->size() == 0U);
         BOOST_TEST(here[id]->open<names>("kept")->size() == 1U);
     }
@@ -401,7 +401,7 @@ BOOST_AUTO_TEST_CASE(a_member_that_may_be_restarting_is_excluded_only_if_memory_
 BOOST_AUTO_TEST_CASE(a_member_that_another_node_reaches_is_not_excluded) {
     cluster here(5);
     here.all.kill(here.machine(5));
-    for (const std::uint64_t id : {1, 2}) {
+    for (const node_id id : {1, 2}) {
         here.all.cut(here.machine(id), here.machine(4));
     }
     here.exceed_bound(1);
@@ -557,7 +557,7 @@ BOOST_AUTO_TEST_CASE(changes_that_came_in_a_transfer_are_handed_over_as_whole_ob
     here.all.kill(here.machine(5));
     here.bring_back(4);
     BOOST_TEST(here[4].has_said("hands over whole objects"));
-    for (const std::uint64_t id : {1, 2, 3, 4}) {
+    for (const node_id id : {1, 2, 3, 4}) {
         BOOST_TEST(here[id]->open<names>("basket")->size() == 100U);
     }
 }

@@ -248,14 +248,14 @@ BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_holders_keep
     const ids members{1, 2, 3, 4, 5};
     const ids holders = here.holders("hits", members);
     BOOST_TEST(here.read(1, "hits") == 0);
-    for (const std::uint64_t id : members) {
+    for (const node_id id : members) {
         const result<acknowledgements> written = here.increment(id, "hits", consistency_level::all);
         BOOST_TEST((written && written.outcome == outcome::ok && written.reason.empty()));
         BOOST_TEST(written.value.nodes == holders);
         BOOST_TEST(here.read(6 - id, "hits", consistency_level::local) == static_cast<std::int64_t>(id));
     }
     BOOST_TEST(here.nodes_with("hits", 5) == holders);
-    for (const std::uint64_t id : members) {
+    for (const node_id id : members) {
         const bool is_holder = std::ranges::binary_search(holders, id);
         const testing::scrape metrics(*here.peer(id));
         BOOST_TEST(metrics.value("phoenix_placement_objects", {{"space", "lab"}}) == (is_holder ? 1 : 0));
@@ -269,7 +269,7 @@ BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_holders_keep
 BOOST_AUTO_TEST_CASE(key_spaces_with_different_factors_share_a_node) {
     placement_lab here(3, 3);
     std::map<std::uint64_t, keyspace*> single;
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         single[id] = &here[id].service.add_space({"single", 4, 1});
     }
     here.settle();
@@ -388,7 +388,7 @@ BOOST_AUTO_TEST_CASE(requests_avoid_a_suspected_holder) {
 
 BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_protocols) {
     placement_lab here(2, 1, 1);
-    for (const std::uint64_t id : {1, 2}) {
+    for (const node_id id : {1, 2}) {
         here.peer(id).options.session.bulk_bytes_max = 1;
         here.peer(id).options.delta.buffer_bytes_max = here.peer(id).options.delta.window_bytes =
             1024UL * 1024;
@@ -428,7 +428,7 @@ BOOST_AUTO_TEST_CASE(a_write_whose_reply_is_lost_is_unknown_and_later_requests_g
     here.world().isolate(here.machine(preferred));
     BOOST_TEST(here.read(1, key) == 2);
 
-    for (const std::uint64_t id : {2, 3, 4}) {
+    for (const node_id id : {2, 3, 4}) {
         here.world().kill(here.machine(id));
     }
     here.run_until([&] { return here.peer(1).links() == 0; });
@@ -441,7 +441,7 @@ BOOST_AUTO_TEST_CASE(a_moving_group_is_sent_once_and_the_former_holder_frees_it)
     here.settle();
     BOOST_TEST_REQUIRE(here.holders("", {1, 2, 3, 4}).back() == 4U);
     const std::string large(100'000, 'x');
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         const std::string word = large + std::to_string(id);
         BOOST_TEST(static_cast<bool>(
             here.finish(id, here[id].space.update(here[id].add, "w", word, consistency_level::all, 1s))));
@@ -558,7 +558,7 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse_when_a_group_returns_to_a_node) {
 
 BOOST_AUTO_TEST_CASE(trap_ready_while_empty) {
     placement_lab here(3, 3);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.peer(id).options.members = {1, 2, 3};
     }
     here.settle();

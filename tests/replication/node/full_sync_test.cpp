@@ -35,7 +35,7 @@ net::task<> keep_result(net::task<result<transfer_status>> work, net::nanosecond
 /// transfer.
 struct sync_lab : sim_lab {
     explicit sync_lab(void (*adjust)(node_options&) = [](node_options&) {}) {
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             node_options chosen = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
             chosen.repair.interval = chosen.repair.scrub_interval = 0s;
             chosen.delta.transfer_window_bytes = 1;
@@ -166,7 +166,7 @@ BOOST_AUTO_TEST_CASE(concurrent_writes_and_removals_hold_and_survive_a_power_los
     nodes.all.lose_power(nodes.at(1).machine());
     nodes.all.start(nodes.at(1).machine());
     nodes.all.run_for(15s);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         BOOST_TEST((nodes.has(id, "mine") && nodes.has(id, "theirs")));
         BOOST_TEST(nodes.at(id)->status().objects == 2U);
     }

@@ -68,12 +68,12 @@ struct forging_lab : service_lab {
 
     /// Checks that the members restart as themselves, and have all writes.
     void expect_unharmed() {
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             restart(id);
         }
         all.run_for(2s);
         write(2, "milk");
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             await(id, group(id).catch_up());
             BOOST_TEST(state(id).all() == written);
             BOOST_TEST(status(id).alarm == "");
@@ -343,7 +343,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     here.offer(1, "poison");
     here.offer(1, "milk");
     here.all.run_for(1s);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.restart(id);
     }
     here.all.run_for(6s);
@@ -364,7 +364,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     here.written.emplace_back("milk");
     here.write(leader, "honey");
     BOOST_TEST(here.at(leader).has_said("raft_entry_skipped"));
-    for (const std::uint64_t id : {follower, follower % 3 + 1}) {
+    for (const node_id id : {follower, follower % 3 + 1}) {
         here.await(id, here.group(id).discard());
         here.await(leader, here.group(leader).add_member(id));
     }

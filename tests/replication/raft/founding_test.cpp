@@ -43,10 +43,10 @@ using node_ids = std::vector<std::uint64_t>;
 }
 
 void empty_disks(service_lab& here, const node_ids& nodes) {
-    for (const std::uint64_t id : nodes) {
+    for (const node_id id : nodes) {
         here.kill(id);
     }
-    for (const std::uint64_t id : nodes) {
+    for (const node_id id : nodes) {
         here.restart(id, disk_image());
     }
 }
@@ -94,7 +94,7 @@ BOOST_AUTO_TEST_CASE(if_all_nodes_found_a_group_at_once_one_succeeds) {
     for (net::nanoseconds gap = 0us; gap < 600us; gap += 75us) {
         service_lab here({.is_bootstrapped = false});
         std::array<std::optional<std::string>, 3> said;
-        for (const std::uint64_t id : {3, 1, 2}) {
+        for (const node_id id : {3, 1, 2}) {
             here.begin(id, try_to_found(here.group(id)), &said.at(id - 1));
             here.all.run_for(gap);
         }
@@ -178,12 +178,12 @@ BOOST_AUTO_TEST_CASE(emptied_founders_whose_network_comes_up_late_still_wait_for
     here.all.run_for(4s);
     here.write(4, "tea");
     here.kill(4);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.all.isolate(here.machine(id));
     }
     empty_disks(here, {1, 2, 3});
     here.all.run_for(10s);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.all.rejoin(here.machine(id));
     }
     const auto is_linked = [&](std::uint64_t id) {
@@ -223,16 +223,16 @@ BOOST_AUTO_TEST_CASE(a_crash_at_any_moment_of_the_founding_leaves_one_group) {
     for (std::uint64_t seed = 1; seed <= 48; ++seed) {
         BOOST_TEST_INFO_SCOPE("seed " << seed);
         service_lab here(expecting(3, {.seed = seed, .latency = 5ms}));
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             here.all.change_disk(here.machine(id), {.sync = 20ms * static_cast<int>(id)});
         }
         here.all.run_for(1s + 20ms * static_cast<int>(seed));
         started.insert(int{has_group(here, 1)} + int{has_group(here, 2)} + int{has_group(here, 3)});
         const node_ids crashed = seed % 4 < 2 ? node_ids{1, 2, 3} : node_ids{1 + seed % 3};
-        for (const std::uint64_t id : crashed) {
+        for (const node_id id : crashed) {
             here.all.lose_power(here.machine(id));
         }
-        for (const std::uint64_t id : crashed) {
+        for (const node_id id : crashed) {
             here.all.change_disk(here.machine(id), {});
             here.restart(id,
                          seed % 2 == 0 && id == 1 + seed % 3 ? std::optional(disk_image()) : std::nullopt);
@@ -263,7 +263,7 @@ BOOST_AUTO_TEST_CASE(a_group_survives_if_each_node_is_emptied_as_soon_as_the_pre
     for (const bool has_disks : {true, false}) {
         service_lab here({.has_disks = has_disks, .snapshot_after = has_disks ? 10U : 0U, .latency = 5ms});
         here.write(1, "tea", 30);
-        for (const std::uint64_t id : {1, 2, 3, 2, 1}) {
+        for (const node_id id : {1, 2, 3, 2, 1}) {
             empty_disks(here, {id});
             here.await(id, here.at(id).running->self.caught_up());
             here.await(id, here.at(id).running->self.until_rejoined());

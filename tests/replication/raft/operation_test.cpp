@@ -59,7 +59,7 @@ BOOST_AUTO_TEST_CASE(diskless_nodes_can_be_restarted_in_turn_as_soon_as_the_prev
     for (std::uint64_t seed = 1; seed <= 50; ++seed) {
         service_lab here({.has_disks = false, .seed = seed, .latency = 2ms});
         here.write(1, "tea", 5);
-        for (const std::uint64_t id : {3, 2, 1}) {
+        for (const node_id id : {3, 2, 1}) {
             stop(here, id);
             here.restart(id);
             BOOST_CHECK_NO_THROW(here.await(id, here.group(id).catch_up()));
@@ -89,7 +89,7 @@ BOOST_AUTO_TEST_CASE(many_groups_all_have_leaders_after_their_nodes_were_killed_
         for (std::size_t which = 1; which < groups; ++which) {
             here.bootstrap(which);
         }
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             here.all.run_for(3s);
             here.restart(id);
         }
@@ -107,13 +107,13 @@ BOOST_AUTO_TEST_CASE(a_group_can_shrink_to_one_node_and_grow_again) {
         service_lab here({.has_disks = has_disks, .snapshot_after = 20});
         for (const std::uint64_t kept : {1, 3, 2}) {
             const std::array gone{kept % 3 + 1, (kept + 1) % 3 + 1};
-            for (const std::uint64_t id : gone) {
+            for (const node_id id : gone) {
                 here.await(id, here.group(id).remove_member(id));
                 here.kill(id);
             }
             here.all.run_for(1s);
             here.write(kept, "tea", 50);
-            for (const std::uint64_t id : gone) {
+            for (const node_id id : gone) {
                 here.restart(id);
                 here.await(kept, here.group(kept).add_member(id));
             }
@@ -188,7 +188,7 @@ BOOST_AUTO_TEST_CASE(a_start_under_a_wrong_node_id_can_be_undone) {
     for (const std::uint64_t nodes : {1, 3}) {
         service_lab here({.nodes = nodes});
         here.write(1, "tea", 3);
-        for (const std::uint64_t id : {7, 1}) {
+        for (const node_id id : {7, 1}) {
             here.at(1).node_settings.id = id;
             here.restart(1);
             here.all.run_for(6s);
@@ -210,7 +210,7 @@ BOOST_AUTO_TEST_CASE(a_restored_group_is_not_overwritten_by_a_snapshot_of_the_ol
     // Nodes 3 to 5 cannot be reached, so an operator restores the backup on nodes 1 and 2.
     const auto each_link = [&](auto change) {
         for (const std::uint64_t one : {1, 2}) {
-            for (const std::uint64_t other : {3, 4, 5}) {
+            for (const node_id other : {3, 4, 5}) {
                 (here.all.*change)(here.machine(one), here.machine(other));
             }
         }
@@ -262,7 +262,7 @@ BOOST_AUTO_TEST_CASE(a_group_with_distant_members_elects_a_leader) {
 
 BOOST_AUTO_TEST_CASE(a_group_with_slow_disks_elects_a_leader) {
     service_lab here;
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.all.change_disk(here.machine(id), {.sync = 250ms});
     }
     here.write(2, "tea", 5);
@@ -321,7 +321,7 @@ BOOST_AUTO_TEST_CASE(thousands_of_waiting_proposals_are_applied_once_across_a_ch
 BOOST_AUTO_TEST_CASE(a_group_whose_disks_were_all_full_goes_on_when_there_is_space) {
     for (const bool is_restarted : {false, true}) {
         service_lab here({.snapshot_after = 50});
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             here.all.change_disk(here.machine(id), {.capacity_bytes = 400'000});
         }
         const std::string text = noise(2000);
@@ -330,14 +330,14 @@ BOOST_AUTO_TEST_CASE(a_group_whose_disks_were_all_full_goes_on_when_there_is_spa
             here.written.push_back(text);
         }
         here.await(2, here.group(2).catch_up());
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             if (is_restarted) {
                 here.kill(id);
                 here.all.start(here.machine(id));
             }
         }
         here.all.run_for(10s);
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             here.all.change_disk(here.machine(id), {});
         }
         here.all.run_for(5s);

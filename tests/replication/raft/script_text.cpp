@@ -16,10 +16,10 @@ struct body_text {
     }
 
     std::string operator()(const append_reply& body) const {
-        return body.is_refused
-                   ? "refused after " + number(body.index.value) + " hint " + describe_entry(body.hint, body.hint_term)
-                   : "accepted " + number(body.index.value) +
-                         (body.round != 0 ? " round " + number(body.round) : "");
+        return body.is_refused ? "refused after " + number(body.index.value) + " hint " +
+                                     describe_entry(body.hint, body.hint_term)
+                               : "accepted " + number(body.index.value) +
+                                     (body.round != 0 ? " round " + number(body.round) : "");
     }
 
     std::string operator()(const vote_request& body) const {
@@ -96,9 +96,9 @@ std::string status_text(const lab_member& of) {
     std::string text = name_of(of.id) + " " + std::string(to_string(of.core->role())) + " t" +
                        number(of.core->vote().term.value) + " voted " + name_of(of.core->vote().voted_for) +
                        " leader " + name_of(of.core->leader()) + " log " +
-                       describe_entry(log.last(), log.last_term()) + " durable " + number(log.durable().value) +
-                       " commit " + number(log.committed().value) + " applied " + number(of.applied.value) +
-                       " " + members_text(log.members());
+                       describe_entry(log.last(), log.last_term()) + " durable " +
+                       number(log.durable().value) + " commit " + number(log.committed().value) +
+                       " applied " + number(of.applied.value) + " " + members_text(log.members());
     if (of.core->leading() != nullptr) {
         for (const replica_progress& each : of.core->leading()->peers()) {
             text += "\n  " + name_of(each.id) + " " + std::string(to_string(each.state())) + " matched " +

@@ -126,7 +126,7 @@ BOOST_AUTO_TEST_CASE(a_proposal_on_a_follower_ends_in_time_if_the_leader_has_no_
     for (std::uint64_t seed = 1; seed <= 5; ++seed) {
         service_lab here({.nodes = 5, .seed = seed});
         here.write(2, "tea");
-        for (const std::uint64_t id : {3, 4, 5}) {
+        for (const node_id id : {3, 4, 5}) {
             here.all.pause(here.machine(id), 60s);
         }
         BOOST_TEST((here.time_of([&] { BOOST_TEST(!here.propose(2, "milk").is_ok()); }) <=
@@ -137,7 +137,7 @@ BOOST_AUTO_TEST_CASE(a_proposal_on_a_follower_ends_in_time_if_the_leader_has_no_
 BOOST_AUTO_TEST_CASE(a_long_pending_request_survives_an_ordinary_election) {
     service_lab here;
     here.write(2, "tea");
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.all.stall_disk(here.machine(id), 600ms);
     }
     const std::optional<result<receipt>>& caught = here.offer(2, "milk");
@@ -267,7 +267,7 @@ BOOST_AUTO_TEST_CASE(clients_can_be_redirected_to_the_leader) {
 BOOST_AUTO_TEST_CASE(trap_unknown_entry_skipped) {
     service_lab here;
     here.write(1, "tea");
-    for (const std::uint64_t id : {2, 3}) {
+    for (const node_id id : {2, 3}) {
         // The leader announces a later release.
         here.at(1).running->forger.send(id, codec::encode(codec::raft_hello{here.status(1).self.disk, 99}));
     }
@@ -275,7 +275,7 @@ BOOST_AUTO_TEST_CASE(trap_unknown_entry_skipped) {
     inject(here, entry_kind(99));
     BOOST_TEST(!here.propose(1, "milk").is_ok());
     here.all.run_for(1s);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(here.state(id).all() == texts{"tea"});
         BOOST_TEST(mentions(here.status(id).failure, "upgrade this node"));
     }

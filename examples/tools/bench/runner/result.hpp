@@ -84,7 +84,7 @@ struct result {
     /// The difference of the two clocks, if the workload depends on it.
     boost::json::object clock = {};
 
-    /// Returns the document that --json prints. README.md describes it.
+    /// Returns the document that --json prints. docs/guides/benchmarking.md describes it.
     [[nodiscard]] boost::json::object to_json() const;
 
     /// Returns the payload throughput during a part of the test, in bits per second. Partly received one-way messages

@@ -1,4 +1,4 @@
-// The metrics of the Raft groups of a node. telemetry/METRICS.md lists them.
+// The metrics of the Raft groups of a node. docs/reference/metrics.md lists them.
 //
 //   group_metrics metrics(out, groups_max);
 //   metrics.add(group);                             // for each group
