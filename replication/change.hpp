@@ -38,7 +38,7 @@ using change_callback = std::function<void(const change&)>;
 
 namespace detail {
 
-/// Calls change_feed::subscribe(), so that object.hpp need not include change_feed.hpp.
+/// Calls change_feed::subscribe(), whose header is not installed.
 [[nodiscard]] subscription subscribe(change_feed& changes, const object_type& type, std::string key,
                                      change_callback callback, bool wants_delta);
 

@@ -115,7 +115,7 @@ void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time 
     listed.insert(listed.end(), unlinked.begin(), unlinked.end());
     std::ranges::sort(listed, {}, &known_peer::replica);
     for (const known_peer* const known : listed) {
-        const std::uint64_t id = known->replica.node;
+        const node_id id = known->replica.node;
         const link_status* const link = find_latest_link(status.links, id);
         peer_status& row = status.peers.emplace_back();
         row.replica = known->replica;

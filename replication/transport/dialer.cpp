@@ -28,7 +28,7 @@ net::task<> dialer::run() {
                                              ? connect_in_hurry()
                                              : connector_.connect(address_, options_.connect_deadline);
         const dial_result result = co_await std::move(attempt);
-        const std::uint64_t earlier = peer_.node;
+        const node_id earlier = peer_.node;
         apply(result);
         if (peer_.node != earlier) {
             // The connection may have been misdirected. That is likely if the node that was at this address is missing.

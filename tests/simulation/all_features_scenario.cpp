@@ -78,7 +78,7 @@ struct removal_watch final : replication::change_observer {
 };
 
 struct host {
-    std::uint64_t id = 0;
+    node_id id = 0;
     /// The number of volumes that the machine has lost.
     int volume = 0;
     /// The number of large, short-lived objects that its client still has to write.
@@ -94,7 +94,7 @@ public:
         : random_(run.seed, "all features"), size_(random_.below(5) == 0 ? 5 : 3),
           agrees_on_members_(random_.below(2) == 0), has_memory_limit_(random_.below(4) == 0),
           ledger_(run.seed, 2), world_(run.seed, plan, run.journal) {
-        for (std::uint64_t id = 1; id <= size_; ++id) {
+        for (node_id id = 1; id <= size_; ++id) {
             host& added = hosts_.emplace_back(host{id});
             added.machine = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
         }

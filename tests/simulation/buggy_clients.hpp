@@ -77,7 +77,7 @@ private:
     [[nodiscard]] std::string key_of(std::uint64_t writer, std::uint64_t number = 0) const;
 
     net::loop& loop_;
-    const std::uint64_t id_;
+    const node_id id_;
     buggy_ledger& ledger_;
     buggy_ledger::writes unchecked_;
     buggy_ledger::writes& own_;

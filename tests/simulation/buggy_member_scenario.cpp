@@ -37,7 +37,7 @@ public:
         : random_(options.seed, "buggy member"), has_faults_(!options.without_faults),
           bugs_(options.seed, [this](const std::string& text) { machine(buggy_).note(text); }),
           world_(options.seed, options.adjusted({}), options.journal) {
-        for (std::uint64_t id = 1; id <= nodes; ++id) {
+        for (node_id id = 1; id <= nodes; ++id) {
             if (id != buggy_) {
                 ledger_.sound[id] = {};
             }
@@ -48,7 +48,7 @@ public:
         const std::string about =
             "node " + std::to_string(buggy_) + " is buggy, the list is " + (is_agreed_ ? "agreed" : "open");
         world_.note(about);
-        for (std::uint64_t id = 1; id < nodes; ++id) {
+        for (node_id id = 1; id < nodes; ++id) {
             add_machine(id);
         }
         await("the start", [this] { return has_voters() ? "" : "the groups lack voters"; });
@@ -66,30 +66,30 @@ public:
 
 private:
     /// The last node starts late.
-    static constexpr std::uint64_t nodes = 4;
+    static constexpr node_id nodes = 4;
     static constexpr int steps = 8;
     /// Covers the timeout for missing batches, and the repairs after it.
     static constexpr net::nanoseconds recovery_max = 100s;
     static constexpr const char* secret = "a secret of some length";
 
-    [[nodiscard]] net::sim::node& machine(std::uint64_t id) { return *world_.nodes().at(id - 1); }
+    [[nodiscard]] net::sim::node& machine(node_id id) { return *world_.nodes().at(id - 1); }
 
-    [[nodiscard]] static std::string address_of(std::uint64_t id) {
+    [[nodiscard]] static std::string address_of(node_id id) {
         return "10.0.0." + std::to_string(id) + ":7000";
     }
 
     /// The buggy node listens at the port of its own id, and reaches the others through their ports on its machine.
-    [[nodiscard]] static net::endpoint inner_address_of(std::uint64_t id) {
+    [[nodiscard]] static net::endpoint inner_address_of(node_id id) {
         return net::endpoint::parse("127.0.0.1:" + std::to_string(7000 + id));
     }
 
     // --- Processes.
 
-    [[nodiscard]] replication::node_options options_of(std::uint64_t id) const {
+    [[nodiscard]] replication::node_options options_of(node_id id) const {
         replication::node_options options{.id = id, .cluster = "bugs", .secret = secret, .directory = "/"};
         options.security.frames = replication::frame_authentication::off;
         options.listen = id == buggy_ ? inner_address_of(id) : net::endpoint::any_v4(7000);
-        for (std::uint64_t other = 1; other < nodes; ++other) {
+        for (node_id other = 1; other < nodes; ++other) {
             if (other != id && (other != buggy_ || !world_.is_calm())) {
                 options.peers.push_back(id == buggy_ ? inner_address_of(other).to_string()
                                                      : address_of(other));
@@ -115,11 +115,11 @@ private:
         return options;
     }
 
-    void add_machine(std::uint64_t id) {
+    void add_machine(node_id id) {
         world_.add_node([this, id](net::sim::node& on) { return run_process(&on, id); });
     }
 
-    net::task<> run_process(net::sim::node* on, std::uint64_t id) {
+    net::task<> run_process(net::sim::node* on, node_id id) {
         buggy_process process(on->here(), options_of(id), ledger_);
         running_[id] = &process;
         accept_writes(process.node());
@@ -129,7 +129,7 @@ private:
         co_await net::with_scope(&buggy_run::serve, this, id);
     }
 
-    static net::task<> serve(net::scope& children, buggy_run* all, std::uint64_t id) {
+    static net::task<> serve(net::scope& children, buggy_run* all, node_id id) {
         all->running_[id]->start(children);
         if (id == all->buggy_) {
             all->start_proxies(children);
@@ -147,7 +147,7 @@ private:
     }
 
     void start_proxies(net::scope& children) {
-        for (std::uint64_t id = 1; id <= nodes; ++id) {
+        for (node_id id = 1; id <= nodes; ++id) {
             const net::endpoint inner = inner_address_of(id);
             children.spawn(run_buggy_proxy(
                 id == buggy_ ? proxy_route{7000, inner, false, secret}
@@ -158,7 +158,7 @@ private:
 
     // --- The operator.
 
-    net::task<> operate(std::uint64_t id) {
+    net::task<> operate(node_id id) {
         replication::node& node = running_[id]->node();
         if (world_.is_calm()) {
             co_await remove_others(&node);
@@ -273,10 +273,10 @@ private:
     }
 
     void inject_fault() {
-        const std::uint64_t id = random_.between(1, world_.nodes().size());
+        const node_id id = random_.between(1, world_.nodes().size());
         const std::uint64_t choice = random_.below(6);
         if (choice < 2) {
-            cut_off_ = choice == 0 ? id : 0;
+            cut_off_ = choice == 0 ? id : node_id();
         } else if (choice == 2 && buggy_ <= world_.nodes().size()) {
             world_.kill(machine(buggy_));
             world_.after(400ms, [this] { world_.start(machine(buggy_)); });
@@ -287,8 +287,8 @@ private:
 
     /// Leaves a sound node `cut_off_` only its link to the buggy one. The buggy node loses one link instead.
     void apply_cuts() {
-        for (std::uint64_t id = 1; id <= nodes; ++id) {
-            for (std::uint64_t other = 1; other <= nodes && running_[id] != nullptr; ++other) {
+        for (node_id id = 1; id <= nodes; ++id) {
+            for (node_id other = 1; other <= nodes && running_[id] != nullptr; ++other) {
                 const auto separates = [this](std::uint64_t one, std::uint64_t two) {
                     return one == cut_off_ && one != two &&
                            (one == buggy_ ? two == one % nodes + 1 : two != buggy_);
@@ -363,7 +363,7 @@ private:
 
     net::sim::random_source random_;
     const bool has_faults_;
-    const std::uint64_t buggy_ = random_.between(1, nodes);
+    const node_id buggy_ = random_.between(1, nodes);
     const std::uint64_t first_leader_ = buggy_ != nodes && random_.below(2) == 0 ? buggy_ : 1;
     const bool is_agreed_ = random_.below(3) == 0;
     const std::size_t batches_kept_ = random_.below(2) == 0 ? 4 : 1000;

@@ -101,7 +101,7 @@ private:
         made.options.delta.frames.frame_bytes_max = frame_bytes_;
         made.options.store.key_bytes_max = made.options.delta.frames.key_bytes_max = 64;
         const std::uint64_t parent = 1 + random_.below(std::max<std::uint64_t>(made.options.id - 1, 1));
-        for (std::uint64_t other = 1; other <= size_; ++other) {
+        for (node_id other = 1; other <= size_; ++other) {
             if (other < made.options.id && (is_full_mesh_ || other == parent || random_.below(4) == 0)) {
                 made.options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
             }

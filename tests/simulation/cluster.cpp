@@ -127,7 +127,7 @@ std::string cluster_shape::describe() const {
            " batches, frames of " + std::to_string(delta.frames.frame_bytes_max) + " bytes";
 }
 
-replication::node_options cluster_shape::options_of(std::uint64_t id,
+replication::node_options cluster_shape::options_of(node_id id,
                                                     const std::vector<std::size_t>& dialled) const {
     replication::node_options options;
     options.id = id;
@@ -373,7 +373,7 @@ void cluster::remember(const replication::node& peer, const std::string& key) {
     all_written_[key].join(peer.objects().read<redis_value>(key));
 }
 
-std::size_t cluster::add(std::uint64_t id, std::vector<std::size_t> dials) {
+std::size_t cluster::add(node_id id, std::vector<std::size_t> dials) {
     member& added = *members_.emplace_back(std::make_unique<member>());
     added.index = members_.size() - 1;
     added.id = id;

@@ -68,7 +68,7 @@ struct cluster_shape {
     [[nodiscard]] std::string describe() const;
 
     /// Returns the options of node `id`, which dials the machines whose indices are in `dialled`.
-    [[nodiscard]] replication::node_options options_of(std::uint64_t id,
+    [[nodiscard]] replication::node_options options_of(node_id id,
                                                        const std::vector<std::size_t>& dialled) const;
 };
 
@@ -89,7 +89,7 @@ public:
     [[nodiscard]] std::uint64_t commits() const noexcept { return commits_; }
 
     /// Adds a machine that runs node `id`, even if another machine already runs it. Returns the new machine's index.
-    std::size_t add(std::uint64_t id, std::vector<std::size_t> dials);
+    std::size_t add(node_id id, std::vector<std::size_t> dials);
 
     /// Tells a node to stop. Its process ends once a peer has its changes, or after life_cycle_options::handover_max.
     void stop(std::size_t index);
@@ -122,7 +122,7 @@ public:
     [[nodiscard]] const replication::node* peer(std::size_t index) const;
 
     /// Returns the options for a node that is run by the scenario, not by this class.
-    [[nodiscard]] replication::node_options options_of(std::uint64_t id,
+    [[nodiscard]] replication::node_options options_of(node_id id,
                                                        const std::vector<std::size_t>& dials) const {
         return shape_.options_of(id, dials);
     }
@@ -173,7 +173,7 @@ public:
 private:
     struct member {
         std::size_t index = 0;
-        std::uint64_t id = 0;
+        node_id id = 0;
         std::vector<std::size_t> dials;
         net::sim::node* runs_on = nullptr;
         replication::node* peer = nullptr;

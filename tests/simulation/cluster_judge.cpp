@@ -191,7 +191,7 @@ std::string cluster::judge_knowledge(bool is_complete) const {
     for (const member* const each : remaining()) {
         if (each->peer != nullptr) {
             replication::node_status status = each->peer->status();
-            const std::uint64_t id = status.self.node;
+            const node_id id = status.self.node;
             all.emplace(id, std::move(status));
         }
     }

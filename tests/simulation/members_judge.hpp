@@ -48,7 +48,7 @@ public:
         const replication::member_service& service_;
         const replication::node* node_ = nullptr;
         const replication::membership* others_ = nullptr;
-        std::uint64_t id_ = 0;
+        node_id id_ = 0;
         /// The number of the node's list at the end of its last tick.
         std::uint64_t list_ = 0;
         std::map<replication::link_id, std::uint64_t> links_;

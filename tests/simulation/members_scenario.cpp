@@ -48,7 +48,7 @@ constexpr std::uint16_t first_member_port = 7000;
 struct member_process;
 
 struct member_machine {
-    std::uint64_t id = 0;
+    node_id id = 0;
     bool can_vote = false;
     bool keeps_data = false;
     bool has_damaging_disk = false;
@@ -115,7 +115,7 @@ public:
           world_(options.seed, without_silent_damage(plan), options.journal) {
         const std::uint64_t size = random_.between(3, 9);
         const std::uint64_t initial_members = random_.between(1, 3);
-        for (std::uint64_t id = 1; id <= size; ++id) {
+        for (node_id id = 1; id <= size; ++id) {
             member_machine& added = machines_.emplace_back(member_machine{id});
             added.can_vote = id == 1 || random_.below(3) > 0;
             added.keeps_data = added.can_vote && random_.below(2) == 0;

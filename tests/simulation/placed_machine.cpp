@@ -34,13 +34,13 @@ placed_service::placed_service(replication::node& node, const placement::space_o
       set(space.define<placed_text, std::string>(
           "set", [](auto text, const std::string& value, crdt::timestamp now) { text.set(value, now); })) {}
 
-placed_machine::placed_machine(std::uint64_t id, std::uint64_t initial_members) {
+placed_machine::placed_machine(node_id id, std::uint64_t initial_members) {
     options.id = id;
     options.cluster = "placement";
     options.secret = "a secret of some length";
     options.security.frames = replication::frame_authentication::off;
     options.listen = net::endpoint::any_v4(7000);
-    for (std::uint64_t other = 1; other <= std::max(id, initial_members); ++other) {
+    for (std::uint64_t other = 1; other <= std::max<std::uint64_t>(id, initial_members); ++other) {
         if (other != id) {
             options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
         }

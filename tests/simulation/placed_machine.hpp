@@ -27,7 +27,7 @@ struct placed_service {
 
 struct placed_machine {
     /// The machine dials all of the first `founders` nodes, and all nodes with a lower id.
-    placed_machine(std::uint64_t id, std::uint64_t initial_members);
+    placed_machine(node_id id, std::uint64_t initial_members);
 
     /// Adds the machine to a world, which must be destroyed first. Ids must follow the order of the calls.
     void start_in(net::sim::world& world);

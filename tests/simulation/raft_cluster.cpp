@@ -76,7 +76,7 @@ struct raft_cluster::process {
         group.follow_members(0);
     }
 
-    const std::uint64_t id;
+    const node_id id;
     std::shared_ptr<register_file> state;
     replication::node peer;
     raft::group group;

@@ -49,13 +49,13 @@ seeded_tls::~seeded_tls() {
     use_in_openssl(nullptr);
 }
 
-const net::tls_credentials& seeded_tls::credentials_of(std::uint64_t id) {
+const net::tls_credentials& seeded_tls::credentials_of(node_id id) {
     using namespace std::chrono_literals;
     static const std::vector<net::tls_credentials> all = [] {
         // Simulated clocks start at about this time.
         const net::testing::test_authority root("root", net::wall_time(1'600'000'000s) - 500h);
         std::vector<net::tls_credentials> issued;
-        for (std::uint64_t each = 1; each <= 5; ++each) {
+        for (node_id each = 1; each <= 5; ++each) {
             issued.push_back(root.credentials_for(
                 {.names = "URI:" + replication::certified_name("simulated", each), .until = 1000h}));
         }

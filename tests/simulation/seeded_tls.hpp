@@ -16,7 +16,7 @@ public:
     ~seeded_tls();
 
     /// Returns the credentials of node 1 to 5 of the cluster "simulated". They are the same for all seeds.
-    [[nodiscard]] static const net::tls_credentials& credentials_of(std::uint64_t id);
+    [[nodiscard]] static const net::tls_credentials& credentials_of(node_id id);
 };
 
 } // namespace phoenix::simulation

@@ -96,7 +96,7 @@ private:
 
     net::task<> serve(net::sim::node& machine, std::size_t index) {
         replication::node_options options = shape_.options_of(index + 1, shape_.dials[index]);
-        for (std::uint64_t id = 1; id <= nodes_.size(); ++id) {
+        for (node_id id = 1; id <= nodes_.size(); ++id) {
             options.members.push_back(id);
         }
         replication::node self(machine.here(), types_, options);

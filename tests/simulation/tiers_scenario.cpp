@@ -57,7 +57,7 @@ struct tiers_shape {
         node.secret = "a secret of some length";
         node.security.frames = replication::frame_authentication::off;
         node.listen = net::endpoint::any_v4(7000);
-        for (std::uint64_t id = 1; id <= drawn.nodes; ++id) {
+        for (node_id id = 1; id <= drawn.nodes; ++id) {
             node.members.push_back(id);
             node.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
         }

@@ -55,7 +55,7 @@ struct write_history {
 struct written_value {
     /// A hash of the name of the value's type.
     std::uint64_t type = 0;
-    std::uint64_t writer = 0;
+    node_id writer = 0;
     encoded_value bytes;
     /// Null if the strategy needs no ancestor. Copies share it.
     std::shared_ptr<const write_history> past;

@@ -64,7 +64,7 @@ private:
     std::optional<std::uint64_t> arrivals_;
     std::uint64_t view_ = 0;
     /// A node whose former incarnation is this process or a linked one; 0 if there is none.
-    std::uint64_t former_ = 0;
+    node_id former_ = 0;
 };
 
 } // namespace phoenix::replication::causal::detail

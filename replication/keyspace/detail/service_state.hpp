@@ -22,7 +22,7 @@ namespace phoenix::replication::placement::detail {
 
 struct service_state {
     /// Returns a member that does not know this version of a type; 0 if there is none.
-    [[nodiscard]] node_id find_without(std::uint64_t type) const noexcept {
+    [[nodiscard]] node_id find_without(node_id type) const noexcept {
         const auto found = members_without.find(type);
         return found != members_without.end() ? found->second : 0;
     }

@@ -262,7 +262,7 @@ void batch_sender::apply_peer_vector(net::monotonic_time now, const crdt::versio
     check();
 }
 
-void batch_sender::prune(std::uint64_t origin) {
+void batch_sender::prune(node_id origin) {
     if (context_.acks.peers().find(origin) != nullptr) {
         pruned_.insert(origin);
     }

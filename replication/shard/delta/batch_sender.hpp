@@ -45,7 +45,7 @@ public:
     void apply_peer_vector(net::monotonic_time now, const crdt::version_vector& reported);
 
     /// Delays the batches of the node `origin`, until one of them has to be sent after all. Ignores an unknown node.
-    void prune(std::uint64_t origin);
+    void prune(node_id origin);
 
     /// Makes serve() request an ack as soon as it has sent all batches that are due.
     void request_ack() noexcept {

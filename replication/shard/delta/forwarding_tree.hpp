@@ -30,8 +30,8 @@ public:
 
     /// Records that `second` has sent a batch of `origin` which `first` had already delivered; all three are node ids.
     /// Returns true if `second` is to be pruned. Does so at most once per period, origin and peer.
-    [[nodiscard]] bool should_prune(net::monotonic_time now, std::uint64_t origin, std::uint64_t first,
-                                    std::uint64_t second) {
+    [[nodiscard]] bool should_prune(net::monotonic_time now, std::uint64_t origin, node_id first,
+                                    node_id second) {
         auto& [until, peers] = choices_[origin];
         if (until <= now) {
             until = net::later(now, period_);

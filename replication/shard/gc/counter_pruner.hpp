@@ -53,7 +53,7 @@ private:
     gc_context& context_;
     step step_ = step::waiting;
     /// A former member that may still return; 0 if there is none.
-    std::uint64_t absent_ = 0;
+    node_id absent_ = 0;
     /// The number of transfers that this node had joined when it began to look for folds.
     std::uint64_t transfers_ = 0;
     bool has_asked_ = false;

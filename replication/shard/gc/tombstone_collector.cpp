@@ -263,7 +263,7 @@ void tombstone_collector::describe(net::monotonic_time now, gc_status& status) c
         }
     }
     // Pinned objects take precedence in the status, unless the present collection is overdue.
-    const std::uint64_t absent = context_.delta.acks().members().find_absent();
+    const node_id absent = context_.delta.acks().members().find_absent();
     if (!pinned_by_.empty() && absent != 0 && status.waiting <= context_.options.interval) {
         status.waiting = now - pinned_since_;
         status.blocked_by = absent;

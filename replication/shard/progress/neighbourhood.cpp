@@ -32,7 +32,7 @@ bool neighbourhood::is_present(net::monotonic_time now, const known_peer& known)
 bool neighbourhood::is_reachable(net::monotonic_time now, node_id node) const {
     const auto leads_further = [this](const crdt::replica_id& process) {
         const known_peer* const peer = peers_.find(process);
-        return peer != nullptr && !std::ranges::all_of(peer->neighbours, [this](std::uint64_t each) {
+        return peer != nullptr && !std::ranges::all_of(peer->neighbours, [this](node_id each) {
                    return each == peers_.self() || is_linked(each);
                });
     };

@@ -52,7 +52,7 @@ public:
         }
     }
 
-    void add(std::uint64_t id, const cache_options& options = {}) {
+    void add(node_id id, const cache_options& options = {}) {
         std::vector<std::string> addresses;
         for (std::uint64_t other = 1; other <= initial_members_; ++other) {
             addresses.push_back("10.0.0." + std::to_string(other) + ":7000");
@@ -61,11 +61,11 @@ public:
         added.machine = &world.add_node([&added](net::sim::node& self) { return run(self, added); });
     }
 
-    [[nodiscard]] member& at(std::uint64_t id) { return members_.at(id - 1); }
+    [[nodiscard]] member& at(node_id id) { return members_.at(id - 1); }
 
-    [[nodiscard]] net::sim::node& machine(std::uint64_t id) { return *at(id).machine; }
+    [[nodiscard]] net::sim::node& machine(node_id id) { return *at(id).machine; }
 
-    [[nodiscard]] cache_service& operator[](std::uint64_t id) { return *at(id).services.back(); }
+    [[nodiscard]] cache_service& operator[](node_id id) { return *at(id).services.back(); }
 
     /// Lets the nodes link, load, and pass their grace periods.
     void settle() { world.run_for(5s); }
@@ -75,7 +75,7 @@ public:
     }
 
     /// Returns a key that this node owns, according to its own list.
-    [[nodiscard]] std::string key_of(std::uint64_t id, int skipped = 0) {
+    [[nodiscard]] std::string key_of(node_id id, int skipped = 0) {
         for (int number = 100; number < 1000; ++number) {
             std::string key = "k" + std::to_string(number);
             if ((*this)[id].owner_of(key) == id && skipped-- == 0) {
@@ -86,7 +86,7 @@ public:
     }
 
     template <class Result>
-    [[nodiscard]] pending<Result> begin(std::uint64_t id, net::task<Result> work) {
+    [[nodiscard]] pending<Result> begin(node_id id, net::task<Result> work) {
         auto result = std::make_shared<std::optional<Result>>();
         machine(id).here().spawn(keep(std::move(work), result));
         return result;
@@ -98,26 +98,26 @@ public:
         return **result;
     }
 
-    [[nodiscard]] std::string put(std::uint64_t id, const std::string& key, std::string_view value,
+    [[nodiscard]] std::string put(node_id id, const std::string& key, std::string_view value,
                                   net::nanoseconds ttl = 0s, net::nanoseconds timeout = 5s) {
         return to_string(finish(begin(id, (*this)[id].put(key, cached_bytes(value), ttl, timeout))));
     }
 
-    [[nodiscard]] std::string put_if(std::uint64_t id, const std::string& key, std::uint64_t version,
+    [[nodiscard]] std::string put_if(node_id id, const std::string& key, std::uint64_t version,
                                      std::string_view value) {
         const auto result = finish(begin(id, (*this)[id].put_if(key, version, cached_bytes(value), 0s, 5s)));
         return result.error == errc::conflict ? "conflict" : to_string(result);
     }
 
-    [[nodiscard]] std::string remove(std::uint64_t id, const std::string& key) {
+    [[nodiscard]] std::string remove(node_id id, const std::string& key) {
         return to_string(finish(begin(id, (*this)[id].remove(key, 5s))));
     }
 
-    [[nodiscard]] std::string get(std::uint64_t id, const std::string& key) {
+    [[nodiscard]] std::string get(node_id id, const std::string& key) {
         return cached_text(finish(begin(id, (*this)[id].get(key, 100ms))));
     }
 
-    [[nodiscard]] std::string find(std::uint64_t id, const std::string& key) {
+    [[nodiscard]] std::string find(node_id id, const std::string& key) {
         const cache_entry* const found = (*this)[id].find(key);
         return found != nullptr ? cached_text(*found) : "miss";
     }
@@ -483,7 +483,7 @@ BOOST_AUTO_TEST_CASE(an_update_that_fails_says_why) {
     BOOST_TEST(lab.put(2, key, "tea") == "ok");
     lab.world.cut(lab.machine(1), lab.machine(2));
     BOOST_TEST(lab.put(2, key, "", 0s, 100ms) == "unknown: node 1 did not answer in time");
-    const auto error = [&](std::uint64_t id, const std::string& at, std::string_view value) {
+    const auto error = [&](node_id id, const std::string& at, std::string_view value) {
         return lab.finish(lab.begin(id, lab[id].put(at, cached_bytes(value), 0s, 100ms))).error;
     };
     BOOST_TEST((error(2, key, "") == net::errc::timed_out));
@@ -531,12 +531,12 @@ BOOST_AUTO_TEST_CASE(no_read_is_stale_under_random_faults) {
         cache_history history{lab.world};
         for (int step = 0; step < 3000; ++step) {
             // A rolling restart adds node 4 to the lists, so the nodes disagree about owners for a long time.
-            if (const std::uint64_t next = step / 500; step % 500 == 0 && next >= 1 && next <= 3) {
+            if (const node_id next = step / 500; step % 500 == 0 && next >= 1 && next <= 3) {
                 lab.at(next).options.members.push_back(4);
                 lab.world.kill(lab.machine(next));
                 lab.world.after(1ms, [&lab, next] { lab.world.start(lab.machine(next)); });
             }
-            const std::uint64_t id = 1 + random() % 4;
+            const node_id id = 1 + random() % 4;
             const std::string key = "k" + std::to_string(random() % 6);
             const std::uint64_t choice = random() % 100;
             if (choice == 0) {

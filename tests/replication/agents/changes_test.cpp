@@ -29,7 +29,7 @@ constexpr auto add_one = [](int& number) {
 
 /// Chooses the release for a node's next start.
 template <class State>
-void install(testing::any_state_lab& lab, std::uint64_t id) {
+void install(testing::any_state_lab& lab, node_id id) {
     lab.at(id).declare = [](schema& kinds) {
         kinds.add<State>("worker");
     };
@@ -38,12 +38,12 @@ void install(testing::any_state_lab& lab, std::uint64_t id) {
 /// Restarts all three nodes at once with another release.
 template <class State>
 void replace_release(testing::any_state_lab& lab) {
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         install<State>(lab, id);
         lab.world.lose_power(lab.machine(id));
     }
     lab.world.run_for(10ms);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         lab.world.start(lab.machine(id));
     }
 }
@@ -90,7 +90,7 @@ net::task<> expect_at_least(const field<int>* number, int least) {
 
 BOOST_AUTO_TEST_CASE(a_loading_node_waits_for_the_value_that_a_consensus_field_had_in_an_earlier_release) {
     state_lab<first_release> lab;
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         // Node 3 will need a state transfer, which takes longer than catching up with the group.
         lab.at(id).options.delta.buffer_batches_max = 2;
         lab.at(id).options.delta.transfer_window_bytes = 1;
@@ -102,7 +102,7 @@ BOOST_AUTO_TEST_CASE(a_loading_node_waits_for_the_value_that_a_consensus_field_h
         lab.apply(1, other.name.set(std::string(100'000, 'x'), consistency_level::majority));
     }
     lab.apply(1, lab.open<first_release>(1, "last").limit.set(41, consistency_level::majority.durable()));
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         install<second_release>(lab, id);
     }
     lab.restart(1);
@@ -204,14 +204,14 @@ BOOST_AUTO_TEST_CASE(a_conflict_can_be_listed_and_resolved_even_if_its_values_ar
 BOOST_AUTO_TEST_CASE(a_node_with_a_group_of_its_own_does_not_keep_others_from_joining) {
     state_lab<second_release> lab(4);
     lab.world.isolate(lab.machine(2));
-    for (const std::uint64_t id : {1, 2}) {
+    for (const node_id id : {1, 2}) {
         lab.world.isolate(lab.machine(id + 2));
         lab.machine(id).here().spawn(lab.node(id).agents().group().force_bootstrap());
     }
     lab.world.run_for(1s);
     lab.world.rejoin(lab.machine(2));
     lab.world.run_for(10s);
-    for (const std::uint64_t id : {3, 4}) {
+    for (const node_id id : {3, 4}) {
         lab.world.cut(lab.machine(2), lab.machine(id));
         lab.world.rejoin(lab.machine(id));
     }
@@ -221,7 +221,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_group_of_its_own_does_not_keep_others_from_jo
 
 BOOST_AUTO_TEST_CASE(a_group_that_was_founded_twice_does_not_flood_the_log) {
     state_lab<second_release> lab;
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         lab.machine(id).here().spawn(lab.node(id).agents().group().force_bootstrap());
     }
     lab.world.run_for(10s);
@@ -234,7 +234,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_was_founded_twice_does_not_flood_the_log) {
 /// The nodes agree on their member list. Nodes 1 to 3 vote in the fields' group, and node 1 leads it.
 struct listed_lab : state_lab<second_release> {
     explicit listed_lab(std::uint64_t nodes) : state_lab(nodes) {
-        for (std::uint64_t id = 1; id <= nodes; ++id) {
+        for (node_id id = 1; id <= nodes; ++id) {
             at(id).options.members = {};
             at(id).options.raft_members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
         }
@@ -245,14 +245,14 @@ struct listed_lab : state_lab<second_release> {
         apply(1, (*this)[1].limit.set(9));
     }
 
-    [[nodiscard]] result<std::uint64_t> leave(std::uint64_t id) {
+    [[nodiscard]] result<std::uint64_t> leave(node_id id) {
         return finish(id, node(id).members()->leave());
     }
 };
 
 BOOST_AUTO_TEST_CASE(consensus_fields_survive_if_all_voters_leave_and_stop) {
     listed_lab lab(6);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         BOOST_TEST(lab.leave(id).reason == "");
         lab.world.kill(lab.machine(id));
     }
@@ -276,7 +276,7 @@ BOOST_AUTO_TEST_CASE(a_node_stays_while_the_fields_need_its_vote) {
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) {
     state_lab<second_release> lab(6);
-    for (std::uint64_t id = 1; id <= 6; ++id) {
+    for (node_id id = 1; id <= 6; ++id) {
         lab.at(id).options.members = {};
         lab.at(id).options.directory = id == 1 || id == 4 || id == 5 ? "" : "/";
         lab.at(id).options.raft_members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
@@ -286,7 +286,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) 
     lab.bootstrap(); // on node 1, which has no disk
     lab.settle();
     lab.apply(1, lab[1].limit.set(9));
-    for (const std::uint64_t id : {2, 3}) {
+    for (const node_id id : {2, 3}) {
         BOOST_TEST(lab.finish(id, lab.node(id).members()->leave()).reason == "");
         lab.world.kill(lab.machine(id));
     }
@@ -297,13 +297,13 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_passes_its_vote_only_to_a_node_with_a_disk) 
 
 BOOST_AUTO_TEST_CASE(founders_that_start_one_after_the_other_create_the_list_and_the_group) {
     state_lab<second_release> lab(4);
-    for (std::uint64_t id = 1; id <= 4; ++id) {
+    for (node_id id = 1; id <= 4; ++id) {
         lab.at(id).options.members = {};
         lab.at(id).options.raft_members = member_options{.address = "10.0.0." + std::to_string(id) + ":7000"};
         lab.at(id).options.bootstrap_expect = 3;
         lab.world.kill(lab.machine(id));
     }
-    for (std::uint64_t id = 1; id <= 4; ++id) {
+    for (node_id id = 1; id <= 4; ++id) {
         lab.world.start(lab.machine(id));
         const node& started = lab.node(id);
         lab.run_until([&] { return !started.is_loading(); });

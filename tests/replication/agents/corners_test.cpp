@@ -57,7 +57,7 @@ net::task<bool> found_again(replication::node* self) {
 struct worker_lab : state_lab<worker> {
     worker_lab() { bootstrap(); }
 
-    [[nodiscard]] agent<worker>& on(std::uint64_t id) { return (*this)[id]; }
+    [[nodiscard]] agent<worker>& on(node_id id) { return (*this)[id]; }
 };
 
 BOOST_AUTO_TEST_SUITE(state_corners_test)
@@ -184,7 +184,7 @@ BOOST_AUTO_TEST_SUITE_END()
 
 BOOST_AUTO_TEST_CASE(a_snapshot_of_the_group_keeps_deadlines_and_unconfirmed_moves) {
     state_lab<worker> lab;
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         lab.at(id).options.raft.snapshot_after_entries = 10;
     }
     lab.bootstrap();
@@ -205,7 +205,7 @@ BOOST_AUTO_TEST_CASE(a_snapshot_of_the_group_keeps_deadlines_and_unconfirmed_mov
 
 BOOST_AUTO_TEST_CASE(a_former_member_leaves_the_group_and_holds_up_no_move) {
     state_lab<in_memory> lab;
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         lab.at(id).options.members = {};
     }
     lab.bootstrap();

@@ -126,10 +126,10 @@ constexpr auto entries = [](const log<std::string>& all) {
 struct worker_lab : state_lab<worker> {
     worker_lab() { bootstrap(); }
 
-    [[nodiscard]] agent<worker>& on(std::uint64_t id) { return (*this)[id]; }
+    [[nodiscard]] agent<worker>& on(node_id id) { return (*this)[id]; }
 
     void lose_all_power() {
-        for (std::uint64_t id = 1; id <= 3; ++id) {
+        for (node_id id = 1; id <= 3; ++id) {
             world.lose_power(machine(id));
         }
         world.run_for(10ms);
@@ -137,7 +137,7 @@ struct worker_lab : state_lab<worker> {
 
     void restart_all() {
         lose_all_power();
-        for (std::uint64_t id = 1; id <= 3; ++id) {
+        for (node_id id = 1; id <= 3; ++id) {
             world.start(machine(id));
         }
     }
@@ -154,7 +154,7 @@ struct worker_lab : state_lab<worker> {
 struct conflict_lab : state_lab<contested> {
     conflict_lab() { settle(); }
 
-    [[nodiscard]] agent<contested>& on(std::uint64_t id) { return (*this)[id]; }
+    [[nodiscard]] agent<contested>& on(node_id id) { return (*this)[id]; }
 
     /// Node 2 writes later than node 1. Returns the value that all nodes read afterwards.
     template <class T>
@@ -400,7 +400,7 @@ BOOST_AUTO_TEST_CASE(semantic_finds_the_ancestor_after_many_writes_on_both_sides
     settle();
     world.isolate(machine(1));
     for (int count = 101; count <= 106; ++count) {
-        const std::uint64_t id = 2 + count % 2;
+        const node_id id = 2 + count % 2;
         apply(1, on(1).merged.set(count));
         apply(id, on(id).merged.set(count, consistency_level::majority));
     }
@@ -838,7 +838,7 @@ struct configured_at_run_time {
     field<int> limit{runtime_policy(policy::local.with_durability(durability_level::disk))};
 };
 
-void upgrade(testing::any_state_lab& lab, std::uint64_t id) {
+void upgrade(testing::any_state_lab& lab, node_id id) {
     lab.at(id).declare = [](schema& kinds) {
         kinds.add<second_release>("worker");
     };

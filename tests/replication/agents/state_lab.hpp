@@ -86,7 +86,7 @@ public:
     any_state_lab(std::uint64_t nodes, const std::function<void(agents::schema&)>& declare) {
         std::vector<std::string> addresses;
         std::vector<node_id> members;
-        for (std::uint64_t id = 1; id <= nodes; ++id) {
+        for (node_id id = 1; id <= nodes; ++id) {
             addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
             members.push_back(id);
         }
@@ -108,18 +108,18 @@ public:
         }
     }
 
-    [[nodiscard]] agent_machine& at(std::uint64_t id) { return machines_.at(id - 1); }
+    [[nodiscard]] agent_machine& at(node_id id) { return machines_.at(id - 1); }
 
-    [[nodiscard]] net::sim::node& machine(std::uint64_t id) { return *at(id).machine; }
+    [[nodiscard]] net::sim::node& machine(node_id id) { return *at(id).machine; }
 
-    [[nodiscard]] replication::node& node(std::uint64_t id) {
+    [[nodiscard]] replication::node& node(node_id id) {
         run_until([&] { return at(id).running != nullptr; });
         return *at(id).running;
     }
 
     /// The agent lasts until the process ends.
     template <class State>
-    [[nodiscard]] agents::agent<State>& open(std::uint64_t id, const std::string& name = "7") {
+    [[nodiscard]] agents::agent<State>& open(node_id id, const std::string& name = "7") {
         const auto made = std::make_shared<agents::agent<State>>(node(id).open_agent<State>(name));
         at(id).agents.push_back(made);
         return *made;
@@ -135,14 +135,14 @@ public:
     /// Founds the group, and waits until all nodes are in it.
     void bootstrap() {
         machine(1).here().spawn(node(1).bootstrap());
-        for (std::uint64_t id = 1; id <= machines_.size(); ++id) {
+        for (node_id id = 1; id <= machines_.size(); ++id) {
             raft::group group = node(id).agents().group();
             run_until([&] { return group.status().members.all().size() == machines_.size(); });
         }
         world.run_for(std::chrono::milliseconds(500));
     }
 
-    void restart(std::uint64_t id) {
+    void restart(node_id id) {
         world.lose_power(machine(id));
         world.run_for(std::chrono::milliseconds(10));
         world.start(machine(id));
@@ -150,7 +150,7 @@ public:
 
     /// Runs a task on a node, and returns its result or throws its exception.
     template <class Result>
-    Result finish(std::uint64_t id, net::task<Result> work) {
+    Result finish(node_id id, net::task<Result> work) {
         std::optional<Result> result;
         std::exception_ptr error;
         machine(id).here().spawn(keep(std::move(work), &result, &error));
@@ -163,17 +163,17 @@ public:
 
     /// Runs a read, and returns its value or throws its error.
     template <class Value>
-    Value value_of(std::uint64_t id, net::task<result<Value>> work) {
+    Value value_of(node_id id, net::task<result<Value>> work) {
         return finish(id, std::move(work)).value_or_throw();
     }
 
     /// Runs an update, and returns its result as text.
-    [[nodiscard]] std::string text_of(std::uint64_t id, net::task<result<>> work) {
+    [[nodiscard]] std::string text_of(node_id id, net::task<result<>> work) {
         return to_string(finish(id, std::move(work)));
     }
 
     /// Runs an update that must succeed.
-    void apply(std::uint64_t id, net::task<result<>> work) {
+    void apply(node_id id, net::task<result<>> work) {
         BOOST_TEST_REQUIRE(text_of(id, std::move(work)) == "ok");
     }
 
@@ -202,7 +202,7 @@ public:
     explicit state_lab(std::uint64_t nodes = 3)
         : any_state_lab(nodes, [](agents::schema& kinds) { kinds.add<State>("worker"); }) {}
 
-    [[nodiscard]] agents::agent<State>& operator[](std::uint64_t id) { return open<State>(id); }
+    [[nodiscard]] agents::agent<State>& operator[](node_id id) { return open<State>(id); }
 };
 
 } // namespace phoenix::replication::testing

@@ -27,7 +27,7 @@ constexpr std::uint64_t first_us = 1'700'000'000'000'000;
 constexpr std::uint64_t hour_us = 3'600'000'000;
 
 struct machine {
-    machine(const type_registry& types, std::uint64_t id, const std::vector<node_id>& members)
+    machine(const type_registry& types, node_id id, const std::vector<node_id>& members)
         : objects(types, {id, 1}), list(id, members), acks(objects, joined, options, frames, out, list) {
         objects.set_wall_clock([this] { return clocks.at(now); });
         for (const std::uint64_t each : members) {
@@ -67,13 +67,13 @@ struct clock_lab {
             machine& added = all.emplace_back(types, id, ids);
             for (const node_id other : ids) {
                 if (other != id && std::max(id, other) - std::min(id, other) <= reach) {
-                    added.clocks.link_up(added.now, link_id{other}, {.replica = {other, 1}});
+                    added.clocks.link_up(added.now, link_id{std::uint64_t{other}}, {.replica = {other, 1}});
                 }
             }
         }
     }
 
-    machine& operator[](std::uint64_t id) { return all.at(id - 1); }
+    machine& operator[](node_id id) { return all.at(id - 1); }
 
     void serve(machine& from) {
         from.clocks.tick(from.now, from.out);

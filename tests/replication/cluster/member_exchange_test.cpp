@@ -124,7 +124,7 @@ BOOST_AUTO_TEST_CASE(a_list_with_too_many_nodes_is_refused_as_a_whole) {
     member_lab node(1);
     node.link(2);
     codec::members message;
-    for (std::uint64_t each = 2; each < 600; ++each) {
+    for (node_id each = 2; each < 600; ++each) {
         message.rows.push_back(row(each, 1));
     }
     BOOST_CHECK_EXCEPTION(node.receive(message), std::system_error,

@@ -21,7 +21,7 @@ using codec::frame_kind;
 struct receiver_lab : part_lab {
     explicit receiver_lab(const delta_options& options = {}) : part_lab(options) {}
 
-    [[nodiscard]] std::uint64_t joined_of(std::uint64_t origin) const {
+    [[nodiscard]] std::uint64_t joined_of(node_id origin) const {
         return joined.vector.at({origin, 1});
     }
 

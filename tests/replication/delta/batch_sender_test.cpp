@@ -23,7 +23,7 @@ struct sender_lab : part_lab {
         : part_lab(options), sender(context, peer, window_bytes) {}
 
     /// Joins a batch that node `from` has sent.
-    void receive(std::uint64_t origin, std::uint64_t number, std::uint64_t from) {
+    void receive(node_id origin, std::uint64_t number, node_id from) {
         joined.append({origin, 1}, {number, number, {batch_of(origin, number, "basket")}, 0, now, from});
     }
 

@@ -74,7 +74,7 @@ struct part_lab {
 };
 
 /// Returns a batch of node `origin` that adds `element` to the set `key`.
-inline codec::frame batch_of(std::uint64_t origin, std::uint64_t number, const std::string& key,
+inline codec::frame batch_of(node_id origin, std::uint64_t number, const std::string& key,
                              const std::string& element = "tea") {
     text_set state;
     text_set delta;

@@ -31,7 +31,7 @@ using price_list = crdt::lww_map<std::string, int>;
 
 constexpr std::size_t bound = 100'000;
 
-[[nodiscard]] std::string address_of(std::uint64_t id) {
+[[nodiscard]] std::string address_of(node_id id) {
     return "10.0.0." + std::to_string(id) + ":7000";
 }
 
@@ -63,7 +63,7 @@ void store(const sim_peer& peer, const std::string& key, std::size_t bytes, std:
 /// Nodes that dial each other, and have finished loading.
 struct cluster : sim_lab {
     explicit cluster(std::uint64_t size, const std::function<void(node_options&)>& adjust = {}) {
-        for (std::uint64_t id = 1; id <= size; ++id) {
+        for (node_id id = 1; id <= size; ++id) {
             addresses.push_back(address_of(id));
         }
         while (peers.size() < size) {
@@ -87,14 +87,14 @@ struct cluster : sim_lab {
         return added;
     }
 
-    [[nodiscard]] sim_peer& operator[](std::uint64_t id) const { return *peers[id - 1]; }
+    [[nodiscard]] sim_peer& operator[](node_id id) const { return *peers[id - 1]; }
 
-    [[nodiscard]] net::sim::node& machine(std::uint64_t id) const { return (*this)[id].machine(); }
+    [[nodiscard]] net::sim::node& machine(node_id id) const { return (*this)[id].machine(); }
 
-    [[nodiscard]] gc_status gc(std::uint64_t id) const { return (*this)[id]->status().gc; }
+    [[nodiscard]] gc_status gc(node_id id) const { return (*this)[id]->status().gc; }
 
     /// Lets more than `bound` expire on a node, and waits for the reaction.
-    void exceed_bound(std::uint64_t id) {
+    void exceed_bound(node_id id) {
         store((*this)[id], "page", 2 * bound, 1s);
         all.run_for(30s);
     }
@@ -162,7 +162,7 @@ void expect_exact_handover(cluster& here) {
 }
 
 /// Adds 100 names to the basket, in more batches than a small log holds.
-void fill_basket(cluster& here, std::uint64_t id, const std::string& prefix) {
+void fill_basket(cluster& here, node_id id, const std::string& prefix) {
     for (int index = 0; index < 100; ++index) {
         add(here[id], "basket", prefix + std::to_string(index) + std::string(300, 'x'));
         here.all.run_for(10ms);
@@ -183,7 +183,7 @@ struct divided_cluster : cluster {
         BOOST_TEST_REQUIRE(gc(1).excluded == (ids{4, 5}));
     }
 
-    void bring_back(std::uint64_t returning) {
+    void bring_back(node_id returning) {
         for (const node_id id : {1, 2, 3}) {
             all.heal(machine(id), machine(returning));
         }
@@ -325,7 +325,7 @@ BOOST_AUTO_TEST_CASE(a_failed_disk_pins_removals_only_within_the_bound) {
 }
 
 BOOST_AUTO_TEST_CASE(cache_with_peer_down) {
-    for (const std::uint64_t down : {1, 3}) {
+    for (const node_id down : {1, 3}) {
         cluster here(3, [&](node_options& options) { options.members = down == 1 ? ids{1, 2, 3} : ids{}; });
         here.all.kill(here.machine(down));
         for (int second = 0; second < 100; ++second) {

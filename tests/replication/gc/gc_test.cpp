@@ -47,7 +47,7 @@ void count(const sim_peer& peer, std::int64_t amount = 1) {
 /// Three nodes that dial each other, and have finished loading.
 struct trio : sim_lab {
     explicit trio(void (*adjust)(node_options&) = [](node_options&) {}) {
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             node_options settings = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
             adjust(settings);
             peers.push_back(&add(settings));
@@ -60,9 +60,9 @@ struct trio : sim_lab {
         all.run_for(1s);
     }
 
-    [[nodiscard]] sim_peer& operator[](std::uint64_t id) const { return *peers[id - 1]; }
+    [[nodiscard]] sim_peer& operator[](node_id id) const { return *peers[id - 1]; }
 
-    void restart(std::uint64_t id) {
+    void restart(node_id id) {
         all.kill((*this)[id].machine());
         all.start((*this)[id].machine());
         all.run_for(4s);
@@ -441,10 +441,10 @@ BOOST_AUTO_TEST_CASE(a_stale_directory_is_recognized_after_all_nodes_have_restar
         add(here[1], "other", std::string(100, 'x'));
         here.all.run_for(20ms);
     }
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.all.lose_power(here[id].machine());
     }
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.all.start(here[id].machine());
     }
     here.let_return();

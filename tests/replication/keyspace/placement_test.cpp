@@ -67,9 +67,9 @@ public:
     }
 
     testing::sim_peer& add() {
-        const std::uint64_t id = peers_.size() + 1;
+        const node_id id = peers_.size() + 1;
         std::vector<std::string> addresses;
-        for (std::uint64_t other = 1; other <= std::max(id, initial_members_); ++other) {
+        for (std::uint64_t other = 1; other <= std::max<std::uint64_t>(id, initial_members_); ++other) {
             addresses.push_back("10.0.0." + std::to_string(other) + ":7000");
         }
         peers_.push_back(&lab_.add(testing::sim_lab::options(id, std::move(addresses))));
@@ -78,16 +78,16 @@ public:
     }
 
     /// Gives the node's next process a new service.
-    void renew(std::uint64_t id) {
+    void renew(node_id id) {
         latest_[id] = &programs_.emplace_back(layout);
         peer(id).own_protocol = &latest_[id]->service;
     }
 
-    [[nodiscard]] testing::sim_peer& peer(std::uint64_t id) const { return *peers_.at(id - 1); }
+    [[nodiscard]] testing::sim_peer& peer(node_id id) const { return *peers_.at(id - 1); }
 
-    [[nodiscard]] net::sim::node& machine(std::uint64_t id) const { return peer(id).machine(); }
+    [[nodiscard]] net::sim::node& machine(node_id id) const { return peer(id).machine(); }
 
-    [[nodiscard]] placed_program& operator[](std::uint64_t id) const { return *latest_.at(id); }
+    [[nodiscard]] placed_program& operator[](node_id id) const { return *latest_.at(id); }
 
     [[nodiscard]] net::sim::world& world() noexcept { return lab_.all; }
 
@@ -104,7 +104,7 @@ public:
 
     /// Runs a task on a node, and returns its result.
     template <class Result>
-    [[nodiscard]] Result finish(std::uint64_t id, net::task<Result> work) {
+    [[nodiscard]] Result finish(node_id id, net::task<Result> work) {
         std::optional<Result> result;
         std::exception_ptr error;
         machine(id).here().spawn(keep(std::move(work), &result, &error));
@@ -112,13 +112,13 @@ public:
         return error ? (std::rethrow_exception(error), Result()) : *std::move(result);
     }
 
-    result<acknowledgements> increment(std::uint64_t id, const std::string& key,
+    result<acknowledgements> increment(node_id id, const std::string& key,
                                        consistency_level wanted = consistency_level::majority) {
         return finish(id, (*this)[id].space.update((*this)[id].increment, key, 1, wanted, 1s));
     }
 
     /// Returns -1 if the read fails.
-    [[nodiscard]] std::int64_t read(std::uint64_t id, const std::string& key,
+    [[nodiscard]] std::int64_t read(node_id id, const std::string& key,
                                     consistency_level wanted = consistency_level::majority) {
         const auto found = finish(id, (*this)[id].space.read<hit_counter>(key, wanted, 1s));
         return found ? static_cast<std::int64_t>(found.value.value()) : -1;
@@ -378,7 +378,7 @@ BOOST_AUTO_TEST_CASE(requests_avoid_a_suspected_holder) {
     placement_lab here(4, 3);
     here.settle();
     const std::string key = here.key_held_by({2, 3, 4}, {1, 2, 3, 4});
-    const std::uint64_t preferred =
+    const node_id preferred =
         holders_of(space_id("lab"), here[1].space.group_of(key), ids{2, 3, 4}, 1).front();
     here.world().isolate(here.machine(preferred));
     here.run_until([&] { return here.peer(1)->is_suspected(preferred); });
@@ -394,7 +394,7 @@ BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_pr
             1024UL * 1024;
     }
     here.settle();
-    const std::uint64_t asking = 3 - here.holders("w", {1, 2}).front();
+    const node_id asking = 3 - here.holders("w", {1, 2}).front();
     keyspace& space = here[asking].space;
     const std::string large(500'000, 'x');
     BOOST_TEST(static_cast<bool>(
@@ -413,7 +413,7 @@ BOOST_AUTO_TEST_CASE(a_write_whose_reply_is_lost_is_unknown_and_later_requests_g
     placement_lab here(4, 3);
     here.settle();
     const std::string key = here.key_held_by({2, 3, 4}, {1, 2, 3, 4});
-    const std::uint64_t preferred =
+    const node_id preferred =
         holders_of(space_id("lab"), here[1].space.group_of(key), ids{2, 3, 4}, 1).front();
     here.world().clog(here.machine(preferred), here.machine(1));
     const result<acknowledgements> lost = here.increment(1, key);
@@ -473,7 +473,7 @@ BOOST_AUTO_TEST_CASE(the_only_copy_stays_and_takes_writes_until_the_new_holder_h
     here.settle();
     here.fill();
     const std::string key = here.key_held_by({3}, {1, 2, 3});
-    const std::uint64_t former = here.holders(key, {1, 2}).front();
+    const node_id former = here.holders(key, {1, 2}).front();
     const std::uint32_t group = here[1].space.group_of(key);
     here.add();
     here.world().cut(here.machine(former), here.machine(3));
@@ -495,7 +495,7 @@ BOOST_AUTO_TEST_CASE(former_holders_form_no_majority_for_a_loading_copy) {
     here.fill();
     const std::string key = here.key_held_by({1, 2, 5}, {1, 2, 3, 4, 5});
     const std::uint32_t group = here[1].space.group_of(key);
-    const std::uint64_t former = here.holders(key, {1, 2, 3, 4}).back();
+    const node_id former = here.holders(key, {1, 2, 3, 4}).back();
     here.add();
     here.world().isolate(here.machine(2));
     here.world().isolate(here.machine(7 - former));
@@ -512,7 +512,7 @@ BOOST_AUTO_TEST_CASE(a_move_survives_the_death_of_its_source) {
     here.settle();
     here.fill();
     const ids remaining = here.holders("", {1, 2, 3, 4});
-    const std::uint64_t source = 10 - remaining[0] - remaining[1] - remaining[2];
+    const node_id source = 10 - remaining[0] - remaining[1] - remaining[2];
     here.add();
     here.run_until([&] { return here[4].space.status().counters.moved_bytes > 0; });
     here.world().lose_power(here.machine(source));
@@ -543,7 +543,7 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse_when_a_group_returns_to_a_node) {
     placement_lab here(3, 3, 1);
     here.settle();
     const ids remaining = here.holders("", {1, 2, 3, 4});
-    const std::uint64_t former = 10 - remaining[0] - remaining[1] - remaining[2];
+    const node_id former = 10 - remaining[0] - remaining[1] - remaining[2];
     BOOST_TEST(static_cast<bool>(here.increment(former, "hits")));
     here.add();
     here.settle();

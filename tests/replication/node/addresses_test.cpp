@@ -72,7 +72,7 @@ net::task<> forge_byes(net::loop& here, net::endpoint node) {
 BOOST_AUTO_TEST_CASE(nodes_find_each_other_by_one_host_name_that_resolves_to_all_of_them) {
     sim_lab here;
     std::vector<const sim_peer*> peers;
-    for (std::uint64_t id = 1; id <= 4; ++id) {
+    for (node_id id = 1; id <= 4; ++id) {
         peers.push_back(&here.add(here.options(id, {everybody})));
     }
     here.all.name_host(addresses_of(peers), "peers.internal");
@@ -82,7 +82,7 @@ BOOST_AUTO_TEST_CASE(nodes_find_each_other_by_one_host_name_that_resolves_to_all
     for (const sim_peer* const each : peers) {
         const node_status now = (*each)->status();
         BOOST_TEST_REQUIRE(now.targets.size() == 4U);
-        for (std::uint64_t id = 1; id <= 4; ++id) {
+        for (node_id id = 1; id <= 4; ++id) {
             const target_status& target = now.targets[id - 1];
             BOOST_TEST(target.name == everybody);
             BOOST_TEST(target.address == "10.0.0." + std::to_string(id) + ":7000");
@@ -95,7 +95,7 @@ BOOST_AUTO_TEST_CASE(nodes_find_each_other_by_one_host_name_that_resolves_to_all
 BOOST_AUTO_TEST_CASE(unreachable_addresses_of_a_host_name_do_not_delay_a_link_to_a_reachable_one) {
     sim_lab here;
     std::vector<const sim_peer*> peers;
-    for (std::uint64_t id = 1; id <= 20; ++id) {
+    for (node_id id = 1; id <= 20; ++id) {
         peers.push_back(&here.add(here.options(id)));
     }
     here.all.name_host(addresses_of(peers), "peers.internal");

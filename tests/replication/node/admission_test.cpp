@@ -55,7 +55,7 @@ net::task<> await_disk(node* writer, std::optional<bool>* is_durable) {
 
 struct admission_lab : sim_lab {
     /// Adds a node that dials the machines with these numbers.
-    sim_peer& add_node(std::uint64_t id, const std::vector<int>& machines = {}) {
+    sim_peer& add_node(node_id id, const std::vector<int>& machines = {}) {
         node_options made = options(id);
         for (const int each : machines) {
             made.peers.push_back("10.0.0." + std::to_string(each) + ":7000");
@@ -65,7 +65,7 @@ struct admission_lab : sim_lab {
         return add(made);
     }
 
-    sim_peer& add_small_node(std::uint64_t id, const std::vector<int>& machines) {
+    sim_peer& add_small_node(node_id id, const std::vector<int>& machines) {
         sim_peer& added = add_node(id, machines);
         added.options.delta.frames.object_bytes_max = 4096;
         return added;
@@ -102,7 +102,7 @@ BOOST_FIXTURE_TEST_CASE(wire_other_types_stop_writes, admission_lab) {
     const sim_peer& two = add_node(2, {1});
     settle();
     // The second program even has the id of a member.
-    for (const std::uint64_t id : {9, 2}) {
+    for (const node_id id : {9, 2}) {
         sim_peer& foreign = add_node(id, {1});
         foreign.has_usual_types = false;
         foreign.add_types = add_first_tally;

@@ -64,7 +64,7 @@ struct buggy_trio {
         write(one, "first");
     }
 
-    [[nodiscard]] static node_options options(std::uint64_t id) {
+    [[nodiscard]] static node_options options(node_id id) {
         node_options made = sim_lab::options(id, {"10.0.0.1:7000", "10.0.0.2:7000"});
         made.directory = id < 3 ? "/" : "";
         made.durability.journal.segment_bytes = made.durability.snapshot_after_bytes = 64UL * 1024;

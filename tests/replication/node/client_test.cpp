@@ -50,7 +50,7 @@ void add_client_types(type_registry& types) {
 /// Three members, which also have a type that the clients lack.
 struct client_lab : sim_lab {
     explicit client_lab(const std::function<void(node_options&)>& adjust = {}) {
-        for (std::uint64_t id = 1; id <= 3; ++id) {
+        for (node_id id = 1; id <= 3; ++id) {
             node_options chosen = options(id, addresses);
             if (adjust) {
                 adjust(chosen);
@@ -200,7 +200,7 @@ BOOST_AUTO_TEST_CASE(a_copy_equals_the_store_after_any_schedule) {
 BOOST_AUTO_TEST_CASE(a_copy_does_not_keep_the_tombstones_that_its_member_has_forgotten) {
     stream_lab lab(1'000'000);
     lab.put("large", std::string(2000, 'x'));
-    for (std::uint64_t writer = 2; writer < 1000; ++writer) {
+    for (node_id writer = 2; writer < 1000; ++writer) {
         words theirs;
         static_cast<void>(theirs.add({writer, 1}, "brief"));
         static_cast<void>(theirs.remove_all({writer, 1}));
@@ -426,7 +426,7 @@ BOOST_AUTO_TEST_CASE(a_repair_keeps_the_objects_of_a_type_that_members_stop_comp
     const std::uint64_t before = guest->status().received_bytes;
     guest.machine().here().post([&] { guest->repair_now(); });
     BOOST_REQUIRE(lab.all.run_until([&] { return guest->status().received_bytes > before; }, 1s));
-    lab.member(1).objects().select_versions([&](std::uint64_t id) { return id == type ? 4U : 0U; });
+    lab.member(1).objects().select_versions([&](node_id id) { return id == type ? 4U : 0U; });
     lab.all.run_for(3s);
     BOOST_TEST(guest->status().objects == 10U);
     BOOST_TEST(guest->open<words>("0")->size() == 1U);

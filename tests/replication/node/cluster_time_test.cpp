@@ -47,7 +47,7 @@ void fill(const sim_peer& peer, const std::string& key, std::chrono::seconds lif
 struct fleet : sim_lab {
     /// The clocks are slow by `slow` at the first start, and are then set right.
     explicit fleet(std::chrono::seconds slow = 0s) {
-        for (std::uint64_t id = 1; id <= 3; ++id) {
+        for (node_id id = 1; id <= 3; ++id) {
             node_options chosen = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
             chosen.directory = "/";
             chosen.durability.journal.segment_bytes = 256UL * 1024;

@@ -49,13 +49,13 @@ struct sync_lab : sim_lab {
         all.run_for(3s);
     }
 
-    [[nodiscard]] sim_peer& at(std::uint64_t id) const { return *peers[id - 1]; }
+    [[nodiscard]] sim_peer& at(node_id id) const { return *peers[id - 1]; }
 
-    void put(std::uint64_t id, const std::string& key, const std::string& element) const {
+    void put(node_id id, const std::string& key, const std::string& element) const {
         at(id)->open<basket>(key).update([&](auto set) { set.add(element); });
     }
 
-    [[nodiscard]] bool has(std::uint64_t id, const std::string& key) const {
+    [[nodiscard]] bool has(node_id id, const std::string& key) const {
         return !at(id)->open<basket>(key)->empty();
     }
 

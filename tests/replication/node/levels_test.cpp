@@ -48,7 +48,7 @@ public:
     };
 
     explicit levels_lab(const shape& settings) {
-        for (std::uint64_t id = 1; id <= settings.count; ++id) {
+        for (node_id id = 1; id <= settings.count; ++id) {
             node_options made = options(id);
             for (std::uint64_t other = 1; other <= settings.count; ++other) {
                 if (!settings.is_line || other + 1 == id) {
@@ -64,17 +64,17 @@ public:
         all.run_for(12s);
     }
 
-    [[nodiscard]] sim_peer& operator[](std::uint64_t id) const { return *nodes_.at(id - 1); }
+    [[nodiscard]] sim_peer& operator[](node_id id) const { return *nodes_.at(id - 1); }
 
-    [[nodiscard]] net::sim::node& machine(std::uint64_t id) const { return (*this)[id].machine(); }
+    [[nodiscard]] net::sim::node& machine(node_id id) const { return (*this)[id].machine(); }
 
-    [[nodiscard]] std::uint64_t hits(std::uint64_t id) const { return counter(id)->value(); }
+    [[nodiscard]] std::uint64_t hits(node_id id) const { return counter(id)->value(); }
 
-    [[nodiscard]] object<crdt::or_set<std::string>> guests(std::uint64_t id) const {
+    [[nodiscard]] object<crdt::or_set<std::string>> guests(node_id id) const {
         return (*this)[id]->open<crdt::or_set<std::string>>("guests");
     }
 
-    [[nodiscard]] std::optional<std::string>& begin_write(std::uint64_t id, consistency_level wanted,
+    [[nodiscard]] std::optional<std::string>& begin_write(node_id id, consistency_level wanted,
                                                           net::nanoseconds timeout) {
         const auto increment = [](auto& state, auto& here) {
             return state.increment(here, 1);
@@ -82,24 +82,24 @@ public:
         return begin(id, counter(id).update(increment, wanted, timeout));
     }
 
-    std::string write(std::uint64_t id, consistency_level wanted, net::nanoseconds timeout = 100ms) {
+    std::string write(node_id id, consistency_level wanted, net::nanoseconds timeout = 100ms) {
         return finish(begin_write(id, wanted, timeout));
     }
 
     /// Removes a guest on one node, and waits for the level.
-    std::string remove(std::uint64_t id, const std::string& guest, consistency_level wanted) {
+    std::string remove(node_id id, const std::string& guest, consistency_level wanted) {
         const auto remove = [&](auto set) {
             set.remove(guest);
         };
         return finish(begin(id, guests(id).update(remove, wanted, 5ms)));
     }
 
-    std::string read(std::uint64_t id, consistency_level wanted, net::nanoseconds timeout = 100ms) {
+    std::string read(node_id id, consistency_level wanted, net::nanoseconds timeout = 100ms) {
         return finish(begin(id, (*this)[id]->read_barrier(wanted, timeout)));
     }
 
     /// Returns "reached", or the message of the error code. The token travels as text.
-    std::string reach(std::uint64_t id, const causal_token& token) {
+    std::string reach(node_id id, const causal_token& token) {
         std::optional<std::string>& result = results_.emplace_back();
         machine(id).here().spawn(
             store_error((*this)[id]->reach(causal_token::parse(token.to_string()), 5s), &result));
@@ -111,22 +111,22 @@ public:
         return result.value_or("");
     }
 
-    void restart(std::uint64_t id) {
+    void restart(node_id id) {
         all.lose_power(machine(id));
         all.start(machine(id));
         BOOST_TEST_REQUIRE(all.run_until([&] { return (*this)[id].is_running(); }, 1s));
     }
 
-    void until_open(std::uint64_t id) {
+    void until_open(node_id id) {
         BOOST_TEST_REQUIRE(all.run_until([&] { return !(*this)[id]->is_loading(); }, 20s));
     }
 
 private:
-    [[nodiscard]] object<crdt::grow_counter> counter(std::uint64_t id) const {
+    [[nodiscard]] object<crdt::grow_counter> counter(node_id id) const {
         return (*this)[id]->open<crdt::grow_counter>("hits");
     }
 
-    std::optional<std::string>& begin(std::uint64_t id, net::task<result<acknowledgements>> work) {
+    std::optional<std::string>& begin(node_id id, net::task<result<acknowledgements>> work) {
         std::optional<std::string>& result = results_.emplace_back();
         machine(id).here().spawn(store_text(std::move(work), &result));
         return result;

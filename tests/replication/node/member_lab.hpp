@@ -37,7 +37,7 @@ struct placed_counters {
 
 /// A simulated machine. Its settings apply from the next start on.
 struct host {
-    std::uint64_t id = 0;
+    node_id id = 0;
     equipment has = equipment::disk;
     std::vector<std::string> peers = {};
     std::uint16_t port = 7000;

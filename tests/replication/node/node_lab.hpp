@@ -36,7 +36,7 @@ inline type_registry node_types() {
 
 /// Returns options with short pauses, so that the tests are fast. Timeouts that would change the outcome of a test are
 /// so long that a busy machine cannot cause them. A test that needs such a timeout shortens it.
-inline node_options options_of_node(std::uint64_t id) {
+inline node_options options_of_node(node_id id) {
     node_options options;
     options.id = id;
     options.cluster = "lab";
@@ -54,7 +54,7 @@ inline node_options options_of_node(std::uint64_t id) {
 }
 
 /// Like options_of_node(), for a node that admits newcomers with fewer types or lower limits.
-inline node_options options_of_tolerant_node(std::uint64_t id) {
+inline node_options options_of_tolerant_node(node_id id) {
     node_options options = options_of_node(id);
     options.admits_restrictive_nodes = true;
     return options;
@@ -113,7 +113,7 @@ public:
         return *nodes_.emplace_back(std::make_unique<test_node>(loop_, options, std::move(types), protocols));
     }
 
-    test_node& start(std::uint64_t id, const std::vector<test_node*>& peers = {}) {
+    test_node& start(node_id id, const std::vector<test_node*>& peers = {}) {
         node_options options = options_of_node(id);
         for (test_node* const each : peers) {
             options.peers.push_back(each->address());

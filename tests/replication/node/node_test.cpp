@@ -70,7 +70,7 @@ net::task<> both_dial(node_lab& here, node_log& log) {
 net::task<> dial_each_other(node_lab& here, net::nanoseconds between) {
     // Each node needs the other's port before it starts. So start two temporary nodes, and reuse their ports. They
     // listen at an address that no other test uses, so that the ports stay free in between.
-    const auto start_temporary = [&](std::uint64_t id) -> test_node& {
+    const auto start_temporary = [&](node_id id) -> test_node& {
         node_options options = options_of_node(id);
         options.listen = {net::endpoint::parse("127.0.0.7:0")};
         return here.start(options);

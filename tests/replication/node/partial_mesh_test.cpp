@@ -46,21 +46,21 @@ public:
         all.run_for(3s);
     }
 
-    [[nodiscard]] sim_peer& operator[](std::uint64_t id) const { return *nodes_.at(id - 1); }
+    [[nodiscard]] sim_peer& operator[](node_id id) const { return *nodes_.at(id - 1); }
 
-    [[nodiscard]] net::sim::node& machine(std::uint64_t id) const { return (*this)[id].machine(); }
+    [[nodiscard]] net::sim::node& machine(node_id id) const { return (*this)[id].machine(); }
 
-    void count(std::uint64_t id, const std::string& key = "hits") const {
+    void count(node_id id, const std::string& key = "hits") const {
         (*this)[id]->open<crdt::grow_counter>(key).update(
             [](auto& state, auto& here) { return state.increment(here, 1); });
     }
 
-    [[nodiscard]] std::uint64_t hits(std::uint64_t id) const {
+    [[nodiscard]] std::uint64_t hits(node_id id) const {
         return (*this)[id]->open<crdt::grow_counter>("hits")->value();
     }
 
     /// Returns the time that an increment at one node takes to reach another.
-    net::nanoseconds deliver(std::uint64_t from, std::uint64_t to) {
+    net::nanoseconds deliver(node_id from, node_id to) {
         const net::nanoseconds began = all.elapsed();
         const std::uint64_t before = hits(to);
         count(from);
@@ -78,7 +78,7 @@ public:
         return sum;
     }
 
-    [[nodiscard]] std::string outcome(std::uint64_t id, net::task<result<acknowledgements>> work) {
+    [[nodiscard]] std::string outcome(node_id id, net::task<result<acknowledgements>> work) {
         std::optional<std::string> text;
         machine(id).here().spawn(keep_text(std::move(work), &text));
         BOOST_TEST_REQUIRE(all.run_until([&] { return text.has_value(); }, 10s));
@@ -113,7 +113,7 @@ BOOST_AUTO_TEST_CASE(each_node_of_a_ring_soon_gets_each_batch_only_once) {
 
 BOOST_AUTO_TEST_CASE(a_pruned_link_takes_over_after_one_delay_if_the_other_path_stalls) {
     int delayed = 0;
-    for (const std::uint64_t stalled : {2U, 6U}) {
+    for (const node_id stalled : {2U, 6U}) {
         partial_mesh lab(ring_of_six);
         lab.deliver(1, 4);
         lab.all.pause(lab.machine(stalled), 2s);

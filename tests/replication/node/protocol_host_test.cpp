@@ -62,7 +62,7 @@ private:
     std::set<link_id> links_;
 };
 
-session_peer peer_with(std::uint64_t id, std::uint32_t frame_bytes_max) {
+session_peer peer_with(node_id id, std::uint32_t frame_bytes_max) {
     session_peer made;
     made.replica = {id, 1};
     made.capabilities.frame_bytes_max = frame_bytes_max;
@@ -71,9 +71,9 @@ session_peer peer_with(std::uint64_t id, std::uint32_t frame_bytes_max) {
 
 /// A session that does not run, so its frames stay queued.
 struct idle_session {
-    idle_session(net::loop& owner, std::uint64_t id, std::uint32_t frame_bytes_max = 0)
+    idle_session(net::loop& owner, node_id id, std::uint32_t frame_bytes_max = 0)
         : ends(memory_transport::connect(1024)),
-          talk(owner, session_id{id}, frame_stream(std::move(ends.first), codec::limits()),
+          talk(owner, session_id{std::uint64_t{id}}, frame_stream(std::move(ends.first), codec::limits()),
                peer_with(id, frame_bytes_max), handshake::side::dialer, "memory", options) {}
 
     session_options options;

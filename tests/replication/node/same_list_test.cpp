@@ -53,11 +53,11 @@ BOOST_AUTO_TEST_CASE(nodes_with_the_same_list_of_peers_are_linked_and_ignore_the
         const node_status now = each->status();
         BOOST_TEST(now.links.size() == 2U);
         BOOST_TEST_REQUIRE(now.targets.size() == 3U);
-        for (std::uint64_t id = 1; id <= 3; ++id) {
+        for (node_id id = 1; id <= 3; ++id) {
             const target_status& target = now.targets[id - 1];
             BOOST_TEST(target.is_self == (id == now.self.node));
             BOOST_TEST(target.is_linked == (id != now.self.node));
-            BOOST_TEST(target.node == (id != now.self.node ? id : 0));
+            BOOST_TEST(target.node == (id != now.self.node ? id : node_id()));
             BOOST_TEST(target.failure == "");
         }
     }

@@ -57,7 +57,7 @@ public:
         return running_ != nullptr ? running_->status().links.size() : 0;
     }
 
-    [[nodiscard]] bool is_linked(std::uint64_t id) const {
+    [[nodiscard]] bool is_linked(node_id id) const {
         return running_ != nullptr && std::ranges::any_of(running_->status().links, [id](const auto& each) {
                    return each.peer.node == id;
                });
@@ -113,7 +113,7 @@ class sim_lab {
 public:
     explicit sim_lab(std::uint64_t seed = 1) : all(seed) {}
 
-    [[nodiscard]] static node_options options(std::uint64_t id, std::vector<std::string> peers = {}) {
+    [[nodiscard]] static node_options options(node_id id, std::vector<std::string> peers = {}) {
         node_options settings;
         settings.id = id;
         settings.cluster = "lab";

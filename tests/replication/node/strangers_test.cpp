@@ -73,7 +73,7 @@ net::task<codec::bye> say_in_time(net::endpoint where, std::vector<std::byte> wo
 }
 
 /// Returns the options of a node that soon gives up on a silent peer.
-node_options impatient_node(std::uint64_t id) {
+node_options impatient_node(node_id id) {
     node_options options = options_of_node(id);
     options.session.handshake_deadline = short_deadline;
     options.session.silence_max = 200ms;

@@ -26,7 +26,7 @@ type_registry only_counters() {
     return types;
 }
 
-node_options dialing(std::uint64_t id, const test_node& peer) {
+node_options dialing(node_id id, const test_node& peer) {
     node_options options = options_of_node(id);
     options.peers = {peer.address()};
     return options;
@@ -199,7 +199,7 @@ BOOST_AUTO_TEST_CASE(a_type_uses_its_previous_version_until_all_members_know_the
     wire_versions versions(types);
     const auto select = [&](std::uint64_t without_latest, std::uint64_t without_previous) {
         return versions.select(
-            [&](std::uint64_t id) { return id == type.id() ? without_latest : without_previous; });
+            [&](node_id id) { return id == type.id() ? without_latest : without_previous; });
     };
     // Node 2 knows only the first version of the type, and node 3 knows neither version.
     BOOST_TEST(select(2, 3).empty());

@@ -242,7 +242,7 @@ BOOST_AUTO_TEST_CASE(damage_to_a_block_costs_only_its_item) {
         ends.push_back(writer.end());
     }
     loop.run(writer.flush());
-    const auto read_damaged = [&](std::uint64_t id, on_damage reaction) {
+    const auto read_damaged = [&](node_id id, on_damage reaction) {
         block_reader reader(file, 0, writer.end(), id, reaction);
         sizes found;
         while (const std::size_t size = loop.run(reader.next()).size()) {

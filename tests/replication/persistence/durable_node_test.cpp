@@ -21,7 +21,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-[[nodiscard]] node_options durable(std::uint64_t id, std::vector<std::string> peers = {}) {
+[[nodiscard]] node_options durable(node_id id, std::vector<std::string> peers = {}) {
     node_options options = sim_lab::options(id, std::move(peers));
     options.directory = "/";
     options.durability.journal.segment_bytes = 16'384;
@@ -77,7 +77,7 @@ BOOST_AUTO_TEST_CASE(all_nodes_lose_power_at_once_and_nothing_durable_is_lost) {
     sim_lab here;
     const std::vector<std::string> all{"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"};
     std::vector<const sim_peer*> peers;
-    for (std::uint64_t id = 1; id <= 3; ++id) {
+    for (node_id id = 1; id <= 3; ++id) {
         peers.push_back(&here.add(durable(id, all)));
     }
     const auto are_open = [&] {

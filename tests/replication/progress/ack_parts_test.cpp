@@ -257,7 +257,7 @@ BOOST_AUTO_TEST_CASE(a_row_is_not_relayed_to_the_peer_that_sent_it) {
 
 BOOST_AUTO_TEST_CASE(the_next_page_is_sent_once_the_peer_has_acknowledged_the_previous_one) {
     relay_lab node;
-    for (std::uint64_t each = 10; each < 510; ++each) {
+    for (node_id each = 10; each < 510; ++each) {
         node.add_node(each);
     }
     const std::size_t first = node.rows().size();
@@ -271,14 +271,14 @@ BOOST_AUTO_TEST_CASE(the_next_page_is_sent_once_the_peer_has_acknowledged_the_pr
 
 BOOST_AUTO_TEST_CASE(rows_of_all_nodes_are_relayed_even_if_most_rows_change_between_reports) {
     relay_lab node;
-    for (std::uint64_t each = 10; each < 1510; ++each) {
+    for (node_id each = 10; each < 1510; ++each) {
         node.add_node(each);
     }
     int acks = 0;
     for (std::uint64_t number = 2; !node.to.has_sent_all() && acks < 20; ++number, ++acks) {
         (void)node.rows();
         node.questions.receive_answer(node.questions.take_probe());
-        for (std::uint64_t each = 10; each < 1010; ++each) {
+        for (node_id each = 10; each < 1010; ++each) {
             node.peers.raise_vector({each, 1}, {9, 1}, number);
         }
     }

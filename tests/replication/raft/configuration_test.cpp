@@ -18,7 +18,7 @@ namespace {
 /// The last index that each node has acknowledged. Node 1 comes first.
 using acknowledgements = std::vector<std::uint64_t>;
 
-std::vector<member> nodes_between(std::uint64_t first, std::uint64_t last) {
+std::vector<member> nodes_between(node_id first, std::uint64_t last) {
     std::vector<member> made;
     for (node_id node = first; node <= last; ++node) {
         made.push_back({{node, 1}});

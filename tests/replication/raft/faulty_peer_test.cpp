@@ -38,7 +38,7 @@ struct forging_lab : service_lab {
     }
 
     /// Returns true if the frame has ended the link.
-    bool forge(std::uint64_t from, std::uint64_t to, codec::frame frame) {
+    bool forge(node_id from, node_id to, codec::frame frame) {
         frame_forger& forger = at(from).running->forger;
         const std::uint64_t before = forger.links_lost;
         forger.send(to, std::move(frame));
@@ -46,7 +46,7 @@ struct forging_lab : service_lab {
         return forger.links_lost > before;
     }
 
-    bool forge(std::uint64_t from, std::uint64_t to, decltype(message::body) body,
+    bool forge(node_id from, node_id to, decltype(message::body) body,
                std::uint64_t terms_ahead = 0) {
         const message made{status(from).self, status(to).self, term(status(to).term.value + terms_ahead),
                            std::move(body)};
@@ -190,7 +190,7 @@ BOOST_AUTO_TEST_CASE(requests_of_nodes_without_the_standing_for_them_change_noth
     here.forge(3, 2, here.next_request());
     here.forge(3, 2, campaign_request());
     here.forge(3, 1, change_request{1, before.last, members({7, 8, 9}).encoded()});
-    for (const std::uint64_t from : {1, 3, 4}) {
+    for (const node_id from : {1, 3, 4}) {
         here.forge(from, 2,
                    codec::encode(codec::raft_hello{here.status(from).self.disk, 22, before.self.disk}));
     }
@@ -297,7 +297,7 @@ BOOST_AUTO_TEST_CASE(altered_messages_reach_no_assertion) {
         std::mt19937_64 random(seed);
         group_lab lab(members({1, 2, 3}), {.trailing_entries = 5}, seed);
         std::uint64_t refused = 0;
-        for (std::uint64_t id = 1; id <= 200; ++id) {
+        for (node_id id = 1; id <= 200; ++id) {
             lab_member& chosen = lab.at(1 + random() % 3);
             const std::uint64_t luck = random() % 20;
             if (luck == 0) {
@@ -348,7 +348,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     }
     here.all.run_for(6s);
     const node_id leader = here.leader();
-    const std::uint64_t follower = leader % 3 + 1;
+    const node_id follower = leader % 3 + 1;
     here.await(follower, here.group(follower).backup("/saved"));
     service_lab restored({.nodes = 1, .is_bootstrapped = false});
     restored.restart(1, disk_image{{"saved", here.copy_disk(follower).at("saved")}});
@@ -364,7 +364,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     here.written.emplace_back("milk");
     here.write(leader, "honey");
     BOOST_TEST(here.at(leader).has_said("raft_entry_skipped"));
-    for (const node_id id : {follower, follower % 3 + 1}) {
+    for (const node_id id : {follower, node_id(follower % 3 + 1)}) {
         here.await(id, here.group(id).discard());
         here.await(leader, here.group(leader).add_member(id));
     }

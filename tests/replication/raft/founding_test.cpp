@@ -30,7 +30,7 @@ using node_ids = std::vector<std::uint64_t>;
     return options;
 }
 
-[[nodiscard]] bool has_group(service_lab& here, std::uint64_t id) {
+[[nodiscard]] bool has_group(service_lab& here, node_id id) {
     return here.status(id).members.cluster_id != 0;
 }
 
@@ -186,7 +186,7 @@ BOOST_AUTO_TEST_CASE(emptied_founders_whose_network_comes_up_late_still_wait_for
     for (const node_id id : {1, 2, 3}) {
         here.all.rejoin(here.machine(id));
     }
-    const auto is_linked = [&](std::uint64_t id) {
+    const auto is_linked = [&](node_id id) {
         return here.at(id).running->self.status().links.size() == 2;
     };
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_linked(1) && is_linked(2); }, 30s));

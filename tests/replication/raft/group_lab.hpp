@@ -77,7 +77,7 @@ public:
     void deliver(const pending_snapshot& arrived);
     /// Saves a snapshot of the state, and compacts the log.
     void take_snapshot(lab_member& which);
-    void read(lab_member& which, std::uint64_t id);
+    void read(lab_member& which, node_id id);
 
     /// Delivers messages and completes writes until none are left. Stops early if `is_done` returns true after a round.
     void settle(const std::function<bool()>& is_done = {});

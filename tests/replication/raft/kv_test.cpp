@@ -14,7 +14,7 @@ namespace {
 struct kv_lab : service_lab {
     kv_lab() : service_lab({.snapshot_after = 20, .has_kv = true}) {}
 
-    [[nodiscard]] kv map(std::uint64_t id) { return {group(id), at(id).running->map}; }
+    [[nodiscard]] kv map(node_id id) { return {group(id), at(id).running->map}; }
 
     log_index put(std::string_view key, std::string_view value, kv::time_to_live ttl = {}) {
         const auto stored = await(1, map(1).put(key, value, ttl));
@@ -22,7 +22,7 @@ struct kv_lab : service_lab {
         return stored.value;
     }
 
-    [[nodiscard]] std::optional<kv::item> get(std::uint64_t id, const std::string& key) {
+    [[nodiscard]] std::optional<kv::item> get(node_id id, const std::string& key) {
         const auto read = await(id, map(id).get(key));
         BOOST_REQUIRE_MESSAGE(read, read.reason);
         return read.value;

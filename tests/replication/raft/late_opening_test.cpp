@@ -16,7 +16,7 @@ BOOST_AUTO_TEST_SUITE(raft_late_opening)
 
 BOOST_AUTO_TEST_CASE(a_group_is_bootstrapped_once_all_initial_members_have_opened_it) {
     service_lab here({.is_bootstrapped = false, .groups = 0, .bootstrap_expect = 3});
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.at(id).running->open_group();
         here.all.run_for(5s);
         BOOST_TEST(here.status(1).members.voters.size() == (id == 3 ? 3U : 0U));
@@ -83,7 +83,7 @@ BOOST_AUTO_TEST_CASE(a_group_catches_up_although_a_snapshot_was_sent_before_it_w
     here.restart(3);
     here.all.run_for(3s);
     // A new leader does not know yet that node 3 is silent.
-    for (const std::uint64_t id : {1, 2}) {
+    for (const node_id id : {1, 2}) {
         here.await(id, here.group(id, 1).transfer(id));
         for (int count = 0; count < 40; ++count) {
             BOOST_TEST_REQUIRE(here.await(id, here.group(id, 1).propose(bytes_of("tea"))).is_ok());

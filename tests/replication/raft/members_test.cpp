@@ -43,14 +43,14 @@ BOOST_AUTO_TEST_CASE(a_group_can_be_founded_while_the_service_starts_but_only_on
     BOOST_TEST(!here.at(1).is_running());
     here.bootstrap();
     here.write(1, "tea");
-    for (const std::uint64_t id : {1, 2}) {
+    for (const node_id id : {1, 2}) {
         BOOST_TEST((here.failure_of(id, here.group(id).bootstrap()).code() == errc::invalid_request));
     }
 }
 
 BOOST_AUTO_TEST_CASE(groups_that_were_founded_twice_never_mix) {
     service_lab here({.nodes = 2, .is_bootstrapped = false});
-    for (const std::uint64_t id : {1, 2}) {
+    for (const node_id id : {1, 2}) {
         here.await(id, here.group(id).force_bootstrap());
         BOOST_TEST(here.propose(id, std::to_string(id)).is_ok());
     }
@@ -64,7 +64,7 @@ BOOST_AUTO_TEST_CASE(a_node_gives_up_its_group_for_the_preferred_one_and_keeps_i
     service_lab here({.nodes = 2, .is_bootstrapped = false, .groups = 2, .snapshot_after = 10});
     here.bootstrap(1);
     BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("kept"))).is_ok());
-    for (const std::uint64_t id : {1, 2}) {
+    for (const node_id id : {1, 2}) {
         here.await(id, here.group(id).force_bootstrap());
     }
     here.write(2, "milk", 30);
@@ -120,7 +120,7 @@ BOOST_AUTO_TEST_CASE(any_member_can_change_the_members_and_the_leader) {
 }
 
 BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_refuses_requests_and_the_others_go_on) {
-    for (const std::uint64_t gone : {1, 3}) {
+    for (const node_id gone : {1, 3}) {
         service_lab here;
         const texts& seen = here.watch(gone);
         here.await(gone, here.group(gone).remove_member(gone));
@@ -299,7 +299,7 @@ BOOST_AUTO_TEST_CASE(a_survivor_goes_on_alone_only_if_the_majority_is_lost) {
     here.all.run_for(2s);
     here.group(1).recover();
     here.write(1, "milk");
-    for (const std::uint64_t id : {2, 3}) {
+    for (const node_id id : {2, 3}) {
         here.await(1, here.group(1).add_member(id));
     }
     here.write(3, "honey");
@@ -315,7 +315,7 @@ BOOST_AUTO_TEST_CASE(a_recovered_group_with_a_long_history_takes_new_members) {
         here.restart(3, disk_image());
         here.all.run_for(6s);
         here.group(1).recover();
-        for (const std::uint64_t id : {2, 3}) {
+        for (const node_id id : {2, 3}) {
             here.await(1, here.group(1).add_member(id));
         }
         BOOST_TEST(here.has_converged());

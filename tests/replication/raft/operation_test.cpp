@@ -46,7 +46,7 @@ using offers = std::vector<const std::optional<result<receipt>>*>;
     return std::ranges::count_if(all, [](const auto* each) { return (*each)->is_ok(); });
 }
 
-void stop(service_lab& here, std::uint64_t id) {
+void stop(service_lab& here, node_id id) {
     here.all.stop(here.machine(id));
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return !here.machine(id).is_up(); }, 5s));
 }
@@ -105,7 +105,7 @@ BOOST_AUTO_TEST_CASE(many_groups_all_have_leaders_after_their_nodes_were_killed_
 BOOST_AUTO_TEST_CASE(a_group_can_shrink_to_one_node_and_grow_again) {
     for (const bool has_disks : {true, false}) {
         service_lab here({.has_disks = has_disks, .snapshot_after = 20});
-        for (const std::uint64_t kept : {1, 3, 2}) {
+        for (const node_id kept : {1, 3, 2}) {
             const std::array gone{kept % 3 + 1, (kept + 1) % 3 + 1};
             for (const node_id id : gone) {
                 here.await(id, here.group(id).remove_member(id));
@@ -124,8 +124,8 @@ BOOST_AUTO_TEST_CASE(a_group_can_shrink_to_one_node_and_grow_again) {
 
 BOOST_AUTO_TEST_CASE(in_a_group_of_two_a_node_can_be_switched_off_as_soon_as_it_has_been_removed) {
     for (std::uint64_t seed = 1; seed <= 10; ++seed) {
-        for (const std::uint64_t gone : {1, 2}) {
-            for (const std::uint64_t asked : {1, 2}) {
+        for (const node_id gone : {1, 2}) {
+            for (const node_id asked : {1, 2}) {
                 service_lab here({.nodes = 2, .seed = seed});
                 here.await(asked, here.group(asked).remove_member(gone));
                 here.all.lose_power(here.machine(gone));
@@ -155,7 +155,7 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_while_it_was_down_disturbs_nobody_a
 }
 
 BOOST_AUTO_TEST_CASE(any_node_can_be_restarted_while_a_member_is_added) {
-    for (const std::uint64_t victim : {1, 2, 3}) {
+    for (const node_id victim : {1, 2, 3}) {
         for (net::nanoseconds delay = 0us; delay < 5ms; delay += 250us) {
             BOOST_TEST_INFO_SCOPE("node " << victim << " after " << delay.count());
             service_lab here({.snapshot_after = 20});
@@ -209,7 +209,7 @@ BOOST_AUTO_TEST_CASE(a_restored_group_is_not_overwritten_by_a_snapshot_of_the_ol
     here.write(5, "old", 100);
     // Nodes 3 to 5 cannot be reached, so an operator restores the backup on nodes 1 and 2.
     const auto each_link = [&](auto change) {
-        for (const std::uint64_t one : {1, 2}) {
+        for (const node_id one : {1, 2}) {
             for (const node_id other : {3, 4, 5}) {
                 (here.all.*change)(here.machine(one), here.machine(other));
             }

@@ -84,7 +84,7 @@ private:
                 list = &made.learners;
                 continue;
             }
-            const std::uint64_t id = value(given, from);
+            const node_id id = value(given, from);
             member added{lab_ && lab_->hosts.contains(id) ? lab_->at(id).id : member_id(id, 1)};
             if (const std::size_t colon = given[from].find(':'); colon != std::string::npos) {
                 added.priority = static_cast<std::uint32_t>(std::stoul(given[from].substr(colon + 1)));

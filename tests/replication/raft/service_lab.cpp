@@ -162,10 +162,10 @@ bool lab_node::has_said(std::string_view text) const {
 
 service_lab::service_lab(const lab_options& options) : all(options.seed, plan_of(options)) {
     texts addresses;
-    for (std::uint64_t id = 1; id <= options.nodes; ++id) {
+    for (node_id id = 1; id <= options.nodes; ++id) {
         addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
     }
-    for (std::uint64_t id = 1; id <= options.nodes; ++id) {
+    for (node_id id = 1; id <= options.nodes; ++id) {
         lab_node& added = nodes_.emplace_back();
         added.node_settings = replication::testing::sim_lab::options(id, addresses);
         added.node_settings.session.silence_max = 20s;
@@ -197,12 +197,12 @@ service_lab::service_lab(const lab_options& options) : all(options.seed, plan_of
 
 void service_lab::bootstrap(std::size_t which) {
     await(1, group(1, which).bootstrap());
-    for (std::uint64_t id = 2; id <= nodes_.size(); ++id) {
+    for (node_id id = 2; id <= nodes_.size(); ++id) {
         await(1, group(1, which).add_member(id));
     }
 }
 
-void service_lab::restart(std::uint64_t id, std::optional<disk_image> with) {
+void service_lab::restart(node_id id, std::optional<disk_image> with) {
     kill(id);
     at(id).next_disk = std::move(with);
     all.start(machine(id));
@@ -211,13 +211,13 @@ void service_lab::restart(std::uint64_t id, std::optional<disk_image> with) {
     }
 }
 
-disk_image service_lab::copy_disk(std::uint64_t id) {
+disk_image service_lab::copy_disk(node_id id) {
     return await(id, read_disk());
 }
 
 // --- Requests.
 
-void service_lab::run_to_end(std::uint64_t on, net::task<> work) {
+void service_lab::run_to_end(node_id on, net::task<> work) {
     const auto end = std::make_shared<task_end>();
     machine(on).here().spawn(note_end(std::move(work), end));
     if (!all.run_until([&] { return end->is_done; }, 30s)) {
@@ -238,7 +238,7 @@ std::system_error service_lab::failure_of(std::uint64_t on, net::task<> work) {
     throw std::runtime_error("a task on node " + std::to_string(on) + " did not fail");
 }
 
-std::optional<result<receipt>>& service_lab::offer(std::uint64_t on, std::string_view text) {
+std::optional<result<receipt>>& service_lab::offer(node_id on, std::string_view text) {
     begin(on, group(on).propose(bytes_of(text)), &offers_.emplace_back());
     return offers_.back();
 }
@@ -253,7 +253,7 @@ void service_lab::write(std::uint64_t on, const std::string& text, int count) {
     }
 }
 
-const texts& service_lab::watch(std::uint64_t on, log_index from) {
+const texts& service_lab::watch(node_id on, log_index from) {
     machine(on).here().spawn(collect_changes(group(on).watch(from), &watches_.emplace_back()));
     return watches_.back();
 }

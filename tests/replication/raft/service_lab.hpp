@@ -131,36 +131,36 @@ class service_lab {
 public:
     explicit service_lab(const lab_options& options = {});
 
-    [[nodiscard]] lab_node& at(std::uint64_t id) { return nodes_.at(id - 1); }
+    [[nodiscard]] lab_node& at(node_id id) { return nodes_.at(id - 1); }
 
-    [[nodiscard]] net::sim::node& machine(std::uint64_t id) { return *at(id).machine; }
+    [[nodiscard]] net::sim::node& machine(node_id id) { return *at(id).machine; }
 
     // The next three functions require a running process on the node.
 
-    [[nodiscard]] raft::group& group(std::uint64_t id, std::size_t which = 0) {
+    [[nodiscard]] raft::group& group(node_id id, std::size_t which = 0) {
         return at(id).running->groups.at(which);
     }
 
-    [[nodiscard]] text_list& state(std::uint64_t id, std::size_t which = 0) {
+    [[nodiscard]] text_list& state(node_id id, std::size_t which = 0) {
         return *at(id).running->states.at(which);
     }
 
-    [[nodiscard]] group_status status(std::uint64_t id) { return group(id).status(); }
+    [[nodiscard]] group_status status(node_id id) { return group(id).status(); }
 
     /// Founds a group on node 1, and adds all other nodes.
     void bootstrap(std::size_t which = 0);
 
-    void kill(std::uint64_t id) { all.kill(machine(id)); }
+    void kill(node_id id) { all.kill(machine(id)); }
 
     /// Kills the process of a node, if any, starts a new one, and waits until the new process has read its disk.
-    void restart(std::uint64_t id, std::optional<disk_image> with = {});
+    void restart(node_id id, std::optional<disk_image> with = {});
 
     /// Returns the content of a node's disk. The node must have a process.
-    [[nodiscard]] disk_image copy_disk(std::uint64_t id);
+    [[nodiscard]] disk_image copy_disk(node_id id);
 
     /// Starts a task on a node. Its result is stored in `*result`; a failure is ignored.
     template <class Result>
-    void begin(std::uint64_t on, net::task<Result> work, std::optional<Result>* result) {
+    void begin(node_id on, net::task<Result> work, std::optional<Result>* result) {
         machine(on).here().spawn(store(std::move(work), result));
     }
 
@@ -179,18 +179,18 @@ public:
     /// Runs a task that must fail, and returns its error.
     [[nodiscard]] std::system_error failure_of(std::uint64_t on, net::task<> work);
 
-    result<receipt> propose(std::uint64_t on, std::string_view text) {
+    result<receipt> propose(node_id on, std::string_view text) {
         return await(on, group(on).propose(bytes_of(text)));
     }
 
     /// Proposes a text, and does not wait. The result is set when the proposal ends.
-    std::optional<result<receipt>>& offer(std::uint64_t on, std::string_view text);
+    std::optional<result<receipt>>& offer(node_id on, std::string_view text);
 
     /// Proposes `text` `count` times, and adds each copy to `written`. Throws if a proposal is not committed.
     void write(std::uint64_t on, const std::string& text, int count = 1);
 
     /// Collects the commands that a watch on this node returns. If the watch fails, its error message is appended.
-    [[nodiscard]] const texts& watch(std::uint64_t on, log_index from = log_index(1));
+    [[nodiscard]] const texts& watch(node_id on, log_index from = log_index(1));
 
     /// Returns the node that leads the first group; 0 if there is none within a few seconds.
     node_id leader();
@@ -209,7 +209,7 @@ private:
         *result = co_await std::move(work);
     }
 
-    void run_to_end(std::uint64_t on, net::task<> work);
+    void run_to_end(node_id on, net::task<> work);
 
     // Declared before `all`, because the simulated nodes use these members until `all` is destroyed.
     std::deque<lab_node> nodes_;

@@ -96,7 +96,7 @@ BOOST_AUTO_TEST_CASE(a_proposal_that_is_lost_with_its_connection_is_repeated) {
 }
 
 BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_within_two_election_timeouts_and_name_the_missing_nodes) {
-    for (const std::uint64_t survivor : {1, 3}) {
+    for (const node_id survivor : {1, 3}) {
         for (const net::nanoseconds idle : {0s, 5s}) {
             service_lab here;
             here.write(survivor, "tea");

@@ -53,10 +53,10 @@ void without_compression(service_options& options) {
 BOOST_AUTO_TEST_CASE(a_group_survives_the_loss_of_power_on_all_nodes) {
     service_lab here;
     here.write(2, "tea");
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.all.lose_power(here.machine(id));
     }
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.restart(id);
     }
     here.all.run_for(5s);
@@ -254,7 +254,7 @@ BOOST_AUTO_TEST_CASE(snapshots_and_backups_are_compressed_unless_that_is_turned_
         here.restart(3);
         BOOST_TEST(here.has_converged());
         BOOST_TEST(here.status(3).counters.snapshots_installed == 1U);
-        for (const std::uint64_t id : {1, 3}) {
+        for (const node_id id : {1, 3}) {
             here.await(id, here.group(id).backup("/monday"));
             const disk_image disk = here.copy_disk(id);
             BOOST_TEST((disk.at("monday").size() < 50'000) == compresses);
@@ -275,12 +275,12 @@ BOOST_AUTO_TEST_CASE(a_new_group_can_begin_with_a_backup) {
         saved["broken"].resize(saved["monday"].size() / 2);
         here.kill(2);
         here.kill(3);
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             here.restart(id, saved);
         }
         BOOST_TEST((here.failure_of(1, here.group(1).bootstrap("/broken")).code() == errc::unreadable_data));
         here.await(1, here.group(1).bootstrap("/monday"));
-        for (const std::uint64_t id : {2, 3}) {
+        for (const node_id id : {2, 3}) {
             here.await(1, here.group(1).add_member(id));
         }
         here.write(2, "tea");

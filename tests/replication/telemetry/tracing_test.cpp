@@ -45,7 +45,7 @@ public:
     explicit traced_cluster(std::uint64_t nodes, shape links = shape::line,
                             const std::function<void(node_options&)>& adjust = {}, std::uint64_t seed = 1)
         : lab_(seed) {
-        for (std::uint64_t id = 1; id <= nodes; ++id) {
+        for (node_id id = 1; id <= nodes; ++id) {
             node_options options = sim_lab::options(id);
             for (std::uint64_t other = links == shape::line && id > 1 ? id - 1 : 1; other < id; ++other) {
                 options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
@@ -56,36 +56,36 @@ public:
             peers_.push_back(&lab_.add(options));
         }
         run_for(5s);
-        for (std::uint64_t id = 1; id <= nodes; ++id) {
+        for (node_id id = 1; id <= nodes; ++id) {
             BOOST_TEST_REQUIRE(at(id).is_running(), at(id).machine().failure());
             hooks_.push_back(at(id)->on_trace([this, id](const trace_event& event) { record(id, event); }));
         }
     }
 
-    [[nodiscard]] sim_peer& at(std::uint64_t id) { return *peers_.at(id - 1); }
+    [[nodiscard]] sim_peer& at(node_id id) { return *peers_.at(id - 1); }
 
     [[nodiscard]] net::sim::world& world() { return lab_.all; }
 
     void run_for(net::nanoseconds time) { lab_.all.run_for(time); }
 
-    void remove_hook(std::uint64_t id) { hooks_.at(id - 1).end(); }
+    void remove_hook(node_id id) { hooks_.at(id - 1).end(); }
 
-    void add(std::uint64_t id, const std::string& name, const std::string& key = "names") {
+    void add(node_id id, const std::string& name, const std::string& key = "names") {
         at(id)->open<crdt::or_set<std::string>>(key).update([&](auto set) { set.add(name); });
     }
 
-    void add_traced(std::uint64_t id, std::uint64_t write) {
+    void add_traced(node_id id, std::uint64_t write) {
         at(id)->traced(context_of(write), [&] { add(id, std::to_string(write)); });
     }
 
-    [[nodiscard]] bool has(std::uint64_t id, const std::string& name) {
+    [[nodiscard]] bool has(node_id id, const std::string& name) {
         return at(id)->open<crdt::or_set<std::string>>("names")->contains(name);
     }
 
-    [[nodiscard]] const std::map<std::uint64_t, seen_span>& spans(std::uint64_t id) { return spans_[id]; }
+    [[nodiscard]] const std::map<std::uint64_t, seen_span>& spans(node_id id) { return spans_[id]; }
 
     /// Returns the steps of a write on a node. If the write has several spans there, a semicolon separates them.
-    [[nodiscard]] std::string steps(std::uint64_t id, std::uint64_t write = 1) {
+    [[nodiscard]] std::string steps(node_id id, std::uint64_t write = 1) {
         std::string all;
         for (const auto& [number, span] : spans_[id]) {
             all += span.context == context_of(write) ? (all.empty() ? "" : "; ") + span.steps : "";
@@ -94,7 +94,7 @@ public:
     }
 
 private:
-    void record(std::uint64_t id, const trace_event& event) {
+    void record(node_id id, const trace_event& event) {
         const auto [found, is_new] = spans_[id].try_emplace(event.span, seen_span{event.context});
         seen_span& span = found->second;
         BOOST_TEST(is_new == (event.step == trace_step::changed || event.step == trace_step::joined));
@@ -136,10 +136,10 @@ BOOST_AUTO_TEST_CASE(a_write_is_followed_through_three_nodes_in_a_line) {
     BOOST_TEST(all.steps(1) == delivered);
     BOOST_TEST(all.steps(2) == "joined 1, sent 3, acknowledged 3, ended");
     BOOST_TEST_REQUIRE(all.steps(3) == "joined 2, ended");
-    const auto span_at = [&](std::uint64_t id) {
+    const auto span_at = [&](node_id id) {
         return all.spans(id).begin()->second;
     };
-    for (const std::uint64_t id : {1U, 2U, 3U}) {
+    for (const node_id id : {1U, 2U, 3U}) {
         BOOST_TEST(all.spans(id).size() == 1U);
         BOOST_TEST(span_at(id).batch == 2U);
     }
@@ -359,7 +359,7 @@ BOOST_AUTO_TEST_CASE(every_span_ends_whatever_happens_to_the_links) {
         std::mt19937_64 random(seed);
         constexpr std::uint64_t writes = 150;
         for (std::uint64_t write = 1; write <= writes; ++write) {
-            const std::uint64_t id = 1 + random() % 3;
+            const node_id id = 1 + random() % 3;
             const net::sim::node& one = all.at(id).machine();
             const net::sim::node& other = all.at(id % 3 + 1).machine();
             all.add_traced(id, write);
@@ -375,7 +375,7 @@ BOOST_AUTO_TEST_CASE(every_span_ends_whatever_happens_to_the_links) {
         // Links that return in this time still deliver contexts, which begin further spans.
         all.run_for(15s);
         std::uint64_t local = 0;
-        for (const std::uint64_t id : {1U, 2U, 3U}) {
+        for (const node_id id : {1U, 2U, 3U}) {
             std::set<std::string> contexts;
             for (const auto& [number, span] : all.spans(id)) {
                 BOOST_TEST(span.has_ended, span.steps);

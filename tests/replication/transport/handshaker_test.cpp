@@ -29,7 +29,7 @@ namespace {
 using namespace std::chrono_literals;
 
 struct lone_node final : cluster_view {
-    lone_node(net::loop& owner, std::uint64_t id) : doorman(owner, who, options, *this, counters) {
+    lone_node(net::loop& owner, node_id id) : doorman(owner, who, options, *this, counters) {
         who.self = {id, 1000 + id};
         who.cluster = "lab";
         who.secret = "a secret of some length";

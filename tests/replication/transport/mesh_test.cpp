@@ -27,7 +27,7 @@ using namespace std::chrono_literals;
 
 class mesh_machine final : public mesh_handler {
 public:
-    mesh_machine(net::sim::world& all, std::uint64_t id, std::vector<std::string> peers)
+    mesh_machine(net::sim::world& all, node_id id, std::vector<std::string> peers)
         : dialled(std::move(peers)) {
         who.self = {id, 1000 + id};
         who.cluster = "lab";

@@ -44,7 +44,7 @@ BOOST_AUTO_TEST_CASE(add_returns_false_for_a_node_that_is_listed_with_the_same_r
 BOOST_AUTO_TEST_CASE(strangers_do_not_displace_nodes_that_know_the_secret) {
     refusal_list list;
     list.add(refused(1), close_reason::too_slow, true);
-    for (std::uint64_t stranger = 100; stranger < 1000; ++stranger) {
+    for (node_id stranger = 100; stranger < 1000; ++stranger) {
         list.add(refused(stranger), close_reason::wrong_proof, false);
     }
     BOOST_TEST(list.all().size() == refusal_list::size_max);

@@ -178,14 +178,14 @@ std::optional<close_reason> meet(shaking_side& dialer, shaking_side& acceptor) {
 /// Simulated clocks start at about this time.
 constexpr net::wall_time lab_start{1'600'000'000s};
 
-[[nodiscard]] certificate_order order_for(std::uint64_t id) {
+[[nodiscard]] certificate_order order_for(node_id id) {
     return {.names = "URI:" + certified_name("lab", id), .until = 900h};
 }
 
 class tls_lab : public sim_lab {
 public:
     /// Node `id` dials all nodes with lower ids. It has no secret if it requires TLS.
-    [[nodiscard]] node_options certified(std::uint64_t id, tls_mode mode = tls_mode::required) const {
+    [[nodiscard]] node_options certified(node_id id, tls_mode mode = tls_mode::required) const {
         node_options settings = options(id);
         for (std::uint64_t other = 1; other < id; ++other) {
             settings.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
