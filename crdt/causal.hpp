@@ -277,10 +277,10 @@ Derived causal<Derived, Store>::delta_and_merge(const Derived& theirs) {
         take(theirs, scope, changes);
         return theirs;
     }
-    causal_context news = theirs.context_.without(context_);
+    causal_context unseen = theirs.context_.without(context_);
     take(theirs, scope, changes);
-    fresh.store_ = theirs.store_.restricted(detail::slot_map(theirs.context_, news), news);
-    fresh.context_ = std::move(news);
+    fresh.store_ = theirs.store_.restricted(detail::slot_map(theirs.context_, unseen), unseen);
+    fresh.context_ = std::move(unseen);
     fresh.context_.insert(changes.removed.all(), context_);
     return fresh;
 }

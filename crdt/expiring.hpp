@@ -61,7 +61,8 @@ public:
     template <class Change>
     expiring change(const replica_id& here, std::uint64_t now, Change&& change) {
         expiring delta;
-        update(here, now, delta, [&](T& state, T& told) { told.join(std::forward<Change>(change)(state)); });
+        update(here, now, delta,
+               [&](T& state, T& inner_delta) { inner_delta.join(std::forward<Change>(change)(state)); });
         return delta;
     }
 

@@ -21,7 +21,8 @@ public:
     constexpr node_id() noexcept = default;
 
     template <std::integral Number>
-    constexpr node_id(Number number) noexcept : number_(static_cast<std::uint64_t>(number)) {}
+    constexpr explicit(sizeof(Number) > sizeof(int)) node_id(Number number) noexcept
+        : number_(static_cast<std::uint64_t>(number)) {}
 
     constexpr operator std::uint64_t() const noexcept { return number_; }
 
@@ -58,27 +59,6 @@ struct dot {
 namespace phoenix {
 using crdt::node_id;
 }
-
-// INTERIM, until the constructor from wide numbers is explicit.
-template <>
-struct std::common_type<phoenix::node_id, std::uint64_t> {
-    using type = std::uint64_t;
-};
-
-template <>
-struct std::common_type<std::uint64_t, phoenix::node_id> {
-    using type = std::uint64_t;
-};
-
-template <template <class> class A, template <class> class B>
-struct std::basic_common_reference<phoenix::node_id, std::uint64_t, A, B> {
-    using type = std::uint64_t;
-};
-
-template <template <class> class A, template <class> class B>
-struct std::basic_common_reference<std::uint64_t, phoenix::node_id, A, B> {
-    using type = std::uint64_t;
-};
 
 template <>
 struct std::hash<phoenix::node_id> : std::hash<std::uint64_t> {};

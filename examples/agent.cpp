@@ -26,7 +26,7 @@ struct configuration {
     int threads = 1;
 };
 
-// Each field declares its policy once. replication/agents/README.md lists the possible policies.
+// Each field declares its policy once. docs/guides/agents.md lists the possible policies.
 struct worker_state {
     field<counter> request_count{policy::request_count};               // may lag
     field<configuration> settings{policy::configuration};              // must be agreed on

@@ -22,14 +22,14 @@ struct lap_times {
     }
 
     lap_times delta_and_merge(const lap_times& other) {
-        lap_times news;
+        lap_times delta;
         for (const auto& [driver, lap_ms] : other.best_ms) {
             const auto [at, is_new] = best_ms.try_emplace(driver, lap_ms);
             if (is_new || lap_ms < at->second) {
-                news.best_ms[driver] = at->second = lap_ms;
+                delta.best_ms[driver] = at->second = lap_ms;
             }
         }
-        return news;
+        return delta;
     }
 
     void join(const lap_times& other) { delta_and_merge(other); }
@@ -47,7 +47,7 @@ struct lap_times {
 
 replication::node_options options(std::uint64_t id) {
     replication::node_options settings;
-    settings.id = id;
+    settings.id = node_id(id);
     settings.cluster = "racing";
     settings.secret = "a real cluster reads this from a file";
     settings.listen = {net::endpoint::loopback_v4(0)};

@@ -63,7 +63,7 @@ int main(int argc, char** argv) try {
         return 2;
     }
     replication::node_options options;
-    options.id = net::parse_number<std::uint64_t>(argv[1]);
+    options.id = node_id(net::parse_number<std::uint64_t>(argv[1]));
     options.cluster = "hello";
     options.secret = "a real cluster reads this from a file";
     options.listen = std::string("127.0.0.1:") + argv[2];

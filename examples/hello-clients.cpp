@@ -28,7 +28,7 @@ int main(int argc, char** argv) try {
     types.add<names>("names");
 
     const replication::node_options options{
-        .id = net::parse_number<std::uint64_t>(argv[1]),
+        .id = node_id(net::parse_number<std::uint64_t>(argv[1])),
         .cluster = "hello",
         .secret = "a real cluster reads this from a file",
         .listen = std::string("127.0.0.1:") + argv[2],

@@ -36,7 +36,7 @@ int main(int count, char** arguments) {
         return 2;
     }
     replication::node_options options;
-    options.id = *id;
+    options.id = node_id(*id);
     options.cluster = "locks";
     options.secret = "read it from a file in your own program";
     options.listen = net::endpoint::parse("127.0.0.1:790" + std::to_string(options.id));

@@ -1,7 +1,7 @@
 // Follows one write through three nodes in a line, 1 - 2 - 3, and prints the write's span on each node.
 //
 // The machines are simulated, so the program needs no arguments, and prints the same times in each run. The calls of
-// on_trace() and traced() are the same on real machines. replication/telemetry/TRACING.md explains the events.
+// on_trace() and traced() are the same on real machines. docs/guides/tracing.md explains the events.
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>

@@ -171,7 +171,7 @@ logger::key_state& logger::state_of(std::uint64_t hash, monotonic_time now) noex
 }
 
 void logger::log(log_level level, std::string_view component, std::string_view key, monotonic_time now,
-                 std::string_view message, wall_time told, std::span<const log_field> fields) noexcept {
+                 std::string_view message, wall_time logged_at, std::span<const log_field> fields) noexcept {
     if (!enabled(level) || in_sink_) {
         return;
     }
@@ -190,7 +190,7 @@ void logger::log(log_level level, std::string_view component, std::string_view k
         return;
     }
     ++state.passed;
-    log_record record{level, component, message, told, key.substr(0, key.find(':')), fields, unsaid};
+    log_record record{level, component, message, logged_at, key.substr(0, key.find(':')), fields, unsaid};
     std::string longer;
     if (unsaid > 0) {
         try {

@@ -100,7 +100,8 @@ public:
     /// reached. `now` is the loop's monotonic time, which the limiter uses. `callback` is the wall-clock time for the
     /// record.
     void log(log_level level, std::string_view component, std::string_view key, monotonic_time now,
-             std::string_view message, wall_time told = {}, std::span<const log_field> fields = {}) noexcept;
+             std::string_view message, wall_time logged_at = {},
+             std::span<const log_field> fields = {}) noexcept;
 
     [[nodiscard]] std::uint64_t suppressed() const noexcept { return suppressed_; }
 

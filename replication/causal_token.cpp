@@ -113,14 +113,14 @@ causal_token causal_token::read(crdt::byte_reader& in) {
     token.cluster_ = in.read_fixed64();
     crdt::replica_id last;
     for (std::size_t left = in.read_count(3, "entries"); left > 0; --left) {
-        const crdt::replica_id origin{in.read_varint(), in.read_varint()};
+        const crdt::replica_id origin{node_id(in.read_varint()), in.read_varint()};
         if (origin <= std::exchange(last, origin)) {
             in.fail("ascending entries");
         }
         token.batches_.advance(origin, in.read_varint());
     }
     for (std::size_t left = in.read_count(10, "hashes"); left > 0; --left) {
-        const former_entries each{in.read_varint(), in.read_varint(), in.read_fixed64()};
+        const former_entries each{node_id(in.read_varint()), in.read_varint(), in.read_fixed64()};
         if (!token.former_.empty() && each <= token.former_.back()) {
             in.fail("ascending hashes");
         }

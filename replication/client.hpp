@@ -8,7 +8,7 @@
 //   const result<> written = co_await hits.update(three);
 //   if (written) { std::cout << hits->value(); }         // includes the write
 //
-// A client needs no id, and nobody waits for it. CLIENTS.md describes the guarantees. Use it only on its loop's thread.
+// A client needs no id, and nobody waits for it. docs/guides/clients.md describes the guarantees. Use it only on its loop's thread.
 // Destroy it before the loop, but only after run() and its other tasks have ended.
 #pragma once
 

@@ -7,7 +7,7 @@
 //   const auto fresh = co_await other.read_barrier(consistency_level::majority, 50ms);      // on any node
 //   if (fresh) { std::cout << hits_there->value(); }       // includes every write that a majority has acknowledged
 //
-// CONSISTENCY.md lists the failures that a write survives at each level.
+// docs/guides/consistency.md lists the failures that a write survives at each level.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

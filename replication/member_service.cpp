@@ -212,7 +212,7 @@ std::string member_service::parts::diagnose() const {
     }
     std::string missing;
     for (const codec::list_row& each : list.rows) {
-        if (each.is_member() && each.node != exchange.self() && !exchange.list_at(each.node)) {
+        if (each.is_member() && each.node != exchange.self() && !exchange.list_at(node_id(each.node))) {
             missing += (missing.empty() ? "; no link to node " : ", ") + std::to_string(each.node);
         }
     }
@@ -404,8 +404,9 @@ members_status member_service::status() const {
     now.is_leaving = lists.is_leaving();
     for (const codec::list_row& each : lists.current().rows) {
         if (each.is_member()) {
-            now.members.push_back({each.node, each.address, each.can_vote,
-                                   each.node == lists.self() ? now.number : lists.list_at(each.node)});
+            now.members.push_back(
+                {node_id(each.node), each.address, each.can_vote,
+                 each.node == lists.self() ? now.number : lists.list_at(node_id(each.node))});
         }
     }
     const raft::group_status group = parts_->keeper ? parts_->keeper->status() : raft::group_status();

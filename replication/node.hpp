@@ -19,7 +19,7 @@
 // loses changes that have not reached another node. List all other nodes in `peers` on every node.
 //
 // A write or a read can also wait for other nodes, and a client can move to another node without missing writes that it
-// has seen. CONSISTENCY.md describes both.
+// has seen. docs/guides/consistency.md describes both.
 //
 // If untrusted clients can choose keys, seed the hash function first (crdt/hash_seed.hpp).
 //
@@ -216,7 +216,7 @@ public:
     /// Remote procedure calls between this node and the other members.
     [[nodiscard]] replication::rpc& rpc() noexcept;
 
-    /// Lets clients (CLIENTS.md) change objects of a type; client_writes.hpp does this with the usual handler. `handler`
+    /// Lets clients (docs/guides/clients.md) change objects of a type; client_writes.hpp does this with the usual handler. `handler`
     /// makes the write, or rejects it by throwing std::system_error before any change. Another exception closes the
     /// client's link. An empty handler makes the type read-only again.
     void set_client_handler(const object_type& type, std::function<void(const codec::client_write&)> handler);
@@ -364,7 +364,7 @@ public:
     }
 
     /// Calls change(), and traces its changes as one write: `node.traced(context, [&] { hits.update(...); })`. The
-    /// trace hooks of all nodes are told the steps of this write (telemetry/TRACING.md). Nothing is traced if the
+    /// trace hooks of all nodes are told the steps of this write (docs/guides/tracing.md). Nothing is traced if the
     /// context is not sampled, or if change() changes no object. Propagates the exceptions of change().
     template <class Change>
     void traced(const trace_context& context, Change&& change) {

@@ -6,7 +6,7 @@
 //   for (const auto& each : lobby.entries()) { ... each.owner.node, each.value ... }
 //
 // An entry is hidden while no member has heard from its node for 5 s, and is shown again if the node returns. Presence
-// is not a lock: nodes that are cut off from each other see different entries. presence/README.md has the details.
+// is not a lock: nodes that are cut off from each other see different entries. docs/guides/presence.md has the details.
 //
 // T needs an encoding (crdt/bytes.hpp), but no registration. Use the same T for a room on all nodes: entries that
 // cannot be decoded are left out. Use all handles only on the loop's thread. They may outlive the node.

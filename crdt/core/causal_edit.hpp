@@ -43,9 +43,9 @@ public:
     template <class Store>
     void finish_broken(const Store& delta_store) {
         const compact_dot minted(delta_here_, last_minted_);
-        bool told = last_minted_ == 0;
-        delta_store.for_each_dot([&](compact_dot each) { told = told || each == minted; });
-        if (!told) {
+        bool is_in_delta = last_minted_ == 0;
+        delta_store.for_each_dot([&](compact_dot each) { is_in_delta = is_in_delta || each == minted; });
+        if (!is_in_delta) {
             delta_context_.remove_max(minted);
         }
         tell_removed(mine.removed);

@@ -252,14 +252,14 @@ std::uint64_t share_table<Lanes>::add(const replica_id& here, std::size_t lane, 
     if (before > highest - units) {
         return 0;
     }
-    numbers& told = delta.shares_.all_of(here);
+    numbers& in_delta = delta.shares_.all_of(here);
     numbers& mine = shares_.all_of(here);
-    told[total_of(lane)] = mine[total_of(lane)] = before + units;
-    told[floor_of(lane)] = mine[floor_of(lane)] = begins ? before : known[floor_of(lane)];
+    in_delta[total_of(lane)] = mine[total_of(lane)] = before + units;
+    in_delta[floor_of(lane)] = mine[floor_of(lane)] = begins ? before : known[floor_of(lane)];
     if (lane <= down) {
         // If the floor covers all earlier units, the start can be 0, which takes no space when it is encoded.
         const std::uint64_t inverted = begins ? highest : ~before;
-        told[start_of(lane)] = std::max(told[start_of(lane)], inverted);
+        in_delta[start_of(lane)] = std::max(in_delta[start_of(lane)], inverted);
         mine[start_of(lane)] = std::max(mine[start_of(lane)], inverted);
     }
     return before + units;

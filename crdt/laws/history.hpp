@@ -52,7 +52,7 @@ using history = std::vector<step>;
 
 [[nodiscard]] inline replica_id replica_number(std::size_t index) noexcept {
     // Like real replica ids, these are neither consecutive nor in the order of their indexes.
-    return {100 - index * 7, 1'700'000'000'000'000 + index * 13};
+    return {node_id(100 - index * 7), 1'700'000'000'000'000 + index * 13};
 }
 
 [[nodiscard]] history random_history(random_source& random, std::size_t replicas, std::size_t steps);

@@ -31,8 +31,8 @@ groups:
         for: 1m
         annotations:
           summary: "The disk of {{ $labels.instance }} is full, has failed, or holds damaged data"
-      - alert: PhoenixForgettingBlocked
-        expr: (phoenix_forgetting_waiting_seconds > 3600) * on (instance, job) group_left (peer) phoenix_forgetting_blocked{step="collect"}
+      - alert: PhoenixGcBlocked
+        expr: (phoenix_gc_waiting_seconds > 3600) * on (instance, job) group_left (peer) phoenix_gc_blocked{step="collect"}
         annotations:
           summary: "{{ $labels.instance }} cannot free deleted keys because of node {{ $labels.peer }}"
       - alert: PhoenixTimeProvisional

@@ -34,7 +34,7 @@ public:
     std::array<std::byte, sizeof(std::uint64_t)> random{};
     owner.random_bytes(random);
     handshake_options who;
-    who.self.node = codec::admin_node;
+    who.self.node = node_id(codec::admin_node);
     std::memcpy(&who.self.incarnation, random.data(), random.size());
     who.cluster = options.cluster;
     who.secret = options.secret;

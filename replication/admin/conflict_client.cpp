@@ -22,7 +22,7 @@ void expect_fields(const result<>& answer, node_id node) {
 [[nodiscard]] agents::field_conflict to_field_conflict(const codec::listed_conflict& listed) {
     agents::field_conflict made{listed.field, listed.agent, listed.ticket, listed.reason, {}};
     for (const codec::conflicting_write& each : listed.writes) {
-        made.writes.push_back({each.node, {each.time.wall_us, each.time.logical}, each.value});
+        made.writes.push_back({node_id(each.node), {each.time.wall_us, each.time.logical}, each.value});
     }
     return made;
 }

@@ -262,7 +262,7 @@ std::string frame_printer::print(const codec::recorded_frame& recorded) {
         head.push_back(syntax.member("dropped", syntax.number(note.dropped)));
         return (syntax.is_json ? syntax.object(head) : syntax.join(head)) + '\n';
     }
-    if ((!options_.peers.empty() && !options_.peers.contains(note.peer)) ||
+    if ((!options_.peers.empty() && !options_.peers.contains(node_id(note.peer))) ||
         (!options_.links.empty() && !options_.links.contains(note.link)) ||
         options_.is_sent.value_or(note.is_sent) != note.is_sent) {
         return {};

@@ -59,7 +59,7 @@ struct causal_status {
     causal_counters counters;
 };
 
-/// Writes the metrics that README.md lists.
+/// Writes the metrics that docs/guides/causal.md lists.
 void write_causal_metrics(telemetry::metric_writer& out, const causal_status& now);
 
 } // namespace phoenix::replication::causal

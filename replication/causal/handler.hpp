@@ -44,7 +44,7 @@ public:
     virtual void deliver(const operation& delivered) = 0;
 
     /// Announces that the operations in `stable` are causally stable: they are in the past of all operations that will
-    /// be delivered from now on. README.md lists the exceptions. The vector only grows.
+    /// be delivered from now on. docs/guides/causal.md lists the exceptions. The vector only grows.
     virtual void stabilize(const crdt::version_vector& /*stable*/) {}
 
     /// Returns the effects of all operations so far, for a peer that lacks operations that are no longer in the log.

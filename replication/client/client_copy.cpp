@@ -25,7 +25,7 @@ client_copy::client_copy(const type_registry& types, const codec::limits& frames
       current_(make_store()), next_(make_store()) {}
 
 std::unique_ptr<object_store> client_copy::make_store() const {
-    return std::make_unique<object_store>(types_, crdt::replica_id{codec::client_node, 1});
+    return std::make_unique<object_store>(types_, crdt::replica_id{node_id(codec::client_node), 1});
 }
 
 void client_copy::begin() {

@@ -154,9 +154,9 @@ clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) 
                 vote.restored = lead_of(each.restored_us, at(now)) + age;
             }
             // The reading of a departed node circulates until its path is longer than any path without a cycle.
-            const bool is_relayed_member = !first_hand.contains(each.node) && members.is_listed(each.node) &&
-                                           members.rows().contains(each.node) &&
-                                           vote.hops < members.rows().size();
+            const bool is_relayed_member =
+                !first_hand.contains(node_id(each.node)) && members.is_listed(node_id(each.node)) &&
+                members.rows().contains(node_id(each.node)) && vote.hops < members.rows().size();
             if ((is_direct || is_relayed_member) && vote.error <= clock_tolerance) {
                 clock_vote& best = votes.try_emplace(each.node, vote).first->second;
                 best = vote.hops <= best.hops ? vote : best;
@@ -164,7 +164,7 @@ clock_exchange::vote_map clock_exchange::collect_votes(net::monotonic_time now) 
         }
     }
     if (!members.configured().empty()) {
-        std::erase_if(votes, [&](const auto& each) { return !members.is_listed(each.first); });
+        std::erase_if(votes, [&](const auto& each) { return !members.is_listed(node_id(each.first)); });
     }
     return votes;
 }
@@ -206,7 +206,7 @@ void clock_exchange::judge(net::monotonic_time now) {
     for (const auto& [node, vote] : votes) {
         const auto [known, is_new] = announced_.try_emplace(node, vote.standing);
         if (std::exchange(known->second, vote.standing) != vote.standing || is_new) {
-            announce(net::later(now, clock_news_delay), node);
+            announce(net::later(now, clock_news_delay), node_id(node));
         }
     }
     const clock_poll poll = make_poll(now, votes);
@@ -388,8 +388,8 @@ clock_exchange::readings_for(net::monotonic_time now, const link_state& link, co
         const auto theirs = std::ranges::lower_bound(link.readings, node, {}, &codec::clock_reading::node);
         const bool is_peer_closer =
             theirs != link.readings.end() && theirs->node == node && theirs->hops < vote.hops;
-        if (needs_reading(link, node) && !is_peer_closer && readings.size() < rows_max) {
-            readings.push_back(to_reading(node, vote, at(now)));
+        if (needs_reading(link, node_id(node)) && !is_peer_closer && readings.size() < rows_max) {
+            readings.push_back(to_reading(node_id(node), vote, at(now)));
         }
     }
     std::ranges::sort(readings, {}, &codec::clock_reading::node);

@@ -283,7 +283,7 @@ void list_exchange::serve(link_id id, link_state& link, protocol_output& out) {
                                             "list, and restart the nodes of the other with empty directories",
                                             link.node);
         if (!std::exchange(link.has_logged_bootstrap, true)) {
-            out.log(net::log_level::error, "member_list_founded_twice", why, {{"peer", link.node}});
+            out.log(net::log_level::error, "member_list_bootstrapped_twice", why, {{"peer", link.node}});
         }
         if (link.is_admitted) {
             return out.fail(id, why, true);
@@ -347,7 +347,7 @@ std::optional<codec::list_row> list_exchange::own_request() const {
 }
 
 void list_exchange::request(const codec::list_row& wanted) {
-    outgoing_.insert_or_assign(wanted.node, outgoing_request{wanted, std::nullopt});
+    outgoing_.insert_or_assign(node_id(wanted.node), outgoing_request{wanted, std::nullopt});
     collect(wanted);
     request_tick();
 }
@@ -367,11 +367,11 @@ void list_exchange::receive_request(link_id link, const codec::list_request& mes
         return;
     }
     if (!message.is_relayed && outgoing_.size() < list_members_max) {
-        outgoing_.try_emplace(wanted.node, outgoing_request{wanted, link});
+        outgoing_.try_emplace(node_id(wanted.node), outgoing_request{wanted, link});
     }
     collect(wanted);
-    if (wanted.node != self_ && !wanted.address.empty() && has_member(current_, wanted.node) &&
-        is_applicable(current_, wanted) && std::exchange(moves_[wanted.node], wanted) != wanted) {
+    if (wanted.node != self_ && !wanted.address.empty() && has_member(current_, node_id(wanted.node)) &&
+        is_applicable(current_, wanted) && std::exchange(moves_[node_id(wanted.node)], wanted) != wanted) {
         update_dialling();
     }
 }
@@ -379,7 +379,7 @@ void list_exchange::receive_request(link_id link, const codec::list_request& mes
 void list_exchange::collect(const codec::list_row& wanted) {
     // Requests are repeated, so one that does not fit can be dropped.
     if (can_vote_ && collected_.size() < list_members_max && is_applicable(latest_, wanted)) {
-        collected_.insert_or_assign(wanted.node, wanted);
+        collected_.insert_or_assign(node_id(wanted.node), wanted);
         changed_();
     }
 }

@@ -43,7 +43,7 @@ std::vector<node_id> other_members_with_data(const codec::raft_member_list& in, 
     std::vector<node_id> found;
     for (const codec::list_row& each : in.rows) {
         if (each.is_member() && each.keeps_data && each.node != node) {
-            found.push_back(each.node);
+            found.push_back(node_id(each.node));
         }
     }
     return found;
@@ -54,7 +54,7 @@ std::uint64_t hash_other_disks(const codec::raft_member_list& in, node_id node) 
 }
 
 codec::list_row joining_row(const codec::raft_member_list& in, codec::list_row wanted) {
-    const codec::list_row* const present = find_row(in, wanted.node);
+    const codec::list_row* const present = find_row(in, node_id(wanted.node));
     wanted.revision = present != nullptr ? present->revision + 1 : 1;
     wanted.listing = present != nullptr ? present->listing + present->listing % 2 : 0;
     return wanted;
@@ -68,13 +68,14 @@ codec::list_row removing_row(const codec::list_row& present, departure kind) {
 }
 
 bool is_applicable(const codec::raft_member_list& to, const codec::list_row& request) {
-    if (!request.is_member() && request.keeps_data && request.disks != hash_other_disks(to, request.node)) {
+    if (!request.is_member() && request.keeps_data &&
+        request.disks != hash_other_disks(to, node_id(request.node))) {
         return false;
     }
-    const codec::list_row* const present = find_row(to, request.node);
+    const codec::list_row* const present = find_row(to, node_id(request.node));
     return request.revision == (present != nullptr ? present->revision : 0) + 1 &&
            request.listing - (present != nullptr ? present->listing : 0) <= 1 &&
-           (request.is_member() ? has_room_for(to, request.node) : present != nullptr);
+           (request.is_member() ? has_room_for(to, node_id(request.node)) : present != nullptr);
 }
 
 void put_row(codec::raft_member_list& into, codec::list_row row) {

@@ -88,7 +88,7 @@ void member_exchange::check_rows(std::span<const codec::member> rows) const {
                 fmt::format("adding uncovered batches of node {}: expected incarnations of at most {}",
                             each.node, number_max));
         }
-        const auto known = members_.rows().find(each.node);
+        const auto known = members_.rows().find(node_id(each.node));
         nodes += known == members_.rows().end() ? 1 : 0;
         if (known != members_.rows().end() && known->second.incarnation == each.incarnation &&
             std::max(joined_size(known->second.types, each.types),
@@ -141,7 +141,7 @@ void member_exchange::receive(net::monotonic_time /*now*/, link_id link, const c
     link_state& from = links_.at(link);
     for (codec::member& each : message.rows) {
         if (check_incarnation_) {
-            check_incarnation_({from.node, from.incarnation}, {each.node, each.incarnation});
+            check_incarnation_({from.node, from.incarnation}, {node_id(each.node), each.incarnation});
         }
         discount(from, each);
     }
@@ -149,7 +149,7 @@ void member_exchange::receive(net::monotonic_time /*now*/, link_id link, const c
 }
 
 void member_exchange::discount(link_state& from, codec::member& row) const {
-    const auto known = members_.rows().find(row.node);
+    const auto known = members_.rows().find(node_id(row.node));
     const std::uint64_t listing = known != members_.rows().end() ? known->second.listing : 0;
     if (row.listing > listing + listing_step_max) {
         row.listing = listing / 2 * 2 + listing_step_max + row.listing % 2;

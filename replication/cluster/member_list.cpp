@@ -66,7 +66,7 @@ member_list::member_list(node_id self, std::vector<node_id> configured)
 }
 
 bool member_list::merge(const codec::member& row) {
-    const auto [index, is_new] = rows_.try_emplace(row.node, row);
+    const auto [index, is_new] = rows_.try_emplace(node_id(row.node), row);
     codec::member& known = index->second;
     const codec::member before = known;
     join(known, row);
@@ -80,7 +80,7 @@ bool member_list::merge(const codec::member& row) {
                      ? 1
                      : 0;
     if (has_changed) {
-        changes_.note(row.node);
+        changes_.note(node_id(row.node));
     }
     if (row.node == self_) {
         restore(self_);
@@ -144,12 +144,12 @@ void member_list::adopt(const codec::raft_member_list& list) {
         row.is_dismissed = false;
     }
     for (const codec::list_row& each : list.rows) {
-        codec::member& row = rows_[each.node];
+        codec::member& row = rows_[node_id(each.node)];
         row.node = each.node;
         row.listing = each.listing;
         row.is_dismissed = each.is_dismissed;
         if (each.is_member()) {
-            configured_.push_back(each.node);
+            configured_.push_back(node_id(each.node));
         }
     }
     for (const auto& [node, row] : rows_) {

@@ -28,7 +28,7 @@ namespace phoenix::replication {
 }
 
 [[nodiscard]] inline crdt::replica_id from_wire(const codec::identity& identity) noexcept {
-    return {identity.node, identity.incarnation};
+    return {node_id(identity.node), identity.incarnation};
 }
 
 [[nodiscard]] std::vector<codec::vector_entry> to_wire(const crdt::version_vector& has);

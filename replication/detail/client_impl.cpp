@@ -81,7 +81,7 @@ handshake_options handshake_of(const client_options& options, const type_registr
                          .security = options.security};
     as_node.delta.frames = options.frames;
     as_node.delta.window_bytes = options.frames.frame_bytes_max;
-    return handshake_of(as_node, types, {codec::client_node, 1});
+    return handshake_of(as_node, types, {node_id(codec::client_node), 1});
 }
 
 client_impl::client_impl(net::loop& owner, type_registry types, client_options options)

@@ -210,8 +210,9 @@ std::uint64_t list_keeper::find_misplaced() const {
         return !can_vote(node);
     };
     for (const codec::list_row& each : exchange_.latest().rows) {
-        if (can_vote(each.node) && (each.node == exchange_.self() || exchange_.list_at(each.node))) {
-            wanted.linked.push_back({each.node});
+        if (can_vote(node_id(each.node)) &&
+            (each.node == exchange_.self() || exchange_.list_at(node_id(each.node)))) {
+            wanted.linked.push_back({node_id(each.node)});
         }
     }
     const std::vector<raft::member_change> changes = plan_member_changes(status(), wanted);
@@ -239,7 +240,7 @@ net::task<> list_keeper::serve() {
     }
     const bool is_leaving = take_own_removal(wanted);
     co_await change_list(std::move(wanted));
-    const node_id node = leads() ? find_misplaced() : 0;
+    const node_id node = node_id(leads() ? find_misplaced() : 0);
     if (node != 0 && !can_vote(node)) {
         co_await dismiss_voter(node);
     } else if (node != 0 && !has_pending_entries()) {

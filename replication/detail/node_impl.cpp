@@ -497,7 +497,7 @@ void node_impl::stop_writing(std::uint64_t later) {
     shard_.set_fenced(true);
     presence_->set_fenced(true);
     loop_.log(
-        net::log_level::error, node_component, "overtaken",
+        net::log_level::error, node_component, "fenced",
         fmt::format(
             "another process runs as node {} in incarnation {}: this process accepts no writes while the "
             "other one runs, but its peers still get the earlier ones; give each process an id of its own",

@@ -25,8 +25,7 @@ void write_identity(metric_writer& out, const node_status& status) {
     phase.add({{"phase", "loading"}}, status.phase == codec::node_phase::loading);
     phase.add({{"phase", "open"}}, status.phase == codec::node_phase::open);
     phase.add({{"phase", "stopping"}}, status.phase == codec::node_phase::stopping);
-    out.gauge("phoenix_node_overtaken", "1 if a later process has the id of this node.")
-        .add(status.is_fenced);
+    out.gauge("phoenix_node_fenced", "1 if a later process has the id of this node.").add(status.is_fenced);
     out.gauge("phoenix_cluster_time_seconds", "The cluster time, since 1970.")
         .add(std::chrono::microseconds(status.cluster_time));
     out.gauge("phoenix_cluster_time_provisional",
@@ -99,30 +98,29 @@ void write_repair(metric_writer& out, const convergence_status& status) {
 }
 
 void write_gc(metric_writer& out, const gc_status& status) {
-    out.gauge("phoenix_forgetting_removed_objects", "Objects that are removed but not yet forgotten.")
+    out.gauge("phoenix_gc_removed_objects", "Objects that are removed but not yet forgotten.")
         .add(status.removed_objects);
-    out.gauge("phoenix_forgetting_pinned_bytes", "A lower bound on the memory that forgetting will free.")
+    out.gauge("phoenix_gc_pinned_bytes", "A lower bound on the memory that forgetting will free.")
         .add(status.pinned_bytes);
-    out.gauge("phoenix_forgetting_waiting_seconds", "Time since the current garbage collection began.")
+    out.gauge("phoenix_gc_waiting_seconds", "Time since the current garbage collection began.")
         .add(status.waiting);
-    auto blocked =
-        out.gauge("phoenix_forgetting_blocked", "1 for the node that a step of forgetting waits for.");
+    auto blocked = out.gauge("phoenix_gc_blocked", "1 for the node that a step of forgetting waits for.");
     if (status.blocked_by != 0) {
         blocked.add({{"peer", std::to_string(status.blocked_by)}, {"step", "collect"}}, 1);
     }
     if (status.fold_blocked_by != 0) {
         blocked.add({{"peer", std::to_string(status.fold_blocked_by)}, {"step", "fold"}}, 1);
     }
-    out.gauge("phoenix_forgetting_absent_members", "Unreachable members that expiry and forgetting wait for.")
+    out.gauge("phoenix_gc_absent_members", "Unreachable members that expiry and forgetting wait for.")
         .add(status.absent.size());
-    out.gauge("phoenix_forgetting_excluded_members", "Unreachable members without which a majority goes on.")
+    out.gauge("phoenix_gc_excluded_members", "Unreachable members without which a majority goes on.")
         .add(status.excluded.size());
-    out.counter("phoenix_forgetting_forgotten_objects_total", "Removed objects that were forgotten.")
+    out.counter("phoenix_gc_collected_objects_total", "Removed objects that were forgotten.")
         .add(status.collected_objects);
-    out.counter("phoenix_forgetting_folded_objects_total",
+    out.counter("phoenix_gc_folded_objects_total",
                 "Objects in which the shares of former incarnations were merged.")
         .add(status.folded_objects);
-    out.counter("phoenix_forgetting_reloads_total", "Times that this node reloaded because it was stale.")
+    out.counter("phoenix_gc_reloads_total", "Times that this node reloaded because it was stale.")
         .add(status.reloads);
 }
 
@@ -149,7 +147,7 @@ void write_buffers(metric_writer& out, const node_status& status) {
         limit.add({{"buffer", name}}, buffer.share);
     };
     add("batches", status.memory.batches);
-    add("forgetting", status.memory.gc);
+    add("gc", status.memory.gc);
     if (status.durability) {
         add("journal", status.memory.journal);
     }

@@ -96,10 +96,10 @@ void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time 
     std::vector<const known_peer*> listed;
     std::vector<const known_peer*> unlinked;
     for (const auto& [id, known] : delta.acks().peers().all()) {
-        if (sessions.find(id) != nullptr) {
+        if (sessions.find(node_id(id)) != nullptr) {
             ++status.peer_counts.linked;
             listed.push_back(&known);
-        } else if (members.is_listed(id)) {
+        } else if (members.is_listed(node_id(id))) {
             ++status.peer_counts.unlinked;
             unlinked.push_back(&known);
         } else {

@@ -9,7 +9,7 @@
 //
 // A write may be carried out by another node, so it consists of a named operation and an argument.
 // A request is carried out by this node if it holds the key's group, and otherwise by a linked holder. Levels count the
-// holders of that group: README.md. Use a key space only on the loop's thread, and end all of its
+// holders of that group: docs/guides/keyspaces.md. Use a key space only on the loop's thread, and end all of its
 // tasks before its node is destroyed.
 #pragma once
 

@@ -127,7 +127,7 @@ void placement_service::observe_node(net::monotonic_time now) {
         }
     }
     shared.members_without.clear();
-    for (const node_id type : shared.node.types.ids()) {
+    for (const std::uint64_t type : shared.node.types.ids()) {
         shared.members_without[type] = list.find_without(type);
     }
     for (auto& [id, space] : parts_->spaces) {

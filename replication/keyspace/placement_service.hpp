@@ -1,6 +1,6 @@
 // Placement: keeps each object on N of the M members, instead of on all of them.
 //
-// The first call of node::open_keyspace() adds this service to the node. README.md describes moves, levels and the
+// The first call of node::open_keyspace() adds this service to the node. docs/guides/keyspaces.md describes moves, levels and the
 // features that placed objects lack. Use the service only on the loop's thread.
 #pragma once
 

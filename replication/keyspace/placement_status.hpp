@@ -71,7 +71,7 @@ struct space_status {
     }
 };
 
-/// Writes the metrics that README.md lists.
+/// Writes the metrics that docs/guides/keyspaces.md lists.
 void write_placement_metrics(telemetry::metric_writer& out, std::span<const space_status> spaces);
 
 } // namespace phoenix::replication::placement

@@ -33,7 +33,7 @@ std::vector<node_id> holders_of(std::uint64_t space, std::uint32_t group, std::s
     std::ranges::sort(scored, std::greater<>());
     std::vector<node_id> holders;
     for (const auto& [score, node] : std::span(scored).first(std::min(factor, scored.size()))) {
-        holders.push_back(node);
+        holders.push_back(node_id(node));
     }
     std::ranges::sort(holders);
     return holders;

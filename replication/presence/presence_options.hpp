@@ -1,4 +1,4 @@
-// Options of presence (README.md).
+// Options of presence (docs/guides/presence.md).
 #pragma once
 
 #include <phoenix/net/time.hpp>

@@ -27,7 +27,7 @@ constexpr std::size_t gap_notes_bytes = 256;
 /// Returns 0 for a malformed hello.
 [[nodiscard]] node_id node_claimed_in(const codec::received_frame& hello) {
     try {
-        return codec::decode<codec::hello>(hello, {}).self.node;
+        return node_id(codec::decode<codec::hello>(hello, {}).self.node);
     } catch (const std::system_error&) {
         return 0;
     }
@@ -56,7 +56,7 @@ void frame_recorder::link::received(const codec::received_frame& frame) {
 
 frame_recorder::frame_recorder(net::loop& owner, const recording_options& options,
                                const codec::recording_start& start)
-    : loop_(owner), node_(start.node), includes_hashes_(options.includes_hashes),
+    : loop_(owner), node_(node_id(start.node)), includes_hashes_(options.includes_hashes),
       file_(options.path, options.file_bytes_max, codec::encode(start)),
       capacity_(std::min<std::uint64_t>(options.buffer_bytes_max, options.file_bytes_max) / 2) {
     options.validate();

@@ -4,7 +4,7 @@
 //   options.log.sink = replication::json_log_sink({{"service", "shop"}});
 //   net::loop loop(options);
 //
-// TRACING.md describes the format, and lists the events.
+// docs/guides/tracing.md describes the format, and lists the events.
 #pragma once
 
 #include <phoenix/net/log.hpp>

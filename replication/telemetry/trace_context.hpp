@@ -3,7 +3,7 @@
 //   const std::optional<trace_context> context = trace_context::parse(
 //       "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "congo=t61rcWkgMzE");
 //   if (context)
-//       self.traced(*context, [&] { hits.update(...); });       // `self` is a node; see TRACING.md
+//       self.traced(*context, [&] { hits.update(...); });       // `self` is a node; see docs/guides/tracing.md
 //
 // Follows Trace Context Level 2 (https://www.w3.org/TR/trace-context-2/). Level 2 accepts all headers of Level 1, and
 // adds the flag `random` and a few more forms of keys.

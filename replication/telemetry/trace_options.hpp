@@ -1,4 +1,4 @@
-// Limits of the tracing of writes (TRACING.md).
+// Limits of the tracing of writes (docs/guides/tracing.md).
 #pragma once
 
 #include <phoenix/net/time.hpp>

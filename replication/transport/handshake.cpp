@@ -107,7 +107,7 @@ std::vector<codec::frame> handshake::answer(const codec::frame& frame) {
 
 std::vector<codec::frame> handshake::take_hello(const codec::frame& frame) {
     const auto theirs = codec::decode<codec::hello>(frame.payload(), options_.frames);
-    peer_.replica = {theirs.self.node, theirs.self.incarnation};
+    peer_.replica = {node_id(theirs.self.node), theirs.self.incarnation};
     check_certificate(theirs);
     if (theirs.wire_min > codec::wire_version_max || theirs.wire_max < codec::wire_version_min) {
         const bool is_older = theirs.wire_max < codec::wire_version_min;
@@ -281,7 +281,7 @@ void handshake::check_certificate(const codec::hello& theirs) const {
         return;
     }
     // The cluster in the hello is compared with this node's afterwards.
-    const std::string claimed = certified_name(theirs.cluster, theirs.self.node);
+    const std::string claimed = certified_name(theirs.cluster, node_id(theirs.self.node));
     const std::vector<std::string>& found = at_.channel->peer_names;
     if (std::ranges::find(found, claimed) == found.end()) {
         throw handshake_refused(
@@ -293,7 +293,7 @@ void handshake::check_certificate(const codec::hello& theirs) const {
 
 void handshake::agree_on_protection(const codec::hello& theirs) {
     const std::string self = describe(options_.self.node);
-    const std::string peer = describe(theirs.self.node);
+    const std::string peer = describe(node_id(theirs.self.node));
     if (at_.channel != nullptr) {
         uses_secret_ = !options_.secret.empty() && (theirs.features & codec::hello_feature::no_secret) == 0;
         if (!uses_secret_ && !options_.secret.empty() && !options_.security.is_secret_optional) {

@@ -57,7 +57,7 @@ void session_table::check(const crdt::replica_id& peer, handshake::side side) co
     }
     const session* const present = find(peer);
     if (present == nullptr && peer.node == codec::admin_node &&
-        count(codec::admin_node) >= admin_clients_max) {
+        count(node_id(codec::admin_node)) >= admin_clients_max) {
         throw handshake_refused(close_reason::too_many_admin_clients,
                                 fmt::format("node {} already serves {} admin clients: try again later", self_,
                                             admin_clients_max));
@@ -95,8 +95,8 @@ std::size_t session_table::count(node_id node) const noexcept {
 }
 
 void session_table::check_invariants() const {
-    PHOENIX_ASSERT(count(codec::admin_node) <= admin_clients_max,
-                   "the number of admin clients stays within its limit", count(codec::admin_node));
+    PHOENIX_ASSERT(count(node_id(codec::admin_node)) <= admin_clients_max,
+                   "the number of admin clients stays within its limit", count(node_id(codec::admin_node)));
     for (const auto& [process, each] : sessions_) {
         PHOENIX_ASSERT(each->peer().replica == process, "the table lists each session under its peer",
                        process.node, each->peer().replica.node);

@@ -103,7 +103,7 @@ struct side {
 
 [[nodiscard]] replication::node_options node_of(std::uint64_t id) {
     replication::node_options options;
-    options.id = id;
+    options.id = node_id(id);
     options.cluster = "bench";
     options.secret = "the secret of a benchmark on loopback";
     return options;

@@ -125,7 +125,7 @@ void measure(const scene& what, const bench::latency_options& options) {
     next.listen = net::endpoint::loopback_v4(0);
     // Each node dials those that have started before it.
     std::deque<bench::far_process<std::atomic<std::uint16_t>>> others;
-    for (next.id = nodes; next.id > 1; next.id = node_id(next.id - 1)) {
+    for (next.id = node_id(nodes); next.id > 1; next.id = node_id(next.id - 1)) {
         next.directory = folder.of(next.id);
         auto& started = others.emplace_back([&](std::atomic<std::uint16_t>& port) {
             side far(options.far_cpu, next);

@@ -78,7 +78,7 @@ private:
         types.add<counter_type>("counter");
         types.add<map_type>("map");
         replication::node_options options;
-        options.id = index + 1;
+        options.id = node_id(index + 1);
         options.cluster = "bench";
         options.secret = "the secret of a simulated cluster";
         options.listen = net::endpoint::any_v4(7000);

@@ -67,11 +67,12 @@ public:
     bare_group() {
         raft::snapshot_point first;
         for (std::uint64_t id = 1; id <= nodes; ++id) {
-            first.members.voters.push_back({{id, 1}});
+            first.members.voters.push_back({{node_id(id), 1}});
         }
         for (std::uint64_t id = 1; id <= nodes; ++id) {
-            members_.push_back(std::make_unique<raft::consensus>(
-                raft::member_id(id, 1), raft::saved_state{{}, first, {}}, raft::raft_options(), id, now_));
+            members_.push_back(std::make_unique<raft::consensus>(raft::member_id(node_id(id), 1),
+                                                                 raft::saved_state{{}, first, {}},
+                                                                 raft::raft_options(), id, now_));
         }
         now_ += 1s;
         members_.front()->campaign(now_);
@@ -241,7 +242,7 @@ net::task<> run_clients(net::scope& children, raft::group* group, const run_plan
 net::task<> found_with_all(raft::group* group) {
     co_await group->bootstrap();
     for (std::uint64_t id = 2; id <= nodes; ++id) {
-        co_await group->add_member(id);
+        co_await group->add_member(node_id(id));
     }
 }
 
@@ -287,7 +288,7 @@ void run_node(const run_plan& settings) {
     quiet.log.level = net::log_level::error;
     net::loop here(quiet);
     replication::node_options options;
-    options.id = settings.id;
+    options.id = node_id(settings.id);
     options.cluster = "bench";
     options.secret = "a secret for benchmarks only";
     options.life.handover_max = 10ms;

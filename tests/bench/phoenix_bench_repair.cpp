@@ -38,7 +38,7 @@ constexpr std::string_view rival = "range-based";
 /// A node without a network.
 struct side {
     side(const replication::type_registry& types, std::uint64_t node)
-        : objects(types, {node, 1}), index(objects, {}),
+        : objects(types, {node_id(node), 1}), index(objects, {}),
           tree_alone(objects, {}, replication::repair_method::tree) {
         objects.set_wall_time(1'700'000'000'000'000);
     }

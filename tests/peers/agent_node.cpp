@@ -70,9 +70,9 @@ net::task<std::string> next_command() {
 void change_links(replication::node& self, bool are_up) {
     for (std::uint64_t peer = 1; peer <= 3; ++peer) {
         if (are_up) {
-            self.heal(peer);
+            self.heal(node_id(peer));
         } else {
-            self.cut(peer);
+            self.cut(node_id(peer));
         }
     }
 }

@@ -27,7 +27,7 @@ from raft_group import ask
 ALERTS = ROOT / "examples/peer/alerts.yml"
 TABLE = ROOT / "docs/reference/metrics.md"
 # These series exist only briefly. tests/replication/telemetry covers the series of transfers.
-FLEETING = ("phoenix_transfer_", "phoenix_forgetting_blocked")
+FLEETING = ("phoenix_transfer_", "phoenix_gc_blocked")
 CLUSTER_NAME = os.fsdecode(b'tea "\\\n\xff')
 
 

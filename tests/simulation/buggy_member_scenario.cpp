@@ -205,7 +205,7 @@ private:
         options.security.frames = replication::frame_authentication::off;
         replication::conflict_client client(machine(buggy_).here(), options);
         const net::endpoint address = random_.below(2) == 0 ? net::endpoint::parse(address_of(buggy_))
-                                                            : inner_address_of(buggy_ % nodes + 1);
+                                                            : inner_address_of(node_id(buggy_ % nodes + 1));
         co_await client.connect(address);
         co_await client.list();
     }
@@ -230,8 +230,9 @@ private:
 
     /// Like visit(), with a client that loads a copy, writes and compares.
     net::task<> use_client() {
-        const std::string address =
-            random_.below(2) == 0 ? address_of(buggy_) : inner_address_of(buggy_ % nodes + 1).to_string();
+        const std::string address = random_.below(2) == 0
+                                        ? address_of(buggy_)
+                                        : inner_address_of(node_id(buggy_ % nodes + 1)).to_string();
         replication::client_options options{.cluster = "bugs", .secret = secret, .members = {address}};
         options.security.frames = replication::frame_authentication::off;
         replication::client client(machine(buggy_).here(), running_[buggy_]->node().objects().types(),
@@ -260,7 +261,7 @@ private:
             if (step == late_start) {
                 add_machine(nodes);
                 // The buggy member is often the only source of the new node.
-                cut_off_ = buggy_ != nodes && random_.below(3) != 0 ? nodes : 0;
+                cut_off_ = buggy_ != nodes && random_.below(3) != 0 ? nodes : node_id();
             } else if (has_faults_) {
                 inject_fault();
             }
@@ -273,7 +274,7 @@ private:
     }
 
     void inject_fault() {
-        const node_id id = random_.between(1, world_.nodes().size());
+        const node_id id = node_id(random_.between(1, world_.nodes().size()));
         const std::uint64_t choice = random_.below(6);
         if (choice < 2) {
             cut_off_ = choice == 0 ? id : node_id();
@@ -309,13 +310,13 @@ private:
         }
         // The last write of each node was confirmed as durable, together with all earlier ones.
         for (auto& [id, written] : ledger_.sound) {
-            world_.lose_power(machine(id));
+            world_.lose_power(machine(node_id(id)));
             written.placed.clear();
             written.published = 0;
         }
         world_.run_for(100ms);
         for (const auto& [id, written] : ledger_.sound) {
-            world_.start(machine(id));
+            world_.start(machine(node_id(id)));
         }
     }
 
@@ -363,8 +364,8 @@ private:
 
     net::sim::random_source random_;
     const bool has_faults_;
-    const node_id buggy_ = random_.between(1, nodes);
-    const std::uint64_t first_leader_ = buggy_ != nodes && random_.below(2) == 0 ? buggy_ : 1;
+    const node_id buggy_ = node_id(random_.between(1, nodes));
+    const node_id first_leader_ = buggy_ != nodes && random_.below(2) == 0 ? buggy_ : node_id(1);
     const bool is_agreed_ = random_.below(3) == 0;
     const std::size_t batches_kept_ = random_.below(2) == 0 ? 4 : 1000;
     frame_bugs bugs_;

@@ -92,7 +92,7 @@ private:
     /// Each node dials an earlier one, so the others stay connected when the last node leaves.
     void add_machine() {
         causal_machine& made = machines_.emplace_back();
-        made.options.id = machines_.size();
+        made.options.id = node_id(machines_.size());
         made.options.cluster = "causal";
         made.options.secret = "a secret of some length";
         made.options.security.frames = replication::frame_authentication::off;

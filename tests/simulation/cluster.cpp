@@ -156,12 +156,12 @@ replication::node_options cluster_shape::options_of(node_id id,
 }
 
 cluster::cluster(std::uint64_t seed, const net::sim::plan& options, cluster_shape shape)
-    : shape_(std::move(shape)), types_(make_types()), must_stay_(types_, {judge_id + 1, 1}),
+    : shape_(std::move(shape)), types_(make_types()), must_stay_(types_, {node_id(judge_id + 1), 1}),
       world_(seed, options, shape_.journal) {
     for (std::size_t index = 0; index < shape_.nodes; ++index) {
         member& added = *members_.emplace_back(std::make_unique<member>());
         added.index = index;
-        added.id = index + 1;
+        added.id = node_id(index + 1);
         added.dials = shape_.dials[index];
     }
     for (const auto& each : members_) {

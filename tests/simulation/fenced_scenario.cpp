@@ -34,7 +34,7 @@ void replace(cluster& nodes, std::size_t lost, net::sim::random_source& random) 
             others.push_back(index);
         }
     }
-    const std::size_t heir = nodes.add(lost + 1, std::move(others));
+    const std::size_t heir = nodes.add(node_id(lost + 1), std::move(others));
     if (!all.run_until([&] { return nodes.is_open(heir); }, fenced_opening_max)) {
         return nodes.blame("the second node with the same id has not opened");
     }

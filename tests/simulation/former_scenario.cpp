@@ -41,7 +41,7 @@ public:
 private:
     [[nodiscard]] net::task<> come_and_go(net::sim::node& self) {
         while (next_ < last_) {
-            replication::node peer(self.here(), nodes_.types(), nodes_.options_of(next_++, hosts_));
+            replication::node peer(self.here(), nodes_.types(), nodes_.options_of(node_id(next_++), hosts_));
             co_await net::with_scope(&visitors::visit, this, &self, &peer);
             co_await net::sleep_for(std::chrono::milliseconds(self.here().random() % pause_max_ms));
         }

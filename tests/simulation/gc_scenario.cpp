@@ -107,7 +107,8 @@ public:
 
 private:
     [[nodiscard]] replication::node_options options_of(const machine& own) const {
-        replication::node_options options = shape_.options_of(own.index + 1, shape_.dials[own.index]);
+        replication::node_options options =
+            shape_.options_of(node_id(own.index + 1), shape_.dials[own.index]);
         options.session.ping_interval = 400ms;
         options.session.silence_max = 1200ms;
         options.session.longest_pause = 500ms;
@@ -161,7 +162,7 @@ private:
         net::loop& loop = own.runs_on->here();
         while (is_writing_) {
             const replication::result<replication::transfer_status> result =
-                co_await own.peer->request_full_sync(1 + loop.random() % shape_.nodes);
+                co_await own.peer->request_full_sync(node_id(1 + loop.random() % shape_.nodes));
             own.runs_on->note("full sync of " + std::to_string(result.value.objects) +
                               " objects: " + to_string(result));
             co_await net::sleep_for(std::chrono::milliseconds(loop.random() % 3000));
@@ -276,7 +277,7 @@ private:
             std::ranges::find_if(machines_, [](const machine& each) { return !each.is_away && each.peer; });
         if (asked != machines_.end()) {
             run_inside(*asked, [&at = *asked, id = gone.index + 1, kind] {
-                if (at.peer->remove_member(id, kind)) {
+                if (at.peer->remove_member(node_id(id), kind)) {
                     at.runs_on->note("forgets node " + std::to_string(id));
                 }
             });

@@ -38,7 +38,7 @@ void members_judge::observer::tick(net::monotonic_time /*now*/, replication::pro
         judge_.had_[{id_, list_}].merge(others_->joined());
     }
     for (const auto& [link, peer] : links_) {
-        if (list_ != 0 && !judge_.lists_[list_].contains(peer)) {
+        if (list_ != 0 && !judge_.lists_[list_].contains(node_id(peer))) {
             judge_.blame("node " + std::to_string(id_) + " feeds node " + std::to_string(peer) +
                          ", which is not in its list");
         }

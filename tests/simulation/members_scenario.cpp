@@ -294,7 +294,7 @@ private:
             } else if (!process.removals.empty()) {
                 const auto next = process.removals.extract(process.removals.begin());
                 const replication::result<std::uint64_t> removed =
-                    co_await process.members.remove(next.key(), next.mapped(), 2s);
+                    co_await process.members.remove(node_id(next.key()), next.mapped(), 2s);
                 own.runs_on->note("removes node " + std::to_string(next.key()) + ": " + text_of(removed));
             }
         }

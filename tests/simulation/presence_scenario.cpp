@@ -123,7 +123,7 @@ private:
     /// Links a machine to earlier ones. Either side of a link dials, or both do.
     void configure(std::size_t index) {
         presence_machine& made = machines_[index];
-        made.options.id = index + 1;
+        made.options.id = node_id(index + 1);
         made.options.cluster = "presence";
         made.options.secret = "a secret of some length";
         made.options.security.frames = replication::frame_authentication::off;

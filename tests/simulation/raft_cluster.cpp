@@ -94,7 +94,7 @@ raft_cluster::raft_cluster(std::uint64_t seed, const net::sim::plan& options, ra
     }
     for (std::size_t index = 1; index <= shape_.nodes; ++index) {
         machine& made = *machines_.emplace_back(std::make_unique<machine>());
-        made.options.id = index;
+        made.options.id = node_id(index);
         made.options.cluster = "raft";
         made.options.secret = "a secret of some length";
         made.options.security.frames = replication::frame_authentication::off;
@@ -182,7 +182,7 @@ net::task<> raft_cluster::administer(process* own) {
 net::task<> raft_cluster::make_change(process* own) {
     for (;;) {
         co_await own->change_wanted.wait();
-        const node_id node = 1 + random_.below(shape_.nodes);
+        const node_id node = node_id(1 + random_.below(shape_.nodes));
         const auto priority = static_cast<std::uint32_t>(random_.below(4) / 3);
         const bool may_shrink = own->group.status().members.voters.size() > (shape_.nodes + 1) / 2;
         const std::uint64_t luck = random_.below(may_shrink ? 6 : 4);

@@ -95,7 +95,7 @@ private:
     };
 
     net::task<> serve(net::sim::node& machine, std::size_t index) {
-        replication::node_options options = shape_.options_of(index + 1, shape_.dials[index]);
+        replication::node_options options = shape_.options_of(node_id(index + 1), shape_.dials[index]);
         for (node_id id = 1; id <= nodes_.size(); ++id) {
             options.members.push_back(id);
         }

@@ -1,5 +1,5 @@
 // The records of the scenario `tiers`. Each ledger holds the updates of one field, and checks each read against the
-// promises of replication/agents/README.md.
+// promises of docs/guides/agents.md.
 #pragma once
 
 #include <phoenix/net/sim/world.hpp>

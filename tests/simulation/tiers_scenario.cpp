@@ -161,7 +161,7 @@ private:
         machine& own = machines_[index];
         const bool began_without_faults = world_.is_calm();
         replication::node_options options = shape_.node;
-        options.id = index + 1;
+        options.id = node_id(index + 1);
         options.directory = "/disk" + std::to_string(own.disks_lost);
         co_await ensure_directory(options.directory);
         try {
@@ -253,14 +253,14 @@ private:
 
     void lose_disk(std::size_t index) {
         ++machines_[index].disks_lost;
-        witness_.lose_disk(index + 1);
+        witness_.lose_disk(node_id(index + 1));
     }
 
     void damage_disk(std::size_t index) {
         net::sim::disk_plan damaging = disk_;
         damaging.corrupt_rate = damaging.misdirect_rate = 30'000;
         world_.change_disk(*machines_[index].node, damaging);
-        witness_.distrust_disk(index + 1);
+        witness_.distrust_disk(node_id(index + 1));
     }
 
     // --- Observations.

@@ -391,7 +391,7 @@ node_id peer_argument(std::string_view text) {
     if (id < 1) {
         refuse("ERR the id of a peer is at least 1");
     }
-    return static_cast<std::uint64_t>(id);
+    return node_id(static_cast<std::uint64_t>(id));
 }
 
 void run_phoenix_forget(call& c) {

@@ -147,7 +147,7 @@ CLI::Option* add_snapshot_compression(CLI::App& app, phoenix::codec::compression
 
 phoenix::replication::node_options peer_options::to_node_options() const {
     phoenix::replication::node_options options;
-    options.id = id;
+    options.id = node_id(id);
     options.cluster = cluster;
     if (!secrets.empty()) {
         options.secret = secrets.front();

@@ -52,7 +52,7 @@ void reply_outcome(const replication::result<raft::receipt>& found, reply_writer
     if (node <= 0) {
         refuse("ERR expected the id of a peer, found " + std::string(text));
     }
-    return static_cast<std::uint64_t>(node);
+    return node_id(static_cast<std::uint64_t>(node));
 }
 
 // --- The status.

@@ -1,4 +1,4 @@
-// Options of the cache (README.md). They may differ between nodes.
+// Options of the cache (docs/guides/agents.md). They may differ between nodes.
 #pragma once
 
 #include <phoenix/net/time.hpp>

@@ -51,7 +51,7 @@ using any_field_command = std::variant<write_command, move_command, confirm_comm
     switch (kind) {
     case field_command::write:
         return write_command{key,
-                             in.read_varint(),
+                             node_id(in.read_varint()),
                              tier_epoch::read(in),
                              in.read_varint(),
                              in.read_varint(number_max, "a TTL"),
@@ -65,7 +65,7 @@ using any_field_command = std::variant<write_command, move_command, confirm_comm
             static_cast<tier>(in.read_varint(static_cast<std::uint64_t>(tier::consensus), "a tier")),
             crdt::read_value<std::vector<node_id>>(in)};
     case field_command::confirm:
-        return confirm_command{key, in.read_varint(), in.read_varint()};
+        return confirm_command{key, in.read_varint(), node_id(in.read_varint())};
     }
     in.fail("a write, a move or a confirmation of field " + std::string(key));
 }

@@ -134,7 +134,8 @@ void written_value::write(crdt::byte_writer& out) const {
 }
 
 written_value written_value::read(crdt::byte_reader& in) {
-    written_value made{in.read_fixed64(), in.read_varint(), encoded_value(in.read_string()), nullptr};
+    written_value made{in.read_fixed64(), node_id(in.read_varint()), encoded_value(in.read_string()),
+                       nullptr};
     if (crdt::read_value<bool>(in)) {
         made.past = std::make_shared<const write_history>(write_history{
             crdt::read_value<crdt::version_vector>(in), crdt::read_value<std::vector<value_version>>(in)});

@@ -108,7 +108,7 @@ std::string schema_exchange::why_disputed(std::size_t field) const {
 std::string schema_exchange::why_unshareable(std::size_t field) const {
     for (const auto& [node, peer] : announcements_) {
         const auto found = peer.local_differences.find(fields_.at(field).name);
-        if (found != peer.local_differences.end() && members_.contains(node)) {
+        if (found != peer.local_differences.end() && members_.contains(node_id(node))) {
             return found->second;
         }
     }
@@ -119,7 +119,7 @@ std::vector<dispute> schema_exchange::disputes() const {
     std::vector<dispute> all;
     for (const auto& [node, peer] : announcements_) {
         for (const auto& [field, reason] : disputes_with(peer)) {
-            all.push_back({field, node, reason});
+            all.push_back({field, node_id(node), reason});
         }
     }
     return all;
@@ -199,7 +199,7 @@ void schema_exchange::tick(net::monotonic_time /*now*/, protocol_output& out) {
         log_changes(peer, out);
     }
     std::erase_if(announcements_, [this](const auto& each) {
-        return !members_.contains(each.first) && !links_.contains(each.second.link);
+        return !members_.contains(node_id(each.first)) && !links_.contains(each.second.link);
     });
     has_changed_ = false;
 }

@@ -65,7 +65,7 @@ void stability_tracker::adopt(const member_list& listed) {
         add_to_hash(hash, numbers.first);
         add_to_hash(hash, numbers.second);
         if (node != listed.self()) {
-            member_progress& member = members_[node];
+            member_progress& member = members_[node_id(node)];
             member = {numbers.first, std::move(member.latest), {}, {}};
         }
     }

@@ -22,9 +22,9 @@ namespace phoenix::replication::placement::detail {
 
 struct service_state {
     /// Returns a member that does not know this version of a type; 0 if there is none.
-    [[nodiscard]] node_id find_without(node_id type) const noexcept {
+    [[nodiscard]] node_id find_without(std::uint64_t type) const noexcept {
         const auto found = members_without.find(type);
-        return found != members_without.end() ? found->second : 0;
+        return found != members_without.end() ? found->second : node_id();
     }
 
     /// Returns the id of the previous version of the type while a member needs it; otherwise that of the latest.
@@ -48,7 +48,7 @@ struct service_state {
     crdt::replica_id self;
     /// Ascending. This node is missing if it is not a member.
     std::vector<node_id> members;
-    std::map<node_id, std::uint64_t> members_without;
+    std::map<std::uint64_t, node_id> members_without;
     /// The versions of types that at least one member knows.
     std::set<std::uint64_t> member_types;
     /// The longest key that all members accept.

@@ -25,7 +25,7 @@ void write_members(crdt::byte_writer& out, const std::vector<member>& members) {
     constexpr std::size_t member_bytes_min = 11;
     std::vector<member> members(in.read_count(member_bytes_min, "members"));
     for (member& each : members) {
-        each.id.node = in.read_varint();
+        each.id.node = node_id(in.read_varint());
         each.id.disk = in.read_fixed64();
         each.priority = static_cast<std::uint32_t>(in.read_varint(~std::uint32_t{0}, "a priority"));
         each.is_joining = in.read_varint(1, "a flag") != 0;

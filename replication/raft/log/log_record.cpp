@@ -26,7 +26,7 @@ constexpr std::uint8_t has_commit = 4;
     if ((flags & has_vote) != 0) {
         vote_record& vote = head.vote.emplace();
         vote.term = term(in.read_varint());
-        vote.voted_for.node = in.read_varint();
+        vote.voted_for.node = node_id(in.read_varint());
         vote.voted_for.disk = in.read_fixed64();
     }
     if ((flags & has_snapshot) != 0) {

@@ -60,7 +60,7 @@ causal_token token_tracker::issue() {
         }
     }
     for (const auto& [node, below] : agreed_below_) {
-        token.former_.push_back({node, below, hash_former(seen, node, below)});
+        token.former_.push_back({node_id(node), below, hash_former(seen, node_id(node), below)});
     }
     ++issued_;
     return token;

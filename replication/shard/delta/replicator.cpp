@@ -122,7 +122,7 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
     case frame_kind::ack:
         return receive_ack(now, link, codec::decode<codec::ack>(frame.payload(), frames));
     case frame_kind::batch_prune:
-        return link.sender.prune(codec::decode<codec::batch_prune>(frame.payload(), frames).origin);
+        return link.sender.prune(node_id(codec::decode<codec::batch_prune>(frame.payload(), frames).origin));
     case frame_kind::ack_request:
         static_cast<void>(codec::decode<codec::ack_request>(frame.payload(), frames));
         return receive_ack_request(link);

@@ -36,7 +36,7 @@ public:
     /// `disk` must outlive the garbage_collector.
     void set_disk(persistence& disk) noexcept { disk_ = &disk; }
 
-    [[nodiscard]] std::string_view name() const noexcept override { return "forgetting"; }
+    [[nodiscard]] std::string_view name() const noexcept override { return "gc"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override { return {}; }
 

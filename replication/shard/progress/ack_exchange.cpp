@@ -56,7 +56,7 @@ void ack_exchange::retire_absent(net::monotonic_time now) {
     std::vector<node_id> absent;
     for (const auto& [node, known] : peers_.all()) {
         if (!known.is_retired && !around_.is_present(now, known)) {
-            absent.push_back(node);
+            absent.push_back(node_id(node));
         }
     }
     for (const node_id node : absent) {
@@ -278,7 +278,7 @@ void ack_exchange::receive_own_row(net::monotonic_time now, peer_link& from, con
         return;
     }
     if (row.tells_neighbours && !std::ranges::equal(known->neighbours, row.neighbours)) {
-        for (const node_id node : row.neighbours) {
+        for (const node_id node : from_wire(row.neighbours)) {
             if (!known->is_neighbour(node)) {
                 peers_.set_present(node);
             }

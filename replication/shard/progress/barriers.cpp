@@ -42,7 +42,7 @@ void barriers::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
 void barriers::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
     auto row = codec::decode<codec::barrier>(frame.payload(), frames_);
     const auto from = links_.find(link);
-    const node_id node = row.about.node;
+    const node_id node = node_id(row.about.node);
     // Rows about unknown nodes can be ignored, since a peer sends its member list and acks before any row.
     const bool is_known = acks_.members().rows().contains(node) || acks_.peers().find(node) != nullptr;
     if (from == links_.end() || node == self_.node || !is_known) {
@@ -91,7 +91,7 @@ void barriers::accept_rows(net::monotonic_time now, const peer_link& from, link_
 }
 
 void barriers::accept(net::monotonic_time now, const peer_link& from, codec::barrier row) {
-    const node_id node = row.about.node;
+    const node_id node = node_id(row.about.node);
     std::erase_if(others_, [&](const auto& each) {
         return now - each.second.arrived > intervals_kept * options_.repeat_interval;
     });
@@ -142,8 +142,8 @@ void barriers::send_rows(net::monotonic_time now, const peer_link& to, link_stat
 }
 
 bool barriers::is_current(const codec::identity& replica) const noexcept {
-    const auto member = acks_.members().rows().find(replica.node);
-    const known_peer* const peer = acks_.peers().find(replica.node);
+    const auto member = acks_.members().rows().find(node_id(replica.node));
+    const known_peer* const peer = acks_.peers().find(node_id(replica.node));
     return (member == acks_.members().rows().end() || member->second.incarnation <= replica.incarnation) &&
            (peer == nullptr || peer->replica.incarnation <= replica.incarnation);
 }

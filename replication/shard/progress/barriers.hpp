@@ -44,7 +44,7 @@ public:
              const ack_options& options) noexcept
         : self_(self), acks_(acks), frames_(frames), options_(options) {}
 
-    [[nodiscard]] std::string_view name() const noexcept override { return "forgetting"; }
+    [[nodiscard]] std::string_view name() const noexcept override { return "gc"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;

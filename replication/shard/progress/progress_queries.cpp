@@ -21,7 +21,8 @@ bool has_skipped_none(const member_list& members, node_id node, const type_regis
 std::size_t count_holders(const peer_table& peers, const member_list& members, const type_registry& types,
                           const crdt::version_vector& batches) noexcept {
     return static_cast<std::size_t>(std::ranges::count_if(peers.all(), [&](const auto& each) {
-        return batches.leq(each.second.has.entries()) && has_skipped_none(members, each.first, types);
+        return batches.leq(each.second.has.entries()) &&
+               has_skipped_none(members, node_id(each.first), types);
     }));
 }
 
@@ -33,7 +34,7 @@ bool is_held_by_members(const peer_table& peers, const member_list& members, con
                (known != nullptr && known->has.at(origin) >= number);
     };
     const auto row_holds = [&](const auto& row) {
-        return holds(row.first);
+        return holds(node_id(row.first));
     };
     // A member may be configured, known from the member list, or known from acks.
     return std::ranges::all_of(members.configured(), holds) &&

@@ -40,7 +40,7 @@ public:
     watermarks(ack_exchange& acks, const state_sources& sources, const codec::limits& frames) noexcept
         : acks_(acks), sources_(sources), frames_(frames) {}
 
-    [[nodiscard]] std::string_view name() const noexcept override { return "forgetting"; }
+    [[nodiscard]] std::string_view name() const noexcept override { return "gc"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;

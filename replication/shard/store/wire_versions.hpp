@@ -16,7 +16,7 @@ public:
     explicit wire_versions(const type_registry& types) noexcept : types_(types) {}
 
     /// Returns a member of the cluster that does not know the type with this id; 0 if all know it.
-    using member_search = std::function<std::uint64_t(std::uint64_t type_id)>;
+    using member_search = std::function<node_id(std::uint64_t type_id)>;
 
     /// Selects the version of each type. Returns the types that have switched to their latest version.
     std::vector<const object_type*> select(const member_search& find_without);

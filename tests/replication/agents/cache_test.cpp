@@ -48,7 +48,7 @@ public:
     explicit cache_lab(std::uint64_t nodes = 3, const cache_options& options = {}, std::uint64_t seed = 1)
         : world(seed), initial_members_(nodes) {
         while (members_.size() < nodes) {
-            add(members_.size() + 1, options);
+            add(node_id(members_.size() + 1), options);
         }
     }
 
@@ -224,8 +224,8 @@ struct cache_history {
 /// Injects one fault, which ends within 600 ms.
 void disturb_cache(cache_lab& lab, std::mt19937_64& random) {
     const std::uint64_t first = random() % 4;
-    net::sim::node& one = lab.machine(1 + first);
-    net::sim::node& other = lab.machine(1 + (first + 1 + random() % 3) % 4);
+    net::sim::node& one = lab.machine(node_id(1 + first));
+    net::sim::node& other = lab.machine(node_id(1 + (first + 1 + random() % 3) % 4));
     net::sim::world& world = lab.world;
     const std::chrono::milliseconds time(random() % 600);
     switch (random() % 6) {
@@ -536,7 +536,7 @@ BOOST_AUTO_TEST_CASE(no_read_is_stale_under_random_faults) {
                 lab.world.kill(lab.machine(next));
                 lab.world.after(1ms, [&lab, next] { lab.world.start(lab.machine(next)); });
             }
-            const node_id id = 1 + random() % 4;
+            const node_id id = node_id(1 + random() % 4);
             const std::string key = "k" + std::to_string(random() % 6);
             const std::uint64_t choice = random() % 100;
             if (choice == 0) {

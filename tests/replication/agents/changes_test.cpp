@@ -205,7 +205,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_group_of_its_own_does_not_keep_others_from_jo
     state_lab<second_release> lab(4);
     lab.world.isolate(lab.machine(2));
     for (const node_id id : {1, 2}) {
-        lab.world.isolate(lab.machine(id + 2));
+        lab.world.isolate(lab.machine(node_id(id + 2)));
         lab.machine(id).here().spawn(lab.node(id).agents().group().force_bootstrap());
     }
     lab.world.run_for(1s);
@@ -245,9 +245,7 @@ struct listed_lab : state_lab<second_release> {
         apply(1, (*this)[1].limit.set(9));
     }
 
-    [[nodiscard]] result<std::uint64_t> leave(node_id id) {
-        return finish(id, node(id).members()->leave());
-    }
+    [[nodiscard]] result<std::uint64_t> leave(node_id id) { return finish(id, node(id).members()->leave()); }
 };
 
 BOOST_AUTO_TEST_CASE(consensus_fields_survive_if_all_voters_leave_and_stop) {

@@ -136,7 +136,7 @@ public:
     /// Adds a node that dials all earlier ones. Its process starts when time passes.
     agent_host& add(std::vector<field_description> fields = {}) {
         agent_host& host = hosts_.emplace_back();
-        host.options = replication::testing::sim_lab::options(hosts_.size());
+        host.options = replication::testing::sim_lab::options(node_id(hosts_.size()));
         for (std::size_t id = 1; id < hosts_.size(); ++id) {
             host.options.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
         }

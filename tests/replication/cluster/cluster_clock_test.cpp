@@ -82,7 +82,7 @@ struct clock_lab {
             if (from.alter) {
                 from.alter(message);
             }
-            machine& to = (*this)[static_cast<std::uint64_t>(each.link)];
+            machine& to = (*this)[node_id(static_cast<std::uint64_t>(each.link))];
             const codec::frame sent = codec::encode(message);
             codec::frame_reader(to.frames).feed(sent.bytes(), [&](const codec::received_frame& frame) {
                 to.clocks.receive(to.now, link_id{std::uint64_t{from.objects.self().node}}, frame);
@@ -156,7 +156,7 @@ BOOST_AUTO_TEST_CASE(nodes_that_all_disagree_take_the_median_or_the_slower_of_tw
     for (const std::size_t size : {2U, 3U}) {
         clock_lab here(size, size);
         here[1].wall_us += hour_us;
-        here[size].wall_us -= (size - 2) * hour_us;
+        here[node_id(size)].wall_us -= (size - 2) * hour_us;
         here.pass(1s);
         BOOST_TEST(here.is_confirmed());
         BOOST_TEST(here.error_ms() < 50U);

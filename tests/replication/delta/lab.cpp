@@ -26,8 +26,9 @@ lab::lab(std::size_t nodes, const delta_options& options, const type_registry& t
 
 lab::node lab::make(std::size_t index) {
     node made;
-    made.objects = std::make_unique<object_store>(types_, crdt::replica_id{index + 1, ++incarnations_},
-                                                  store_options{options_.frames.key_bytes_max, {}});
+    made.objects =
+        std::make_unique<object_store>(types_, crdt::replica_id{node_id(index + 1), ++incarnations_},
+                                       store_options{options_.frames.key_bytes_max, {}});
     made.members = std::make_unique<member_list>(made.objects->self().node, std::vector<node_id>());
     made.machine = std::make_unique<replicator>(*made.objects, *made.members, options_);
     return made;

@@ -143,7 +143,7 @@ struct schedule::world {
         }
     }
 
-    crdt::replica_id next_replica(std::size_t index) { return {index + 1, ++incarnations}; }
+    crdt::replica_id next_replica(std::size_t index) { return {node_id(index + 1), ++incarnations}; }
 
     void build() {
         options.frames.frame_bytes_max = 1024;

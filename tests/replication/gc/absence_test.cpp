@@ -73,7 +73,7 @@ struct cluster : sim_lab {
     }
 
     sim_peer& add_peer(const std::function<void(node_options&)>& adjust = {}) {
-        node_options settings = options(peers.size() + 1, addresses);
+        node_options settings = options(node_id(peers.size() + 1), addresses);
         settings.gc.pinned_bytes_max = bound;
         if (adjust) {
             adjust(settings);

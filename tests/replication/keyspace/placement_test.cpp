@@ -67,7 +67,7 @@ public:
     }
 
     testing::sim_peer& add() {
-        const node_id id = peers_.size() + 1;
+        const node_id id = node_id(peers_.size() + 1);
         std::vector<std::string> addresses;
         for (std::uint64_t other = 1; other <= std::max<std::uint64_t>(id, initial_members_); ++other) {
             addresses.push_back("10.0.0." + std::to_string(other) + ":7000");
@@ -145,9 +145,9 @@ public:
         ids found;
         for (const auto& [id, program] : latest_) {
             const auto* const counter =
-                peer(id).is_running() ? program->space.find_here<hit_counter>(key) : nullptr;
+                peer(node_id(id)).is_running() ? program->space.find_here<hit_counter>(key) : nullptr;
             if (counter != nullptr && counter->value() == value) {
-                found.push_back(id);
+                found.push_back(node_id(id));
             }
         }
         return found;
@@ -189,7 +189,7 @@ private:
 
     [[nodiscard]] bool is_settled() const {
         return std::ranges::all_of(latest_, [this](const auto& each) {
-            return !peer(each.first).is_running() || each.second->space.status().is_settled();
+            return !peer(node_id(each.first)).is_running() || each.second->space.status().is_settled();
         });
     }
 
@@ -252,7 +252,8 @@ BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_holders_keep
         const result<acknowledgements> written = here.increment(id, "hits", consistency_level::all);
         BOOST_TEST((written && written.outcome == outcome::ok && written.reason.empty()));
         BOOST_TEST(written.value.nodes == holders);
-        BOOST_TEST(here.read(6 - id, "hits", consistency_level::local) == static_cast<std::int64_t>(id));
+        BOOST_TEST(here.read(node_id(6 - id), "hits", consistency_level::local) ==
+                   static_cast<std::int64_t>(id));
     }
     BOOST_TEST(here.nodes_with("hits", 5) == holders);
     for (const node_id id : members) {
@@ -279,7 +280,8 @@ BOOST_AUTO_TEST_CASE(key_spaces_with_different_factors_share_a_node) {
         here.finish(1, here[1].space.update(here[1].add, "key", "rum", consistency_level::all, 1s))));
     BOOST_TEST(single[1]->status().objects + single[2]->status().objects + single[3]->status().objects == 1U);
     for (const auto& [id, space] : single) {
-        const auto found = here.finish(id, space->read<word_set>("key", consistency_level::local, 1s));
+        const auto found =
+            here.finish(node_id(id), space->read<word_set>("key", consistency_level::local, 1s));
         BOOST_TEST((found && found.value.contains("tea") && !found.value.contains("rum")));
     }
 
@@ -394,17 +396,17 @@ BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_pr
             1024UL * 1024;
     }
     here.settle();
-    const node_id asking = 3 - here.holders("w", {1, 2}).front();
+    const node_id asking = node_id(3 - here.holders("w", {1, 2}).front());
     keyspace& space = here[asking].space;
     const std::string large(500'000, 'x');
     BOOST_TEST(static_cast<bool>(
         here.finish(asking, space.update(here[asking].add, "w", large, consistency_level::all, 1s))));
     // The replies to these reads exceed the windows of all channels and of the node's own objects.
-    here.world().clog(here.machine(3 - asking), here.machine(asking));
+    here.world().clog(here.machine(node_id(3 - asking)), here.machine(asking));
     for (int reads = 0; reads < 40; ++reads) {
         BOOST_TEST(!here.finish(asking, space.read<word_set>("w", consistency_level::local, 10ms)));
     }
-    here.world().unclog(here.machine(3 - asking), here.machine(asking));
+    here.world().unclog(here.machine(node_id(3 - asking)), here.machine(asking));
     here.world().run_for(2s);
     BOOST_TEST(!here.peer(asking).has_said("left unread"));
 }
@@ -481,7 +483,7 @@ BOOST_AUTO_TEST_CASE(the_only_copy_stays_and_takes_writes_until_the_new_holder_h
     BOOST_TEST((here[former].space.status(group).role == group_role::leaving));
     BOOST_TEST((here[3].space.status(group).role == group_role::loading));
     BOOST_TEST(here.read(3, key, consistency_level::local) == -1);
-    BOOST_TEST(static_cast<bool>(here.increment(3 - former, key, consistency_level::local)));
+    BOOST_TEST(static_cast<bool>(here.increment(node_id(3 - former), key, consistency_level::local)));
 
     here.world().heal(here.machine(former), here.machine(3));
     here.settle();
@@ -498,7 +500,7 @@ BOOST_AUTO_TEST_CASE(former_holders_form_no_majority_for_a_loading_copy) {
     const node_id former = here.holders(key, {1, 2, 3, 4}).back();
     here.add();
     here.world().isolate(here.machine(2));
-    here.world().isolate(here.machine(7 - former));
+    here.world().isolate(here.machine(node_id(7 - former)));
     here.world().run_for(10s);
     BOOST_TEST((here[former].space.status(group).role == group_role::leaving));
     BOOST_TEST((here[5].space.status(group).role == group_role::loading));
@@ -512,7 +514,7 @@ BOOST_AUTO_TEST_CASE(a_move_survives_the_death_of_its_source) {
     here.settle();
     here.fill();
     const ids remaining = here.holders("", {1, 2, 3, 4});
-    const node_id source = 10 - remaining[0] - remaining[1] - remaining[2];
+    const node_id source = node_id(10 - remaining[0] - remaining[1] - remaining[2]);
     here.add();
     here.run_until([&] { return here[4].space.status().counters.moved_bytes > 0; });
     here.world().lose_power(here.machine(source));
@@ -543,7 +545,7 @@ BOOST_AUTO_TEST_CASE(trap_node_id_reuse_when_a_group_returns_to_a_node) {
     placement_lab here(3, 3, 1);
     here.settle();
     const ids remaining = here.holders("", {1, 2, 3, 4});
-    const node_id former = 10 - remaining[0] - remaining[1] - remaining[2];
+    const node_id former = node_id(10 - remaining[0] - remaining[1] - remaining[2]);
     BOOST_TEST(static_cast<bool>(here.increment(former, "hits")));
     here.add();
     here.settle();

@@ -28,7 +28,7 @@ public:
     comparison_lab() {
         const std::vector<std::string> addresses{"10.0.0.1:7000", "10.0.0.2:7000"};
         for (std::size_t id = 1; id <= 2; ++id) {
-            node_options options = sim_lab::options(id, addresses);
+            node_options options = sim_lab::options(node_id(id), addresses);
             options.repair.interval = {};
             peers_.push_back(&here_.add(options));
         }

@@ -105,7 +105,7 @@ struct lab {
 
     /// Starts a node that knows at most one address.
     host& add(equipment has, const host* through = nullptr) {
-        host& added = hosts.emplace_back(host{hosts.size() + 1, has});
+        host& added = hosts.emplace_back(host{node_id(hosts.size() + 1), has});
         added.delta = delta;
         added.factor = factor;
         added.can_count = can_count;

@@ -346,8 +346,8 @@ BOOST_AUTO_TEST_CASE(nodes_of_separately_founded_lists_exchange_nothing) {
     other.self->dial(here[1].address());
     here.all.run_for(5s);
     BOOST_TEST((!other.holds("ours") && !here[1].holds("theirs")));
-    BOOST_TEST(
-        (other.has_logged("member_list_founded_twice") && here[1].has_logged("member_list_founded_twice")));
+    BOOST_TEST((other.has_logged("member_list_bootstrapped_twice") &&
+                here[1].has_logged("member_list_bootstrapped_twice")));
     BOOST_TEST(other.links() == 0U);
     BOOST_TEST(other.listed() == ids{3});
     BOOST_TEST(here[1].listed() == (ids{1, 2}));
@@ -554,7 +554,7 @@ BOOST_AUTO_TEST_CASE(the_largest_list_fits_into_a_command_and_takes_no_further_n
             joining_row(list, {.node = node, .address = std::string(250, 'a') + ":7000", .can_vote = true}));
     }
     BOOST_TEST(!is_applicable(list, joining_row(list, {.node = 9'999})));
-    for (node_id node = list_members_max + 1; node <= list_rows_max; ++node) {
+    for (node_id node = node_id(list_members_max + 1); node <= list_rows_max; ++node) {
         put_row(list, {.node = node, .revision = 2, .listing = 1});
     }
     BOOST_TEST(codec::encode(list).payload().size() <= raft::command_bytes_max);

@@ -34,7 +34,7 @@ class partial_mesh : public sim_lab {
 public:
     explicit partial_mesh(const dial_lists& dialled, void (*adjust)(node_options&) = nullptr) {
         for (const auto& peers : dialled) {
-            node_options made = options(nodes_.size() + 1);
+            node_options made = options(node_id(nodes_.size() + 1));
             for (const std::uint64_t other : peers) {
                 made.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
             }

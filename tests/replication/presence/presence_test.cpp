@@ -53,7 +53,7 @@ struct lobby_log {
 struct presence_lab : sim_lab {
     /// Adds a node that dials the given ones.
     sim_peer& start(const std::vector<int>& dialled, const presence_options& limits = {}) {
-        node_options settings = options(all.nodes().size() + 1);
+        node_options settings = options(node_id(all.nodes().size() + 1));
         settings.presence = limits;
         for (const int each : dialled) {
             settings.peers.push_back("10.0.0." + std::to_string(each) + ":7000");

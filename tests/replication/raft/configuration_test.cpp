@@ -68,7 +68,7 @@ BOOST_AUTO_TEST_CASE(trap_unsorted_commit) {
     for (std::uint64_t size = 1; size <= configuration::members_max; ++size) {
         configuration group;
         group.voters = nodes_between(1, size);
-        group.learners = nodes_between(size + 1, size + 2);
+        group.learners = nodes_between(node_id(size + 1), size + 2);
         check_rotations(group, size + 2);
     }
     // Joint configurations of up to seven old and seven new voters, with each possible overlap.
@@ -77,7 +77,7 @@ BOOST_AUTO_TEST_CASE(trap_unsorted_commit) {
             for (std::uint64_t first = 1; first <= old_size + 1; ++first) {
                 configuration group;
                 group.old_voters = nodes_between(1, old_size);
-                group.voters = nodes_between(first, first + size - 1);
+                group.voters = nodes_between(node_id(first), first + size - 1);
                 check_rotations(group, old_size + size);
             }
         }

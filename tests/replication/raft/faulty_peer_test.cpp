@@ -46,8 +46,7 @@ struct forging_lab : service_lab {
         return forger.links_lost > before;
     }
 
-    bool forge(node_id from, node_id to, decltype(message::body) body,
-               std::uint64_t terms_ahead = 0) {
+    bool forge(node_id from, node_id to, decltype(message::body) body, std::uint64_t terms_ahead = 0) {
         const message made{status(from).self, status(to).self, term(status(to).term.value + terms_ahead),
                            std::move(body)};
         codec::raft_steps steps;
@@ -204,7 +203,7 @@ BOOST_AUTO_TEST_CASE(one_disk_never_stands_for_two_members) {
     forging_lab here;
     const configuration before = here.status(1).members;
     for (const std::uint64_t from : {3, 4}) {
-        here.forge(from, 1, codec::encode(codec::raft_hello{here.status(2).self.disk, 22}));
+        here.forge(node_id(from), 1, codec::encode(codec::raft_hello{here.status(2).self.disk, 22}));
     }
     here.all.run_for(1s);
     BOOST_TEST((here.status(1).members == before));
@@ -298,7 +297,7 @@ BOOST_AUTO_TEST_CASE(altered_messages_reach_no_assertion) {
         group_lab lab(members({1, 2, 3}), {.trailing_entries = 5}, seed);
         std::uint64_t refused = 0;
         for (node_id id = 1; id <= 200; ++id) {
-            lab_member& chosen = lab.at(1 + random() % 3);
+            lab_member& chosen = lab.at(node_id(1 + random() % 3));
             const std::uint64_t luck = random() % 20;
             if (luck == 0) {
                 lab.crash(chosen, 0);
@@ -348,7 +347,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     }
     here.all.run_for(6s);
     const node_id leader = here.leader();
-    const node_id follower = leader % 3 + 1;
+    const node_id follower = node_id(leader % 3 + 1);
     here.await(follower, here.group(follower).backup("/saved"));
     service_lab restored({.nodes = 1, .is_bootstrapped = false});
     restored.restart(1, disk_image{{"saved", here.copy_disk(follower).at("saved")}});

@@ -20,7 +20,7 @@ namespace {
 
 } // namespace
 
-configuration members(const std::vector<node_id>& voters, const std::vector<std::uint64_t>& learners) {
+configuration members(const std::vector<node_id>& voters, const std::vector<node_id>& learners) {
     configuration made;
     for (const node_id each : voters) {
         made.voters.push_back({{each, 1}, 0});
@@ -243,7 +243,7 @@ void group_lab::take_snapshot(lab_member& which) {
     which.core->compact(which.now, std::move(point));
 }
 
-void group_lab::read(lab_member& which, node_id id) {
+void group_lab::read(lab_member& which, std::uint64_t id) {
     reads_[id] = applied_.empty() ? log_index() : applied_.rbegin()->first;
     which.core->read(which.now, id);
 }

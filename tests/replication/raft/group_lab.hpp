@@ -24,7 +24,7 @@ namespace phoenix::replication::raft::testing {
 
 /// Returns a configuration whose members have the disk id 1.
 [[nodiscard]] configuration members(const std::vector<node_id>& voters,
-                                    const std::vector<std::uint64_t>& learners = {});
+                                    const std::vector<node_id>& learners = {});
 
 struct pending_write {
     std::uint64_t number;
@@ -77,7 +77,7 @@ public:
     void deliver(const pending_snapshot& arrived);
     /// Saves a snapshot of the state, and compacts the log.
     void take_snapshot(lab_member& which);
-    void read(lab_member& which, node_id id);
+    void read(lab_member& which, std::uint64_t id);
 
     /// Delivers messages and completes writes until none are left. Stops early if `is_done` returns true after a round.
     void settle(const std::function<bool()>& is_done = {});

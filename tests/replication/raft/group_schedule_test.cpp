@@ -227,7 +227,7 @@ private:
                 lab_.start(each);
             }
             for (auto& [other, unused] : lab_.hosts) {
-                each.core->lost(each.now, {other, 1});
+                each.core->lost(each.now, {node_id(other), 1});
             }
         }
         const auto is_done = [&] {

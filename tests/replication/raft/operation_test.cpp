@@ -31,7 +31,7 @@ using offers = std::vector<const std::optional<result<receipt>>*>;
 [[nodiscard]] offers offer_many(service_lab& here, std::uint64_t on, const std::string& text, int count) {
     offers all;
     for (; count > 0; --count) {
-        all.push_back(&here.offer(on, text));
+        all.push_back(&here.offer(node_id(on), text));
     }
     return all;
 }
@@ -130,7 +130,7 @@ BOOST_AUTO_TEST_CASE(in_a_group_of_two_a_node_can_be_switched_off_as_soon_as_it_
                 here.await(asked, here.group(asked).remove_member(gone));
                 here.all.lose_power(here.machine(gone));
                 here.all.run_for(1s);
-                const result<receipt> added = here.propose(3 - gone, "tea");
+                const result<receipt> added = here.propose(node_id(3 - gone), "tea");
                 BOOST_TEST(added.is_ok(), seed << " " << gone << " " << asked << added.reason);
             }
         }

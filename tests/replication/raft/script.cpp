@@ -52,7 +52,7 @@ private:
                                  : throw std::invalid_argument("a number is missing");
     }
 
-    lab_member& node(const words& given, std::size_t at = 0) { return lab_->at(value(given, at)); }
+    lab_member& node(const words& given, std::size_t at = 0) { return lab_->at(node_id(value(given, at))); }
 
     /// Prints the outcomes of requests that have ended since the last command.
     void report() {
@@ -84,7 +84,7 @@ private:
                 list = &made.learners;
                 continue;
             }
-            const node_id id = value(given, from);
+            const node_id id = node_id(value(given, from));
             member added{lab_ && lab_->hosts.contains(id) ? lab_->at(id).id : member_id(id, 1)};
             if (const std::size_t colon = given[from].find(':'); colon != std::string::npos) {
                 added.priority = static_cast<std::uint32_t>(std::stoul(given[from].substr(colon + 1)));
@@ -226,7 +226,7 @@ private:
          }},
         {"add",
          [this](const words& given) {
-             lab_->start(lab_->add(value(given, 0)));
+             lab_->start(lab_->add(node_id(value(given, 0))));
          }},
         {"wait",
          [this](const words& given) {
@@ -323,7 +323,7 @@ private:
          }},
         {"read",
          [this](const words& given) {
-             lab_->read(node(given), value(given, 1));
+             lab_->read(node(given), node_id(value(given, 1)));
          }},
         {"change",
          [this](const words& given) {
@@ -331,7 +331,7 @@ private:
          }},
         {"transfer",
          [this](const words& given) {
-             node(given).core->transfer(node(given).now, value(given, 1));
+             node(given).core->transfer(node(given).now, node_id(value(given, 1)));
          }},
         {"resign",
          [this](const words& given) {

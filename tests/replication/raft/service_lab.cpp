@@ -231,7 +231,7 @@ void service_lab::run_to_end(node_id on, net::task<> work) {
 
 std::system_error service_lab::failure_of(std::uint64_t on, net::task<> work) {
     try {
-        run_to_end(on, std::move(work));
+        run_to_end(node_id(on), std::move(work));
     } catch (const std::system_error& e) {
         return e;
     }
@@ -245,7 +245,7 @@ std::optional<result<receipt>>& service_lab::offer(node_id on, std::string_view 
 
 void service_lab::write(std::uint64_t on, const std::string& text, int count) {
     for (; count > 0; --count) {
-        const result<receipt> added = propose(on, text);
+        const result<receipt> added = propose(node_id(on), text);
         if (!added.is_ok()) {
             throw std::runtime_error("a command was not committed: " + added.reason);
         }
@@ -269,7 +269,7 @@ node_id service_lab::leader() {
         return found != nodes_.end() ? found->node_settings.id : node_id();
     };
     static_cast<void>(all.run_until([&] { return find() != 0; }, 5s));
-    return find();
+    return node_id(find());
 }
 
 bool service_lab::has_converged() {

@@ -168,10 +168,10 @@ public:
     template <class Result>
     Result await(std::uint64_t on, net::task<Result> work) {
         if constexpr (std::is_void_v<Result>) {
-            run_to_end(on, std::move(work));
+            run_to_end(node_id(on), std::move(work));
         } else {
             std::optional<Result> result;
-            run_to_end(on, store(std::move(work), &result));
+            run_to_end(node_id(on), store(std::move(work), &result));
             return std::move(*result);
         }
     }

@@ -52,7 +52,7 @@ BOOST_AUTO_TEST_CASE(every_node_takes_commands_and_all_apply_them_in_the_same_or
         service_lab here({.has_disks = has_disks});
         for (std::uint64_t number = 0; number < 9; ++number) {
             const result<receipt> added =
-                here.propose(1 + number % 3, here.written.emplace_back(std::to_string(number)));
+                here.propose(node_id(1 + number % 3), here.written.emplace_back(std::to_string(number)));
             BOOST_TEST(added.is_ok(), added.reason);
             BOOST_TEST((added.value.reply == bytes_of(std::to_string(number + 1))));
         }
@@ -102,7 +102,7 @@ BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_within_two_election_timeouts_
             here.write(survivor, "tea");
             here.all.run_for(idle);
             here.all.pause(here.machine(2), 60s);
-            here.all.pause(here.machine(4 - survivor), 60s);
+            here.all.pause(here.machine(node_id(4 - survivor)), 60s);
             const std::string missing =
                 survivor == 1 ? "no answer from node 2, 3" : "no answer from node 1, 2";
             BOOST_TEST((here.time_of([&] {

@@ -38,7 +38,7 @@ public:
             addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
         }
         for (std::size_t id = 1; id <= nodes; ++id) {
-            node_options options = sim_lab::options(id, addresses);
+            node_options options = sim_lab::options(node_id(id), addresses);
             options.repair = settings;
             options.delta.buffer_batches_max = batches_kept;
             peers_.push_back(&here_.add(options));
@@ -52,7 +52,8 @@ public:
 
     /// Starts another node, which dials only the first one.
     sim_peer& add_node() {
-        return *peers_.emplace_back(&here_.add(sim_lab::options(peers_.size() + 1, {"10.0.0.1:7000"})));
+        return *peers_.emplace_back(
+            &here_.add(sim_lab::options(node_id(peers_.size() + 1), {"10.0.0.1:7000"})));
     }
 
     /// Simulates a flipped bit in memory: changes "tea" to "tee" in a set without telling the store.

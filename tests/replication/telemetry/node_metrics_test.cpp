@@ -311,7 +311,7 @@ BOOST_FIXTURE_TEST_CASE(two_processes_with_one_id_share_their_series, two_nodes)
     BOOST_TEST_REQUIRE(one.links() == 2U);
     static_cast<void>(scrape(*one)); // a duplicate would be counted in the next scrape
     BOOST_TEST(scrape(*one).value("phoenix_link_sessions_total") == 2);
-    BOOST_TEST(scrape(*two).value("phoenix_node_overtaken") == 1);
+    BOOST_TEST(scrape(*two).value("phoenix_node_fenced") == 1);
 }
 
 BOOST_FIXTURE_TEST_CASE(absent_nodes_have_a_limited_number_of_series, two_nodes) {

@@ -359,9 +359,9 @@ BOOST_AUTO_TEST_CASE(every_span_ends_whatever_happens_to_the_links) {
         std::mt19937_64 random(seed);
         constexpr std::uint64_t writes = 150;
         for (std::uint64_t write = 1; write <= writes; ++write) {
-            const node_id id = 1 + random() % 3;
+            const node_id id = node_id(1 + random() % 3);
             const net::sim::node& one = all.at(id).machine();
-            const net::sim::node& other = all.at(id % 3 + 1).machine();
+            const net::sim::node& other = all.at(node_id(id % 3 + 1)).machine();
             all.add_traced(id, write);
             if (const std::uint64_t fault = random() % 16; fault == 0) {
                 all.world().cut(one, other);

@@ -477,9 +477,9 @@ BOOST_AUTO_TEST_CASE(a_dialer_checks_the_certificate_of_its_acceptor_and_a_visit
     BOOST_TEST(dialer.answers.empty(), "the dialer sends no proof");
 
     dialer.channel = {{"phoenix://lab/node/2"}};
-    dialer.options.self.node = codec::client_node;
+    dialer.options.self.node = node_id(codec::client_node);
     BOOST_TEST((meet(dialer, acceptor) == close_reason::wrong_certificate));
-    dialer.options.self.node = codec::admin_node;
+    dialer.options.self.node = node_id(codec::admin_node);
     BOOST_TEST(!meet(dialer, acceptor));
 
     // A node would take the visitor for the peer at the address that it has dialled.
@@ -493,7 +493,7 @@ BOOST_AUTO_TEST_CASE(a_dialer_checks_the_certificate_of_its_acceptor_and_a_visit
 BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_in_the_handshake_that_it_is_overtaken) {
     shaking_side guest(1);
     shaking_side acceptor(2);
-    guest.options.self.node = codec::admin_node;
+    guest.options.self.node = node_id(codec::admin_node);
     guest.start();
     BOOST_TEST_REQUIRE(!guest.take({acceptor.start().hello()}));
     BOOST_TEST_REQUIRE(!acceptor.take({guest.state->hello(), guest.answers.at(0)}));
@@ -510,7 +510,7 @@ BOOST_AUTO_TEST_CASE(a_visitor_cannot_tell_a_node_that_it_is_overtaken_or_no_mem
         one.options.peers = {"10.0.0.9:7000"};
         here.all.run_for(10ms);
         const codec::frame bye = session_closed(reason, "", one->status().self.incarnation + 1).bye();
-        const net::tls_credentials guests = here.root.credentials_for(order_for(codec::admin_node));
+        const net::tls_credentials guests = here.root.credentials_for(order_for(node_id(codec::admin_node)));
         here.run_beside([&](net::sim::node& self) { return visit_first_node(self.here(), guests, bye); });
         here.all.run_for(1min);
         BOOST_TEST(one->status().sessions.sessions == 1U);
@@ -647,7 +647,7 @@ BOOST_AUTO_TEST_CASE(nothing_follows_the_fragment_of_a_cancelled_tls_write) {
 BOOST_AUTO_TEST_CASE(a_node_can_dial_with_another_certificate_than_it_accepts_with) {
     tls_lab here;
     const auto issue = [&](std::uint64_t id, const char* purpose) {
-        return here.root.issue({.names = order_for(id).names, .until = 900h, .purposes = purpose});
+        return here.root.issue({.names = order_for(node_id(id)).names, .until = 900h, .purposes = purpose});
     };
     here.add(here.certified(1));
     sim_peer& two = here.add(here.certified(2));
@@ -685,7 +685,7 @@ BOOST_AUTO_TEST_CASE(a_certificate_proves_only_its_own_cluster_and_node_id) {
     BOOST_TEST(contains(answer_to("URI:phoenix://lab/visitor", "lab", 2), "another identity"));
     BOOST_TEST(one->status().sessions.sessions == 0U);
 
-    const net::tls_credentials guests = here.root.credentials_for(order_for(codec::admin_node));
+    const net::tls_credentials guests = here.root.credentials_for(order_for(node_id(codec::admin_node)));
     BOOST_TEST(here.run_beside([&](net::sim::node& self) { return visit_first_node(self.here(), guests); }) ==
                "");
 }
@@ -742,8 +742,8 @@ BOOST_AUTO_TEST_CASE(a_bad_certificate_is_refused_in_both_directions_with_its_ca
             tls_lab here;
             sim_peer* const nodes[] = {&here.add(here.certified(1)), &here.add(here.certified(2))};
             net::tls_credentials& good = nodes[2 - bad]->options.security.credentials;
-            good = root.credentials_for(order_for(3 - bad));
-            nodes[bad - 1]->options.security.credentials = {{identity_for(order_for(bad), good)},
+            good = root.credentials_for(order_for(node_id(3 - bad)));
+            nodes[bad - 1]->options.security.credentials = {{identity_for(order_for(node_id(bad)), good)},
                                                             root.certificate()};
             here.all.run_for(100ms);
             BOOST_TEST(nodes[0]->links() + nodes[1]->links() == 0U);

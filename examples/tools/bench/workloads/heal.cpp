@@ -92,10 +92,10 @@ net::task<> ask(net::stream* server, request wanted) {
 /// link is restored.
 net::task<> converge_once(client_run* run, net::stream* server, replication::node* self,
                           std::uint64_t /*round*/) {
-    self->cut(server_id);
+    self->cut(node_id(server_id));
     co_await ask(server, request::change);
     const net::monotonic_time began = run->now();
-    self->heal(server_id);
+    self->heal(node_id(server_id));
     co_await ask(server, request::wait);
     run->seen.took(run->now() - began);
 }

@@ -24,7 +24,7 @@ namespace {
 replication::node_options node_with(std::uint64_t id, std::string secret, const plan& wanted,
                                     const net::tls_credentials& credentials) {
     replication::node_options options;
-    options.id = id;
+    options.id = node_id(id);
     options.cluster = "phoenix-bench";
     options.secret = std::move(secret);
     // The output states the protection, so the link must not fall back to a weaker one.

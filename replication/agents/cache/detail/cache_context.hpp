@@ -52,7 +52,7 @@ struct cache_context {
         for (const node_id node : members) {
             best = std::max(best, {placement::score_of(hash, 0, node), node});
         }
-        return best.second;
+        return node_id(best.second);
     }
 
     [[nodiscard]] wire_method method() const noexcept { return {"phoenix.cache", options.requests_max}; }

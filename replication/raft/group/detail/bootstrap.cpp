@@ -78,9 +78,9 @@ net::task<std::string> bootstrap::advance() {
             co_return std::string();
         }
         if (answer.has_group) {
-            holders_.insert(node);
+            holders_.insert(node_id(node));
         } else {
-            holders_.erase(node);
+            holders_.erase(node_id(node));
         }
     }
     const configuration first = first_configuration(group_);
@@ -98,7 +98,7 @@ net::task<std::string> bootstrap::advance() {
         co_return co_await promise(first);
     }
     for (const auto& [node, answer] : peers.answers()) {
-        if (context_.options.is_initial_member(node) && answer.promised != first.cluster_id) {
+        if (context_.options.is_initial_member(node_id(node)) && answer.promised != first.cluster_id) {
             co_return fmt::format("node {} has not agreed yet. If this lasts, see its log", node);
         }
     }
@@ -128,7 +128,7 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
     const auto& answers = peers.answers();
     for (const auto& [node, answer] : answers) {
         if (answer.initial_members != context_.options.bootstrap_expect &&
-            (answer.initial_members != 0 || context_.options.is_initial_member(node))) {
+            (answer.initial_members != 0 || context_.options.is_initial_member(node_id(node)))) {
             return fmt::format("expected bootstrap_expect to be {} on all nodes, found {} on node {}",
                                context_.options.bootstrap_expect, answer.initial_members, node);
         }

@@ -50,7 +50,7 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
         }
         due = net::later(now, std::chrono::minutes(1));
         group_.context().loop.log(
-            net::log_level::error, raft_component, "raft_founded_twice",
+            net::log_level::error, raft_component, "raft_bootstrapped_twice",
             fmt::format(
                 "group {} was founded twice, or recovered: node {} belongs to a different group of the same "
                 "name. Keep one group, and empty the Raft directories of the other group's nodes. This "

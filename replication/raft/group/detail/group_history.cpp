@@ -52,7 +52,7 @@ std::span<const group_event> group_history::add(const entry_log& log, log_index 
     if (next.kind == entry_kind::no_op) {
         crdt::byte_reader in(next.data.bytes());
         const auto cause = static_cast<election_cause>(in.read_byte());
-        const node_id leader = in.read_varint();
+        const node_id leader = node_id(in.read_varint());
         added.push_back(
             {index, next.term, cause,
              fmt::format("node {} leads term {}, because {}", leader, next.term.value, to_string(cause)),

@@ -137,7 +137,7 @@ public:
     ~bootstrap_claim() { set_claimed(false); }
 
     /// Returns a node that has the group or has promised it. Returns 0 once this node may found the group.
-    [[nodiscard]] net::task<std::uint64_t> settle() {
+    [[nodiscard]] net::task<node_id> settle() {
         const node_id self = group_.context().self.node;
         while (!exists_here()) {
             survey peers(group_);
@@ -173,7 +173,7 @@ private:
     }
 
     [[nodiscard]] static node_id find_holder(const survey& peers) noexcept {
-        const node_id holder = peers.find(&codec::raft_survey::has_group);
+        const node_id holder = node_id(peers.find(&codec::raft_survey::has_group));
         return holder != 0 ? holder : node_id(peers.find(&codec::raft_survey::promised));
     }
 
@@ -331,7 +331,7 @@ net::task<> found_group(hosted_group* group, std::string backup, bool may_exist,
     const hosted_group::obstacle none = [] {
         return std::string();
     };
-    co_await group->wait_while(none, "founding", timeout);
+    co_await group->wait_while(none, "bootstrapping", timeout);
     bootstrap_claim claim(*group);
     node_id holder = 0;
     try {
@@ -345,7 +345,7 @@ net::task<> found_group(hosted_group* group, std::string backup, bool may_exist,
     if (holder == 0) {
         co_await found_without_asking(group, std::move(backup));
     } else if (!may_exist) {
-        refuse_request(*group, "founding", fmt::format("it exists already, on node {}", holder));
+        refuse_request(*group, "bootstrapping", fmt::format("it exists already, on node {}", holder));
     }
 }
 
@@ -362,7 +362,7 @@ net::task<> found_without_asking(hosted_group* group, std::string backup) {
         }
         return request->is_done ? "" : "the group is not on disk yet";
     };
-    co_await group->wait_while(cluster_id, "founding", net::nanoseconds::max());
+    co_await group->wait_while(cluster_id, "bootstrapping", net::nanoseconds::max());
 }
 
 net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {

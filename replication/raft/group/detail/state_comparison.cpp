@@ -17,7 +17,7 @@ state_report state_report::decode(std::span<const std::byte> from) {
     crdt::byte_reader in(from);
     state_report made{};
     made.at = log_index(in.read_varint());
-    made.by.node = in.read_varint();
+    made.by.node = node_id(in.read_varint());
     made.by.disk = in.read_fixed64();
     made.hash = in.read_fixed64();
     in.expect_end();

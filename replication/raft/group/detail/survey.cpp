@@ -31,7 +31,7 @@ net::task<> survey::complete(std::string* obstacle) {
         co_await context.cluster.refresh();
         std::erase_if(answers_, [&](const auto& each) {
             // A node without any group has no disk id. Its answer holds until it gets one.
-            const codec::raft_hello* const greeting = context.links.greeting_of(each.first);
+            const codec::raft_hello* const greeting = context.links.greeting_of(node_id(each.first));
             return each.second.disk != (greeting != nullptr ? greeting->disk : 0);
         });
         std::vector<node_id> silent = context.cluster.linked_hosts();

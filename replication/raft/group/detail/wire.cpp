@@ -233,7 +233,7 @@ message step_reader::next(node_id sender, node_id receiver) {
         made.body = campaign_request{static_cast<election_cause>(from.flags)};
         break;
     case raft_kind::transfer_request:
-        made.body = transfer_request{from.session};
+        made.body = transfer_request{node_id(from.session)};
         break;
     case raft_kind::change_request:
         expect_one(entries, entries.size() == 1 && entries.front().kind == entry_kind::configuration);
