@@ -231,7 +231,7 @@ causal_context causal_context::read(byte_reader& in) {
     for (std::size_t i = 0; i < replicas; ++i) {
         const std::size_t at = in.position();
         replica_id replica;
-        replica.node = in.read_varint();
+        replica.node = node_id(in.read_varint());
         replica.incarnation = in.read_varint();
         if (i > 0 && replica <= previous) {
             byte_reader::fail_at(at, "replicas in ascending order, each once");

@@ -33,7 +33,7 @@ counter_share counter_share::read(byte_reader& in) {
     constexpr auto most = static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max());
     counter_share made;
     const std::size_t at = in.position();
-    made.replica.node = in.read_varint();
+    made.replica.node = node_id(in.read_varint());
     made.replica.incarnation = in.read_varint();
     made.birth = in.read_varint(max_counter, "the number of a dot");
     made.plus = static_cast<std::int64_t>(in.read_varint(most, "a total"));

@@ -18,7 +18,7 @@ sequence_position sequence_position::read(byte_reader& in) {
     made.stays_with = in.read_varint(1, "a neighbour") == 0 ? neighbour::next : neighbour::previous;
     made.element.counter = in.read_varint(detail::max_counter, "the counter of an element");
     if (made.element.counter > 0) {
-        made.element.replica.node = in.read_varint();
+        made.element.replica.node = node_id(in.read_varint());
         made.element.replica.incarnation = in.read_varint();
     }
     return made;

@@ -92,7 +92,7 @@ std::vector<bool> read_replicas(byte_reader& in, causal_context& context) {
     for (std::size_t i = 0; i < count; ++i) {
         const std::size_t at = in.position();
         replica_id replica;
-        replica.node = in.read_varint();
+        replica.node = node_id(in.read_varint());
         replica.incarnation = in.read_varint();
         if (i > 0 && replica <= previous) {
             byte_reader::fail_at(at, "replicas in ascending order, each once");

@@ -49,7 +49,7 @@ void handshake_options::validate() const {
 }
 
 handshake::handshake(side which, const handshake_options& options, const moment& at,
-                     std::function<std::uint64_t(std::uint64_t)> highest_incarnation_of,
+                     std::function<std::uint64_t(node_id)> highest_incarnation_of,
                      std::function<void(const crdt::replica_id&)> admit)
     : side_(which), options_(options), at_(at), highest_incarnation_of_(std::move(highest_incarnation_of)),
       admit_(std::move(admit)), secret_(at.secret) {

@@ -112,7 +112,7 @@ public:
     /// refuse an authenticated peer by throwing handshake_refused. `options` and everything that the two
     /// functions refer to must outlive the handshake. Throws errc::invalid_options.
     handshake(side which, const handshake_options& options, const moment& at,
-              std::function<std::uint64_t(std::uint64_t)> highest_incarnation_of,
+              std::function<std::uint64_t(node_id)> highest_incarnation_of,
               std::function<void(const crdt::replica_id&)> admit = {});
 
     [[nodiscard]] const codec::frame& hello() const noexcept { return hello_; }
@@ -179,7 +179,7 @@ private:
     side side_;
     const handshake_options& options_;
     moment at_;
-    std::function<std::uint64_t(std::uint64_t)> highest_incarnation_of_;
+    std::function<std::uint64_t(node_id)> highest_incarnation_of_;
     std::function<void(const crdt::replica_id&)> admit_;
     /// True if this side's proof has been returned for sending.
     bool has_proved_ = false;

@@ -119,7 +119,7 @@ int main(int count, char** words) {
         return 2;
     }
     replication::node_options options;
-    options.id = std::stoull(words[1]);
+    options.id = std::stoi(words[1]);
     options.directory = words[2];
     options.cluster = "books";
     options.secret = "the secret of a test on loopback";

@@ -98,7 +98,7 @@ private:
     void blame(const std::string& wrong) { violation_ = violation_.empty() ? wrong : violation_; }
 
     void add_machine() {
-        placed_machine& made = machines_.emplace_back(machines_.size() + 1, initial_members_);
+        placed_machine& made = machines_.emplace_back(node_id(machines_.size() + 1), initial_members_);
         made.layout = layout_;
         made.options.placement.moves_max = random_.between(1, 4);
         made.options.placement.requests_max = random_.between(1, 16);

@@ -76,14 +76,14 @@ change_members(replication::member_service& members, std::span<const std::string
 
 } // namespace
 
-net::task<> answer_members(replication::member_service* members, const replication::node& self,
+net::task<> answer_members(replication::member_service* members, const replication::node& local,
                            replication::raft::group keys, std::span<const std::string_view> request,
                            reply_writer& reply) {
     if (members == nullptr) {
         refuse("ERR expected a peer with --agreed-members");
     }
     if (request.size() == 2 && equals_nocase(request[1], "list")) {
-        reply_members(members->status(), self.brief_status().gc, reply);
+        reply_members(members->status(), local.brief_status().gc, reply);
         co_return;
     }
     if (request.size() == 2 && equals_nocase(request[1], "leave") && !keys.follows_members()) {

@@ -15,7 +15,7 @@ namespace resp {
 
 /// Writes the reply. `members` is null if the peer runs without --agreed-members. `keys` is the group of the "raft:"
 /// keys. Throws command_error. All arguments must stay valid until the task ends.
-[[nodiscard]] net::task<> answer_members(replication::member_service* members, const replication::node& self,
+[[nodiscard]] net::task<> answer_members(replication::member_service* members, const replication::node& local,
                                          replication::raft::group keys,
                                          std::span<const std::string_view> request, reply_writer& reply);
 

@@ -28,7 +28,7 @@ struct wanted_members {
     /// The leader, and the members that are linked to it, ascending.
     std::vector<candidate> linked = {};
     /// Returns true for a node that must leave the group.
-    std::function<bool(std::uint64_t)> is_former = {};
+    std::function<bool(node_id)> is_former = {};
     std::size_t voters_max = 0;
     /// True if the members without a vote need the group's state, too.
     bool adds_learners = true;

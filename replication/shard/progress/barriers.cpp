@@ -213,7 +213,7 @@ node_id barriers::find_blocker(std::uint64_t request) const {
 }
 
 std::optional<std::vector<node_id>> barriers::find_unreachable(std::uint64_t request) const {
-    std::vector<std::uint64_t> answered;
+    std::vector<node_id> answered;
     std::vector<node_id> silent;
     for (const node_id node : participants()) {
         if (answer_of(node) >= request) {

@@ -63,7 +63,7 @@ private:
     net::monotonic_time began_;
     net::monotonic_time next_{};
     /// The value of ack_exchange::link_changes() when the linked peers were last asked what they have.
-    std::optional<node_id> asked_among_;
+    std::optional<std::uint64_t> asked_among_;
     /// True if the wait for links has reached its time limit.
     bool waited_ = false;
     bool is_blocked_ = false;

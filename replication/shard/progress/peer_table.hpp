@@ -49,7 +49,7 @@ struct known_peer {
 
 class peer_table {
 public:
-    using map = std::map<std::uint64_t, known_peer>;
+    using map = std::map<node_id, known_peer>;
 
     /// `self` is the id of the local node.
     explicit peer_table(node_id self) noexcept : self_(self) {}

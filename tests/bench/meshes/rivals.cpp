@@ -125,7 +125,7 @@ traffic run_rival(algorithm method, const topology& links, const workload& event
         maps.synchronize(node, sent);
     };
     for (const event& each : events) {
-        const crdt::replica_id here{each.node + 1, start_us};
+        const crdt::replica_id here{node_id(each.node + 1), start_us};
         crdt::timestamp time{start_us + static_cast<std::uint64_t>(each.at.count()), 0};
         for (const element_write& one : each.writes) {
             if (one.what == element_write::kind::add) {

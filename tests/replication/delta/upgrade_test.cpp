@@ -43,9 +43,9 @@ struct upgrade_lab {
     }
 
     /// Tells node 0 which node can read only the first version. Pass 0 if all nodes can read the second one.
-    void select(std::uint64_t node_without_latest) {
+    void select(node_id node_without_latest) {
         bench.objects(0).select_versions(
-            [&](std::uint64_t id) { return id == types().at<tally>().id() ? node_without_latest : 0; });
+            [&](std::uint64_t id) { return id == types().at<tally>().id() ? node_without_latest : node_id(); });
     }
 
     /// Makes changes until node 0 has evicted all earlier batches. Linked nodes receive these batches before that.

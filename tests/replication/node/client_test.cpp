@@ -426,7 +426,7 @@ BOOST_AUTO_TEST_CASE(a_repair_keeps_the_objects_of_a_type_that_members_stop_comp
     const std::uint64_t before = guest->status().received_bytes;
     guest.machine().here().post([&] { guest->repair_now(); });
     BOOST_REQUIRE(lab.all.run_until([&] { return guest->status().received_bytes > before; }, 1s));
-    lab.member(1).objects().select_versions([&](node_id id) { return id == type ? 4U : 0U; });
+    lab.member(1).objects().select_versions([&](std::uint64_t id) { return id == type ? 4U : 0U; });
     lab.all.run_for(3s);
     BOOST_TEST(guest->status().objects == 10U);
     BOOST_TEST(guest->open<words>("0")->size() == 1U);

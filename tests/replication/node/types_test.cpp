@@ -197,9 +197,9 @@ BOOST_AUTO_TEST_CASE(a_type_uses_its_previous_version_until_all_members_know_the
     types.add<tally, crdt::grow_counter>("tally", 2);
     const object_type& type = types.at<tally>();
     wire_versions versions(types);
-    const auto select = [&](std::uint64_t without_latest, std::uint64_t without_previous) {
+    const auto select = [&](node_id without_latest, node_id without_previous) {
         return versions.select(
-            [&](node_id id) { return id == type.id() ? without_latest : without_previous; });
+            [&](std::uint64_t id) { return id == type.id() ? without_latest : without_previous; });
     };
     // Node 2 knows only the first version of the type, and node 3 knows neither version.
     BOOST_TEST(select(2, 3).empty());

@@ -18,7 +18,7 @@ BOOST_AUTO_TEST_SUITE(raft_founding)
 
 namespace {
 
-using node_ids = std::vector<std::uint64_t>;
+using node_ids = std::vector<node_id>;
 
 /// The founders begin one second after the lab is constructed.
 [[nodiscard]] lab_options expecting(std::size_t initial_members, lab_options options = {}) {

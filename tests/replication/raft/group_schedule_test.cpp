@@ -125,7 +125,7 @@ private:
             return;
         }
         std::vector<node_id> voters;
-        std::vector<std::uint64_t> learners;
+        std::vector<node_id> learners;
         for (node_id node = 1; node <= size_; ++node) {
             const std::uint64_t luck = below(10);
             if (luck < 7) {

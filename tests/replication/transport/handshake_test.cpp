@@ -51,8 +51,8 @@ struct meeting {
     handshake_options acceptor_options = options_of(2);
     handshake::moment dialer_moment = moment_of(1);
     handshake::moment acceptor_moment = moment_of(2);
-    std::function<std::uint64_t(std::uint64_t)> dialer_knows = nothing_known;
-    std::function<std::uint64_t(std::uint64_t)> acceptor_knows = nothing_known;
+    std::function<std::uint64_t(node_id)> dialer_knows = nothing_known;
+    std::function<std::uint64_t(node_id)> acceptor_knows = nothing_known;
     /// The reason that each side got, if one of them refused the other.
     std::optional<end> dialer_end;
     std::optional<end> acceptor_end;

@@ -99,7 +99,7 @@ private:
 
 struct mesh_lab {
     /// Adds a machine, which starts when the test lets time pass. The addresses are 10.0.0.1, 10.0.0.2 and so on.
-    mesh_machine& add(std::uint64_t id, std::vector<std::string> peers = {}) {
+    mesh_machine& add(node_id id, std::vector<std::string> peers = {}) {
         return machines.emplace_back(all, id, std::move(peers));
     }
 

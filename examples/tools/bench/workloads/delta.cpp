@@ -54,8 +54,8 @@ struct write_record {
 
 class writer {
 public:
-    writer(server_run& run, replication::node& self, std::uint64_t number)
-        : run_(run), self_(self), object_(self.open<text_register>(std::to_string(number))),
+    writer(server_run& run, replication::node& node, std::uint64_t number)
+        : run_(run), self_(node), object_(node.open<text_register>(std::to_string(number))),
           values_(run.here.random()) {}
 
     /// Writes plan::pipeline values.
@@ -104,14 +104,14 @@ net::task<> write_when_visible(server_run* run, net::stream* client, std::vector
     }
 }
 
-net::task<> write_values(net::scope& children, server_run* run, replication::node* self) {
-    children.spawn(self->run());
+net::task<> write_values(net::scope& children, server_run* run, replication::node* node) {
+    children.spawn(node->run());
     std::optional<net::stream> client = co_await run->connections.receive();
     std::array<std::byte, 1> go{};
     co_await client->read_exactly(go);
     std::vector<writer> writers;
     for (std::uint64_t number = 0; number < run->wanted.parallel; ++number) {
-        writers.emplace_back(*run, *self, number);
+        writers.emplace_back(*run, *node, number);
     }
     if (run->wanted.is_open_loop()) {
         co_await write_when_due(run, &writers);
@@ -175,14 +175,14 @@ private:
     net::event has_news_;
 };
 
-net::task<> watch_values(net::scope& children, client_run* run, replication::node* self,
+net::task<> watch_values(net::scope& children, client_run* run, replication::node* node,
                          clock_difference* clocks, net::stream* server, watcher* seen) {
     const replication::subscription watching =
-        self->on_remote_change([seen](const replication::change& change) { seen->see(change); });
-    children.spawn(self->run());
+        node->on_remote_change([seen](const replication::change& change) { seen->see(change); });
+    children.spawn(node->run());
     children.spawn(clocks->keep_measuring());
     children.spawn(seen->report());
-    co_await catch_up_with_server(self);
+    co_await catch_up_with_server(node);
     constexpr std::array<std::byte, 1> go{};
     co_await server->write(go);
     run->ready = run->wanted.parallel;
@@ -194,9 +194,9 @@ net::task<> drive_delta(client_run* run) {
     co_await clocks.begin();
     net::stream server = co_await run->server.connect();
     watcher seen(*run, clocks, server);
-    replication::node self(run->here, node_types(), client_node(*run));
-    const link_bytes counted(run->seen, self);
-    co_await net::with_scope(&watch_values, run, &self, &clocks, &server, &seen);
+    replication::node node(run->here, node_types(), client_node(*run));
+    const link_bytes counted(run->seen, node);
+    co_await net::with_scope(&watch_values, run, &node, &clocks, &server, &seen);
 }
 
 net::task<> answer_delta(server_run* run) {
@@ -206,9 +206,9 @@ net::task<> answer_delta(server_run* run) {
         // would measure only that interval.
         options.delta.batch_interval_min = {};
     }
-    replication::node self(run->here, node_types(), options);
-    const link_bytes counted(run->seen, self);
-    co_await net::with_scope(&write_values, run, &self);
+    replication::node node(run->here, node_types(), options);
+    const link_bytes counted(run->seen, node);
+    co_await net::with_scope(&write_values, run, &node);
 }
 
 } // namespace

@@ -33,9 +33,9 @@ constexpr net::nanoseconds patience = 1min;
     return options;
 }
 
-net::task<> write_durably(client_run* run, replication::node* self, std::uint64_t number) {
+net::task<> write_durably(client_run* run, replication::node* node, std::uint64_t number) {
     random_values values(run->here.random());
-    auto object = self->open<text_register>(std::to_string(number));
+    auto object = node->open<text_register>(std::to_string(number));
     const bool is_open_loop = run->wanted.rate > 0;
     const schedule times(run->wanted, number, run->now());
     for (std::uint64_t written = 0;; ++written) {
@@ -45,7 +45,7 @@ net::task<> write_durably(client_run* run, replication::node* self, std::uint64_
             co_await net::sleep_until(due);
         }
         const auto set = [&](auto& state, auto& me) {
-            return state.set(me, value, self->stamp());
+            return state.set(me, value, node->stamp());
         };
         const replication::result<replication::acknowledgements> on_disk =
             co_await object.update(set, both_disks, patience);
@@ -57,11 +57,11 @@ net::task<> write_durably(client_run* run, replication::node* self, std::uint64_
     }
 }
 
-net::task<> write_all(net::scope& children, client_run* run, replication::node* self) {
-    children.spawn(self->run());
-    co_await catch_up_with_server(self);
+net::task<> write_all(net::scope& children, client_run* run, replication::node* node) {
+    children.spawn(node->run());
+    co_await catch_up_with_server(node);
     for (std::uint64_t number = 0; number < run->wanted.parallel; ++number) {
-        children.spawn(write_durably(run, self, number));
+        children.spawn(write_durably(run, node, number));
         ++run->ready;
     }
     co_await children.join();
@@ -70,16 +70,16 @@ net::task<> write_all(net::scope& children, client_run* run, replication::node* 
 net::task<> drive_durable(client_run* run) {
     const data_folder data(run->here);
     const net::stream server = co_await run->server.connect();
-    replication::node self(run->here, durable_types(), keep_in(data, client_node(*run)));
-    const link_bytes counted(run->seen, self);
-    co_await net::with_scope(&write_all, run, &self);
+    replication::node node(run->here, durable_types(), keep_in(data, client_node(*run)));
+    const link_bytes counted(run->seen, node);
+    co_await net::with_scope(&write_all, run, &node);
 }
 
 net::task<> answer_durable(server_run* run) {
     const data_folder data(run->here);
-    replication::node self(run->here, durable_types(), keep_in(data, server_node(*run)));
-    const link_bytes counted(run->seen, self);
-    co_await self.run();
+    replication::node node(run->here, durable_types(), keep_in(data, server_node(*run)));
+    const link_bytes counted(run->seen, node);
+    co_await node.run();
 }
 
 } // namespace

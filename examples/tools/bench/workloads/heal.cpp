@@ -29,7 +29,7 @@ using namespace std::chrono_literals;
 /// Requests of the client, one byte each. The server sends the byte back once it has carried out the request.
 enum class request : char { create, change, wait };
 
-constexpr std::uint64_t server_id = 1;
+constexpr phoenix::node_id server_id = 1;
 
 [[nodiscard]] std::uint64_t moved_objects(const plan& wanted) {
     return std::max<std::uint64_t>(wanted.objects / 100, 1);
@@ -51,30 +51,30 @@ void for_moved(const plan& wanted, std::uint64_t round, Use&& use) {
 
 // --- The server
 
-void change_objects(const server_run& run, replication::node& self, std::uint64_t round) {
+void change_objects(const server_run& run, replication::node& node, std::uint64_t round) {
     random_values values(run.here.random());
     for_moved(run.wanted, round, [&](const std::string& key) {
         const std::string value = values.next(run.wanted.bytes);
-        self.open<text_register>(key).update(
-            [&](auto& state, auto& me) { return state.set(me, value, self.stamp()); });
+        node.open<text_register>(key).update(
+            [&](auto& state, auto& me) { return state.set(me, value, node.stamp()); });
     });
 }
 
-net::task<> serve_requests(net::scope& children, server_run* run, replication::node* self) {
-    children.spawn(self->run());
+net::task<> serve_requests(net::scope& children, server_run* run, replication::node* node) {
+    children.spawn(node->run());
     std::optional<net::stream> client = co_await run->connections.receive();
     for (std::uint64_t round = 0;;) {
         request wanted{};
         const auto bytes = std::as_writable_bytes(std::span(&wanted, 1));
         co_await client->read_exactly(bytes);
         if (wanted == request::create) {
-            co_await create_objects(run, self);
+            co_await create_objects(run, node);
         } else if (wanted == request::change) {
-            change_objects(*run, *self, round++);
+            change_objects(*run, *node, round++);
         } else {
-            const replication::write_mark all = self->mark();
+            const replication::write_mark all = node->mark();
             [[maybe_unused]] const auto sent =
-                co_await self->until_acknowledged(all, replication::consistency_level::others(1), 1h);
+                co_await node->until_acknowledged(all, replication::consistency_level::others(1), 1h);
         }
         co_await client->write(bytes);
     }
@@ -90,33 +90,33 @@ net::task<> ask(net::stream* server, request wanted) {
 
 /// Cuts the link, lets the server's node change some objects, and measures how long they take to arrive after the
 /// link is restored.
-net::task<> converge_once(client_run* run, net::stream* server, replication::node* self,
+net::task<> converge_once(client_run* run, net::stream* server, replication::node* node,
                           std::uint64_t /*round*/) {
-    self->cut(node_id(server_id));
+    node->cut(server_id);
     co_await ask(server, request::change);
     const net::monotonic_time began = run->now();
-    self->heal(node_id(server_id));
+    node->heal(server_id);
     co_await ask(server, request::wait);
     run->seen.took(run->now() - began);
 }
 
 /// Drops some objects on the client's node, and measures how long their repair takes.
-net::task<> repair_once(client_run* run, net::stream* /*server*/, replication::node* self,
+net::task<> repair_once(client_run* run, net::stream* /*server*/, replication::node* node,
                         std::uint64_t round) {
     // The nodes compare their objects again 1 s after each repair. Wait until that comparison is over. Otherwise, it
     // would repair the objects dropped below too early, before the measurement has begun.
     co_await net::sleep_for(1500ms);
-    const std::uint64_t before = self->status().convergence.repaired;
+    const std::uint64_t before = node->status().convergence.repaired;
     const std::vector<std::byte> nothing = phoenix::crdt::encode(text_register());
-    replication::object_store& objects = self->objects();
+    replication::object_store& objects = node->objects();
     for_moved(run->wanted, round, [&](const std::string& key) {
         objects.restore(objects.types().at<text_register>().id(), key, nothing);
     });
     // Wait again: a comparison skips objects that have just changed, since their changes could still be in flight.
     co_await net::sleep_for(1500ms);
     const net::monotonic_time began = run->now();
-    self->repair_now();
-    while (self->status().convergence.repaired < before + moved_objects(run->wanted)) {
+    node->repair_now();
+    while (node->status().convergence.repaired < before + moved_objects(run->wanted)) {
         co_await net::sleep_for(500us);
     }
     run->seen.took(run->now() - began);
@@ -124,15 +124,15 @@ net::task<> repair_once(client_run* run, net::stream* /*server*/, replication::n
 
 using round_task = net::task<> (*)(client_run*, net::stream*, replication::node*, std::uint64_t);
 
-net::task<> repeat(net::scope& children, client_run* run, net::stream* server, replication::node* self,
+net::task<> repeat(net::scope& children, client_run* run, net::stream* server, replication::node* node,
                    round_task once) {
-    children.spawn(self->run());
-    co_await catch_up_with_server(self);
+    children.spawn(node->run());
+    co_await catch_up_with_server(node);
     co_await ask(server, request::create);
     co_await ask(server, request::wait);
     ++run->ready;
     for (std::uint64_t round = 0;; ++round) {
-        co_await once(run, server, self, round);
+        co_await once(run, server, node, round);
         run->seen.completed(moved_objects(run->wanted));
     }
 }
@@ -140,15 +140,15 @@ net::task<> repeat(net::scope& children, client_run* run, net::stream* server, r
 template <round_task Once>
 net::task<> drive_rounds(client_run* run) {
     net::stream server = co_await run->server.connect();
-    replication::node self(run->here, node_types(), without_regular_repairs(client_node(*run)));
-    const link_bytes counted(run->seen, self);
-    co_await net::with_scope(&repeat, run, &server, &self, Once);
+    replication::node node(run->here, node_types(), without_regular_repairs(client_node(*run)));
+    const link_bytes counted(run->seen, node);
+    co_await net::with_scope(&repeat, run, &server, &node, Once);
 }
 
 net::task<> answer_rounds(server_run* run) {
-    replication::node self(run->here, node_types(), without_regular_repairs(server_node(*run)));
-    const link_bytes counted(run->seen, self);
-    co_await net::with_scope(&serve_requests, run, &self);
+    replication::node node(run->here, node_types(), without_regular_repairs(server_node(*run)));
+    const link_bytes counted(run->seen, node);
+    co_await net::with_scope(&serve_requests, run, &node);
 }
 
 template <round_task Once>

@@ -17,20 +17,20 @@ namespace bench {
 namespace {
 
 /// Creates the objects, then tells the client that they are ready, and waits until the test ends.
-net::task<> offer_objects(net::scope& children, server_run* run, replication::node* self) {
-    children.spawn(self->run());
+net::task<> offer_objects(net::scope& children, server_run* run, replication::node* node) {
+    children.spawn(node->run());
     std::optional<net::stream> client = co_await run->connections.receive();
     std::array<std::byte, 1> ready{};
     co_await client->read_exactly(ready);
-    co_await create_objects(run, self);
+    co_await create_objects(run, node);
     co_await client->write(ready);
     co_await children.join();
 }
 
-net::task<> catch_up(net::scope& children, client_run* run, replication::node* self) {
-    children.spawn(self->run());
-    co_await catch_up_with_server(self);
-    for (const replication::link_status& link : self->status().links) {
+net::task<> catch_up(net::scope& children, client_run* run, replication::node* node) {
+    children.spawn(node->run());
+    co_await catch_up_with_server(node);
+    for (const replication::link_status& link : node->status().links) {
         run->seen.sent(link.sent_bytes);
         run->seen.received(link.received_bytes);
     }
@@ -39,11 +39,11 @@ net::task<> catch_up(net::scope& children, client_run* run, replication::node* s
 /// Starts a new node, waits until it has all objects, and stops it.
 net::task<> join_once(client_run* run) {
     const net::monotonic_time began = run->now();
-    replication::node self(run->here, node_types(), client_node(*run));
-    co_await net::with_scope(&catch_up, run, &self);
-    if (self.objects().size() != run->wanted.objects) {
+    replication::node node(run->here, node_types(), client_node(*run));
+    co_await net::with_scope(&catch_up, run, &node);
+    if (node.objects().size() != run->wanted.objects) {
         throw std::runtime_error(fmt::format("expected the new node to receive {} objects, found {}",
-                                             run->wanted.objects, self.objects().size()));
+                                             run->wanted.objects, node.objects().size()));
     }
     run->seen.took(run->now() - began);
     run->seen.completed(run->wanted.objects);
@@ -64,9 +64,9 @@ net::task<> answer_join(server_run* run) {
     replication::node_options options = server_node(*run);
     // Forces a state transfer to every new node. A large buffer would let the first node catch up without one.
     options.delta.buffer_bytes_max = options.delta.frames.frame_bytes_max;
-    replication::node self(run->here, node_types(), options);
-    const link_bytes counted(run->seen, self);
-    co_await net::with_scope(&offer_objects, run, &self);
+    replication::node node(run->here, node_types(), options);
+    const link_bytes counted(run->seen, node);
+    co_await net::with_scope(&offer_objects, run, &node);
 }
 
 } // namespace

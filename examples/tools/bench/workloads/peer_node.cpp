@@ -21,10 +21,10 @@ namespace bench {
 
 namespace {
 
-replication::node_options node_with(std::uint64_t id, std::string secret, const plan& wanted,
+replication::node_options node_with(phoenix::node_id id, std::string secret, const plan& wanted,
                                     const net::tls_credentials& credentials) {
     replication::node_options options;
-    options.id = node_id(id);
+    options.id = id;
     options.cluster = "phoenix-bench";
     options.secret = std::move(secret);
     // The output states the protection, so the link must not fall back to a weaker one.
@@ -66,13 +66,13 @@ replication::node_options client_node(const client_run& run) {
     return options;
 }
 
-net::task<> create_objects(const server_run* run, replication::node* self) {
+net::task<> create_objects(const server_run* run, replication::node* node) {
     random_values values(run->here.random());
     for (std::uint64_t number = 0; number < run->wanted.objects; ++number) {
         const std::string value = run->wanted.has_json_values ? values.next_json(run->wanted.bytes)
                                                               : values.next(run->wanted.bytes);
-        self->open<text_register>(std::to_string(number)).update([&](auto& state, auto& me) {
-            return state.set(me, value, self->stamp());
+        node->open<text_register>(std::to_string(number)).update([&](auto& state, auto& me) {
+            return state.set(me, value, node->stamp());
         });
         constexpr std::uint64_t objects_a_turn = 256;
         if (number % objects_a_turn == 0) {
@@ -81,9 +81,9 @@ net::task<> create_objects(const server_run* run, replication::node* self) {
     }
 }
 
-net::task<> catch_up_with_server(replication::node* self) {
-    co_await self->caught_up();
-    const replication::node_status now = self->status();
+net::task<> catch_up_with_server(replication::node* node) {
+    co_await node->caught_up();
+    const replication::node_status now = node->status();
     if (now.links.empty()) {
         const replication::target_status& server = now.targets.at(0);
         throw std::runtime_error(fmt::format(
@@ -102,9 +102,9 @@ data_folder::~data_folder() {
     std::filesystem::remove_all(path_, ignored);
 }
 
-link_bytes::link_bytes(recorder& seen, const replication::node& self) : seen_(seen) {
-    seen_.count_bytes_with([&self](sample& taken) {
-        const replication::node_status now = self.status();
+link_bytes::link_bytes(recorder& seen, const replication::node& node) : seen_(seen) {
+    seen_.count_bytes_with([&node](sample& taken) {
+        const replication::node_status now = node.status();
         taken.sent_bytes += now.sessions.ended_sent_bytes;
         taken.received_bytes += now.sessions.ended_received_bytes;
         for (const replication::link_status& link : now.links) {

@@ -25,11 +25,11 @@ using text_register = phoenix::crdt::lww_register<std::string>;
 [[nodiscard]] replication::node_options client_node(const client_run& run);
 
 /// Creates as many objects at the server's node as `plan::objects` specifies.
-[[nodiscard]] net::task<> create_objects(const server_run* run, replication::node* self);
+[[nodiscard]] net::task<> create_objects(const server_run* run, replication::node* node);
 
 /// Waits until a client's node has all objects of the server's node. Throws std::runtime_error if the server's node is
 /// unreachable.
-[[nodiscard]] net::task<> catch_up_with_server(replication::node* self);
+[[nodiscard]] net::task<> catch_up_with_server(replication::node* node);
 
 /// A new folder below the current directory. The destructor deletes the folder and its contents.
 class data_folder {
@@ -48,7 +48,7 @@ private:
 /// Adds the traffic on the node's links to the recorder's samples, for as long as this object exists.
 class link_bytes {
 public:
-    link_bytes(recorder& seen, const replication::node& self);
+    link_bytes(recorder& seen, const replication::node& node);
     link_bytes(const link_bytes&) = delete;
     link_bytes& operator=(const link_bytes&) = delete;
     ~link_bytes();
