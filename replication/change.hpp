@@ -20,7 +20,7 @@ struct change {
     /// True if a delta or a state from another node changed the object.
     bool elsewhere = false;
     /// The join of all changes since the last notification; null unless a subscriber of this object has asked for it.
-    const object_delta* news = nullptr;
+    const object_delta* delta = nullptr;
 
     /// Returns the object's state; null if the state is not a `T`. Ignores the deadline.
     template <class T>
@@ -38,7 +38,7 @@ using change_callback = std::function<void(const change&)>;
 
 namespace detail {
 
-/// Calls change_feed::subscribe(), so that object.hpp need not include change_feed.hpp.
+/// Calls change_feed::subscribe(), whose header is not installed.
 [[nodiscard]] subscription subscribe(change_feed& changes, const object_type& type, std::string key,
                                      change_callback callback, bool wants_delta);
 

@@ -12,7 +12,6 @@
 #include <phoenix/replication/node.hpp>
 
 #include <chrono>
-#include <string>
 #include <type_traits>
 #include <variant>
 

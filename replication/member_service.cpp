@@ -6,11 +6,11 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/cluster/list_rules.hpp>
+#include <phoenix/replication/core/change_signal.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/detail/list_keeper.hpp>
 #include <phoenix/replication/raft/log/record_file.hpp>
-#include <phoenix/replication/shard/consistency/quorum.hpp>
 #include <phoenix/replication/transport/protocol_host.hpp>
 
 #include <fmt/format.h>
@@ -104,7 +104,7 @@ private:
     net::monotonic_time bootstrap_due_ = net::no_deadline;
     net::event saving_due_;
     net::event keeping_due_;
-    detail::change_signal progress_;
+    change_signal progress_;
 };
 
 void member_service::parts::changed() {

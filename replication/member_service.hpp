@@ -22,7 +22,6 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <utility>
 #include <vector>
 
 namespace phoenix::replication {
@@ -47,7 +46,7 @@ struct member_options {
     void validate() const;
 };
 
-/// The member list, as one node sees it. node_status::forgetting names the member that blocks forgetting.
+/// The member list, as one node sees it. node_status::gc names the member that blocks garbage collection.
 struct members_status {
     struct member {
         node_id node = 0;

@@ -471,7 +471,7 @@ public:
 
     void heal(node_id node);
 
-    /// True while a later process runs with this node's id. Changing an object then throws errc::overtaken. Give
+    /// True while a later process runs with this node's id. Changing an object then throws errc::fenced. Give
     /// each process an id of its own.
     [[nodiscard]] bool is_fenced() const noexcept;
 

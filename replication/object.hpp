@@ -179,8 +179,8 @@ public:
                 value state = visible(static_cast<const typed_object<T>&>(seen.object).state(), *store);
                 if constexpr (!wants_delta) {
                     callback(state);
-                } else if (seen.news != nullptr) {
-                    value delta = visible(static_cast<const typed_delta<T>*>(seen.news)->delta, *store);
+                } else if (seen.delta != nullptr) {
+                    value delta = visible(static_cast<const typed_delta<T>*>(seen.delta)->delta, *store);
                     if (!crdt::is_bottom(delta)) {
                         callback(state, delta);
                     }

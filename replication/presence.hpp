@@ -109,7 +109,7 @@ public:
     /// Adds an entry, which this node shows at once. Throws errc::limit_exceeded if the room's name and the encoded
     /// value exceed 4 KiB together, or if this node's entries would exceed presence_options::own_bytes_max. Throws
     /// errc::invalid_options if the room's name is empty, or if the node's limit for frames is below 8 KiB. Throws
-    /// errc::stopping and errc::overtaken.
+    /// errc::stopping and errc::fenced.
     presence_handle<T> join(const T& value) {
         return presence_handle<T>(registry_, registry_->join(room_, crdt::encode(value)));
     }

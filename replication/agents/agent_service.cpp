@@ -1,6 +1,5 @@
 #include <phoenix/replication/agents/agent_service.hpp>
 
-#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/agents/core/field_service.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/detail/service_host.hpp>
@@ -11,8 +10,6 @@
 namespace phoenix::replication {
 
 namespace {
-
-constexpr std::size_t agent_id_bytes_max = 256;
 
 /// Throws errc::invalid_options if a node with these options cannot keep the promise of a field.
 void check_policies(const agents::schema& declared, const node_options& options) {
@@ -36,62 +33,14 @@ void check_policies(const agents::schema& declared, const node_options& options)
 }
 
 /// Connects a field_service to its node.
-class hosted_agents final : public service, public agents::agent_service, private agents::field_host {
+class hosted_agents final : public agents::detail::field_service {
 public:
     hosted_agents(net::loop& owner, node& host, raft::raft_service& groups, const agents::schema& declared)
-        : node_(host),
-          fields_(owner, *this, groups, declared, host.options().cache, !host.options().directory.empty()) {
-        fields_.attach(host.objects(), host.rpc());
-    }
+        : field_service(owner, host.objects(), groups, declared, host.options().cache,
+                        !host.options().directory.empty()),
+          node_(host) {}
 
 private:
-    // --- service
-
-    std::vector<protocol*> protocols() override {
-        const auto all = fields_.protocols();
-        return {all.begin(), all.end()};
-    }
-
-    net::task<> run() override { return net::with_scope(&serve, &fields_); }
-
-    static net::task<> serve(net::scope& children, agents::detail::field_service* fields) {
-        fields->start(children);
-        co_await children.join();
-    }
-
-    void write_metrics(telemetry::metric_writer& out) const override { fields_.write_metrics(out); }
-
-    // --- agent_service
-
-    net::task<std::vector<agents::field_conflict>> conflicts() override { return fields_.conflicts(); }
-
-    net::task<result<>> resolve(const agents::field_conflict& found, std::size_t write) override {
-        return fields_.resolve(found.field, found.agent, found.ticket, write);
-    }
-
-    std::vector<agents::dispute> disputes() const override { return fields_.context().schema.disputes(); }
-
-    agents::cache_status cache_status() const override { return fields_.context().cache.status(); }
-
-    raft::group group() noexcept override { return fields_.context().group; }
-
-    std::shared_ptr<const void> layout_of(std::type_index state) const override {
-        return fields_.declared().kind_of(state).layout;
-    }
-
-    std::shared_ptr<agents::detail::field_slot> open_slot(std::type_index state, std::size_t index,
-                                                          std::string_view id) override {
-        const agents::schema::kind& kind = fields_.declared().kind_of(state);
-        if (id.empty() || id.size() > agent_id_bytes_max) {
-            throw_error(errc::invalid_options,
-                        fmt::format("opening a {}: expected an id of 1 to 256 bytes, found {}", kind.name,
-                                    id.size()));
-        }
-        return fields_.open(*fields_.declared().fields()[kind.first_field + index], id);
-    }
-
-    // --- field_host
-
     bool is_loading() const noexcept override { return node_.is_loading(); }
 
     net::task<> caught_up() override { return node_.caught_up(); }
@@ -108,7 +57,6 @@ private:
     }
 
     node& node_;
-    agents::detail::field_service fields_;
 };
 
 } // namespace

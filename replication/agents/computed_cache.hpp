@@ -14,7 +14,6 @@
 #include <phoenix/net/time.hpp>
 
 #include <cstddef>
-#include <cstdint>
 #include <limits>
 #include <list>
 #include <memory>

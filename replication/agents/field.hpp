@@ -26,7 +26,6 @@
 #include <phoenix/replication/consistency_level.hpp>
 
 #include <concepts>
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>

@@ -10,10 +10,6 @@
 #include <cstdint>
 #include <string>
 
-namespace phoenix::replication::telemetry {
-class metric_writer;
-}
-
 namespace phoenix::replication::causal {
 
 /// Numbers of events since the service was created.
@@ -58,8 +54,5 @@ struct causal_status {
     buffer_usage log;
     causal_counters counters;
 };
-
-/// Writes the metrics that README.md lists.
-void write_causal_metrics(telemetry::metric_writer& out, const causal_status& now);
 
 } // namespace phoenix::replication::causal

@@ -2,14 +2,12 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/identity.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 #include <set>
-#include <string>
 #include <utility>
 
 namespace phoenix::replication {

@@ -4,7 +4,6 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/transport/close_reason.hpp>
 
 #include <fmt/format.h>
@@ -326,7 +325,7 @@ codec::list_row list_exchange::own_row(const codec::raft_member_list& in) const 
 }
 
 std::optional<codec::list_row> list_exchange::own_request() const {
-    // The row of an overtaken process belongs to its successor.
+    // The row of a fenced process belongs to its successor.
     if (current_.number == 0 || node_->is_fenced()) {
         return std::nullopt;
     }

@@ -49,7 +49,7 @@ public:
         "and pinned objects are not forgotten, until this node returns or is removed for good";
 
     /// `address` and `can_vote` are the values for this node's row. `changed` is called after a list or a request has
-    /// arrived, and after a list was adopted. `founders` is raft::service_options::bootstrap_expect.
+    /// arrived, and after a list was adopted. `initial_members` is node_options::bootstrap_expect.
     list_exchange(std::string address, bool can_vote, std::uint64_t initial_members,
                   std::function<void()> changed);
 

@@ -19,7 +19,6 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/core/change_log.hpp>
 
-#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>

@@ -4,7 +4,7 @@
 //   node.host.set_source(*this);                    // in list_exchange::attach()
 //
 // That protocol is called the source. A node with a source holds back each new link: only protocols that serve
-// outsiders (protocol::serves_non_members) get the link until the source opens it. Links to peers without
+// non-members (protocol::serves_non_members) get the link until the source opens it. Links to peers without
 // codec::feature::raft_member_list are open from the start; the source can refuse them in link_up(). All functions are
 // called on the loop's thread.
 #pragma once
@@ -55,7 +55,7 @@ public:
     /// returns nothing during a reload, and while the node's disk has changes that the reload has not brought back.
     [[nodiscard]] virtual std::optional<crdt::version_vector> refuse_writes() = 0;
 
-    /// Undoes refuse_writes(), unless the node is stopping or was overtaken.
+    /// Undoes refuse_writes(), unless the node is stopping or was fenced.
     virtual void accept_writes() noexcept = 0;
 
     [[nodiscard]] virtual bool is_fenced() const noexcept = 0;

@@ -9,11 +9,14 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <tuple>
 
 namespace phoenix::replication {
 
 class membership {
 public:
+    using version_type = std::tuple<std::uint64_t, std::uint64_t, std::size_t, codec::node_phase, bool>;
+
     virtual ~membership() = default;
 
     /// The batches that this node has joined.
@@ -37,6 +40,18 @@ public:
 
     /// Returns the ids of all other members, ascending.
     [[nodiscard]] virtual std::vector<node_id> other_members() const = 0;
+
+    /// Returns the ids of the other members and of this node, ascending.
+    [[nodiscard]] std::vector<node_id> members_and_self() const {
+        std::vector<node_id> all = other_members();
+        all.insert(std::ranges::lower_bound(all, members().self()), members().self());
+        return all;
+    }
+
+    /// Returns a value that changes whenever the members, phase() or knows_members() do.
+    [[nodiscard]] version_type version() const {
+        return {members().changes().count(), members().number(), known_nodes(), phase(), knows_members()};
+    }
 
     /// Returns the ids of the other members that count when majorities are computed, ascending.
     [[nodiscard]] std::vector<node_id> quorum_members() const {

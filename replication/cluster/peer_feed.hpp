@@ -5,7 +5,6 @@
 #include <phoenix/replication/core/subscription.hpp>
 #include <phoenix/replication/peer_event.hpp>
 
-#include <utility>
 #include <vector>
 
 namespace phoenix::replication {

@@ -1,4 +1,4 @@
-// Derives a peer's backlog, and the reason for it, from the state of the delta machine and the sessions.
+// Derives a peer's backlog, and the reason for it, from the state of the replicator and the sessions.
 #pragma once
 
 #include <phoenix/net/time.hpp>

@@ -261,7 +261,7 @@ void write_link(metric_writer& out, const link_status& link) {
     write_transfer(out, peer, "in", link.incoming_transfer);
 }
 
-/// Returns the row of the latest process for each node id. An overtaken process may be linked, too.
+/// Returns the row of the latest process for each node id. A fenced process may be linked, too.
 template <class Row>
 [[nodiscard]] std::map<std::uint64_t, const Row*> latest_by_node(const std::vector<Row>& rows) {
     std::map<std::uint64_t, const Row*> found;

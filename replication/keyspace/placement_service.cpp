@@ -1,6 +1,5 @@
 #include <phoenix/replication/keyspace/placement_service.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
@@ -47,7 +46,7 @@ struct placement_service::parts {
     subscription serving;
     leaving_step leaving = leaving_step::none;
     /// The node's condition at the last observe_node(): the changes of its member list, its number of peers, its
-    /// identity, its phase, whether it was overtaken, and `leaving`.
+    /// identity, its phase, whether it was fenced, and `leaving`.
     std::optional<
         std::tuple<std::uint64_t, std::size_t, crdt::replica_id, codec::node_phase, bool, leaving_step>>
         observed;
@@ -223,12 +222,37 @@ std::string placement_service::leaving_obstacle() const {
 }
 
 void placement_service::write_metrics(telemetry::metric_writer& out) const {
-    std::vector<space_status> all;
-    all.reserve(parts_->spaces.size());
-    for (const auto& [id, space] : parts_->spaces) {
-        all.push_back(space.machine.status());
+    auto groups = out.gauge("phoenix_placement_groups", "Key groups, by the role of this node.");
+    auto objects = out.gauge("phoenix_placement_objects", "Objects in the copies of this node.");
+    auto awaited = out.gauge("phoenix_placement_awaited_members",
+                             "Members that are unreachable, or that have a different member list.");
+    auto writes = out.counter("phoenix_placement_writes_total", "Writes of this node's program, by outcome.");
+    auto reads = out.counter("phoenix_placement_reads_total", "Reads of this node's program, by outcome.");
+    auto forwarded = out.counter("phoenix_placement_forwarded_total", "Requests sent to other nodes.");
+    auto copies = out.counter("phoenix_placement_copies_total", "Copies that were loaded or dropped.");
+    auto moved = out.counter("phoenix_placement_moved_bytes_total", "Bytes received to fill new copies.");
+    for (const auto& [id, hosted] : parts_->spaces) {
+        const space_status now = hosted.machine.status();
+        const telemetry::label space{"space", now.name};
+        const auto add = [&](telemetry::family_writer& to, const char* label, const char* value,
+                             std::uint64_t number) {
+            to.add({{label, value}, space}, number);
+        };
+        add(groups, "role", "loading", now.loading);
+        add(groups, "role", "holding", now.holding);
+        add(groups, "role", "leaving", now.leaving);
+        objects.add({space}, now.objects);
+        awaited.add({space}, now.awaited.size());
+        add(writes, "outcome", "applied", now.counters.writes_applied);
+        add(writes, "outcome", "rejected", now.counters.writes_rejected);
+        add(writes, "outcome", "unknown", now.counters.writes_unknown);
+        add(reads, "outcome", "answered", now.counters.reads_answered);
+        add(reads, "outcome", "failed", now.counters.reads_failed);
+        forwarded.add({space}, now.counters.forwarded);
+        add(copies, "event", "loaded", now.counters.loaded);
+        add(copies, "event", "dropped", now.counters.dropped);
+        moved.add({space}, now.counters.moved_bytes);
     }
-    write_placement_metrics(out, all);
 }
 
 } // namespace phoenix::replication::placement

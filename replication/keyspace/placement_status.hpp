@@ -8,13 +8,8 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <span>
 #include <string>
 #include <vector>
-
-namespace phoenix::replication::telemetry {
-class metric_writer;
-}
 
 namespace phoenix::replication::placement {
 
@@ -70,8 +65,5 @@ struct space_status {
         return has_started && loading == 0 && leaving == 0 && awaited.empty();
     }
 };
-
-/// Writes the metrics that README.md lists.
-void write_placement_metrics(telemetry::metric_writer& out, std::span<const space_status> spaces);
 
 } // namespace phoenix::replication::placement

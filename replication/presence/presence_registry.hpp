@@ -52,7 +52,7 @@ public:
     virtual ~presence_registry() = default;
 
     /// Adds an entry of this node, and returns its id. Throws errc::invalid_options for an empty `room`,
-    /// errc::limit_exceeded, errc::stopping and errc::overtaken.
+    /// errc::limit_exceeded, errc::stopping and errc::fenced.
     [[nodiscard]] virtual std::uint64_t join(std::string_view room, std::vector<std::byte> value) = 0;
 
     /// Replaces the value of an entry of this node. Throws like join(). Precondition: the entry has not left.

@@ -42,7 +42,7 @@ public:
     /// Removes the entries of this node, here and on all other nodes. join() and update() then throw errc::stopping.
     void stop();
 
-    /// Makes join() and update() throw errc::overtaken while a later process has taken over the node's id.
+    /// Makes join() and update() throw errc::fenced while a later process has taken over the node's id.
     void set_fenced(bool is_fenced) noexcept { is_fenced_ = is_fenced; }
 
     /// Hides all entries, without telling subscribers. Call it when no further tick() follows.

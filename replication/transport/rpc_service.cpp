@@ -16,10 +16,10 @@ net::task<> rpc_service::host_handlers(net::scope& children, rpc_service* self) 
     const scope_exit leave([self] {
         self->handlers_ = nullptr;
         self->has_stopped_ = true;
-        self->wake_callers();
+        self->changed_.notify();
     });
     self->handlers_ = &children;
-    self->wake_callers();
+    self->changed_.notify();
     net::event cancelled;
     co_await cancelled.wait();
 }
@@ -33,12 +33,7 @@ result<> rpc_service::not_running() const {
 
 void rpc_service::link_up(net::monotonic_time now, link_id link, const link_peer& peer) {
     rpc_protocol::link_up(now, link, peer);
-    wake_callers();
-}
-
-void rpc_service::wake_callers() noexcept {
-    changed_.set();
-    changed_.reset();
+    changed_.notify();
 }
 
 net::task<result<link_id>> rpc_service::until_linked(node_id node, net::monotonic_time deadline) {
@@ -46,13 +41,7 @@ net::task<result<link_id>> rpc_service::until_linked(node_id node, net::monotoni
         if (const std::optional<link_id> link = link_to(node); link && handlers_ != nullptr) {
             co_return result<link_id>::ok(*link);
         }
-        try {
-            co_await net::with_deadline(changed_.wait(), deadline);
-        } catch (const std::system_error& e) {
-            if (e.code() != net::errc::timed_out) {
-                throw;
-            }
-        }
+        co_await changed_.wait_until(deadline);
     }
     if (handlers_ == nullptr) {
         co_return not_running();

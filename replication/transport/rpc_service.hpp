@@ -9,6 +9,7 @@
 #include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/core/change_signal.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/transport/rpc_protocol.hpp>
 
@@ -61,13 +62,12 @@ private:
     [[nodiscard]] net::task<> report_failure(rpc_call served, net::task<> handler);
     [[nodiscard]] result<> timeout_at(link_id link) const;
     [[nodiscard]] result<> not_running() const;
-    void wake_callers() noexcept;
 
     net::loop& loop_;
     /// Null unless run() is active.
     net::scope* handlers_ = nullptr;
     bool has_stopped_ = false;
-    net::event changed_;
+    change_signal changed_;
 };
 
 } // namespace phoenix::replication

@@ -11,7 +11,7 @@ import tree
 
 LIST = "replication/headers.txt"
 LIMIT = 130
-FURTHER = ("admin/comparison.hpp", "shard/repair/merkle_tree.hpp")
+FURTHER = ("admin/comparison.hpp", "causal/pure_store.hpp", "raft/group/lease_table.hpp", "shard/repair/merkle_tree.hpp")
 INCLUDE = re.compile(r"^ *#include <phoenix/replication/(.+)>", re.MULTILINE)
 
 

@@ -3,7 +3,6 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/agents/cache/detail/cache_client.hpp>
 #include <phoenix/replication/agents/cache/detail/cache_owner.hpp>
-#include <phoenix/replication/agents/exchange/member_view.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/rpc.hpp>
@@ -39,7 +38,7 @@ struct cache_service::parts {
 
     const crdt::replica_id* node_self = nullptr;
     const membership* others = nullptr;
-    member_view listed;
+    membership::version_type observed;
     std::uint64_t view = 0;
     net::monotonic_time next_tick = net::no_deadline;
     std::uint64_t hits = 0;
@@ -114,7 +113,6 @@ void cache_service::attach(const node_context& node) {
     }
     parts_->node_self = &node.self;
     parts_->others = &node.members;
-    parts_->listed.attach(node.members);
     parts_->shared.calls = node.calls.service();
     parts_->serving = node.calls.service()->serve<codec::cache_request>(
         parts_->shared.method(), [this](const rpc_call& call, codec::cache_request request) {
@@ -130,10 +128,11 @@ void cache_service::attach(const node_context& node) {
 }
 
 void cache_service::parts::observe_node() {
-    if (!listed.refresh() && shared.self == *node_self) {
+    const membership::version_type version = others->version();
+    if (std::exchange(observed, version) == version && shared.self == *node_self) {
         return;
     }
-    std::vector<node_id> members = listed.all();
+    std::vector<node_id> members = others->members_and_self();
     const bool is_member = others->members().is_listed(node_self->node);
     if (!is_member) {
         std::erase(members, node_self->node);

@@ -9,12 +9,14 @@
 // the copying node joined the removal.
 #pragma once
 
+#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
-#include <phoenix/replication/agents/core/tier_epoch.hpp>
+#include <phoenix/replication/agents/policy.hpp>
 
 #include <algorithm>
+#include <compare>
 #include <cstdint>
 #include <limits>
 #include <optional>
@@ -22,6 +24,26 @@
 #include <utility>
 
 namespace phoenix::replication::agents::detail {
+
+/// The period for which a field stays in one tier. Each promotion or demotion begins the next epoch.
+struct tier_epoch {
+    /// 0 until the field moves for the first time.
+    std::uint64_t number = 0;
+    tier where = tier::local;
+
+    friend auto operator<=>(const tier_epoch&, const tier_epoch&) = default;
+
+    void write(crdt::byte_writer& out) const {
+        out.write_varint(number);
+        out.write_varint(static_cast<std::uint64_t>(where));
+    }
+
+    [[nodiscard]] static tier_epoch read(crdt::byte_reader& in) {
+        const std::uint64_t number = in.read_varint();
+        return {number,
+                static_cast<tier>(in.read_varint(static_cast<std::uint64_t>(tier::consensus), "a tier"))};
+    }
+};
 
 /// Only removable states can have a deadline.
 template <class State>

@@ -6,7 +6,6 @@
 #include <phoenix/replication/types.hpp>
 
 #include <concepts>
-#include <optional>
 #include <utility>
 
 namespace phoenix::replication::agents::detail {

@@ -172,4 +172,17 @@ void field_base::throw_unbound() {
                 "this field belongs to no agent: get the struct from node::open_agent()");
 }
 
+std::string to_string(const field_status& status) {
+    std::string text(to_string(status.current));
+    if (!status.is_settled()) {
+        text.insert(0, status.phase == move_phase::promoting ? "promoting to " : "demoting to ");
+    }
+    const char* separator = ", waiting for ";
+    for (const node_id node : status.awaited) {
+        text += separator + std::to_string(node);
+        separator = ", ";
+    }
+    return text;
+}
+
 } // namespace phoenix::replication::agents

@@ -14,7 +14,7 @@ void field_cell::learn(const tier_epoch& seen) noexcept {
 }
 
 void field_cell::find() {
-    object_ = context_.store->find_object(*field_.stored, key());
+    object_ = context_.store.find_object(*field_.stored, key());
     if (object_ == nullptr) {
         summary_ = {std::nullopt, never};
         return;
@@ -32,7 +32,7 @@ void field_cell::refresh() {
         return;
     }
     // No two objects have the same change number.
-    object_ = context_.store->table().find_at(index_);
+    object_ = context_.store.table().find_at(index_);
     if (object_ == nullptr || object_->changed() != seen_change_) {
         find();
     }
@@ -61,7 +61,7 @@ net::task<> field_cell::until_loaded(net::monotonic_time deadline) {
 
 field_source field_cell::stored_value() const {
     if (object_ == nullptr || object_->is_removed() ||
-        (summary_.deadline != never && context_.store->wall_time() >= summary_.deadline)) {
+        (summary_.deadline != never && context_.store.wall_time() >= summary_.deadline)) {
         return {{tier::crdt}};
     }
     return {{tier::crdt, false, seen_change_}, object_};
@@ -80,12 +80,12 @@ field_source field_cell::raft_value() const {
 
 void field_cell::check_store() const {
     try {
-        if (!context_.store->can_change(*field_.stored, key())) [[unlikely]] {
-            context_.store->check_change(*field_.stored, key());
+        if (!context_.store.can_change(*field_.stored, key())) [[unlikely]] {
+            context_.store.check_change(*field_.stored, key());
         }
-        if (context_.store->is_time_provisional()) [[unlikely]] {
-            if (const stored_object* const found = context_.store->find_object(*field_.stored, key())) {
-                context_.store->deadlines().check_start_anew(*found, found->deadline());
+        if (context_.store.is_time_provisional()) [[unlikely]] {
+            if (const stored_object* const found = context_.store.find_object(*field_.stored, key())) {
+                context_.store.deadlines().check_start_anew(*found, found->deadline());
             }
         }
     } catch (const std::system_error& e) {
@@ -98,10 +98,10 @@ bool field_cell::apply(field_operation& change, bool is_awaited) {
     const bool had_delta = is_awaited && object_ != nullptr && field_.cells->has_delta(*object_);
     const std::optional<std::chrono::microseconds> ttl = field_.declared.ttl();
     // An earlier release of the program may have set a deadline, even if this one has no TTL.
-    const std::uint64_t now = ttl || summary_.deadline != never ? context_.store->wall_time() : 0;
+    const std::uint64_t now = ttl || summary_.deadline != never ? context_.store.wall_time() : 0;
     const std::uint64_t deadline = ttl ? now + static_cast<std::uint64_t>(ttl->count()) : never;
-    context_.store->table().locate(*field_.stored, key(), index_);
-    change.apply_to_cell({*context_.store, object_, now, deadline});
+    context_.store.table().locate(*field_.stored, key(), index_);
+    change.apply_to_cell({context_.store, object_, now, deadline});
     if (object_ != nullptr) {
         seen_change_ = object_->changed();
         summary_.deadline = deadline;
@@ -113,7 +113,7 @@ bool field_cell::apply(field_operation& change, bool is_awaited) {
 
 void field_cell::join(encoded_view state, const std::optional<tier_epoch>& mark) {
     check_store();
-    field_.cells->join(*context_.store, key(), state, mark);
+    field_.cells->join(context_.store, key(), state, mark);
     refresh();
 }
 
@@ -121,8 +121,8 @@ void field_cell::seed() {
     const raft_field* const found = context_.agreed.find(key());
     if (found != nullptr && found->epoch == epoch_) {
         const bool has_state = epoch_.where != tier::consensus;
-        if (crdt::hybrid_clock& clock = context_.store->timestamps();
-            clock.accepts(found->stamp, context_.store->wall_time())) {
+        if (crdt::hybrid_clock& clock = context_.store.timestamps();
+            clock.accepts(found->stamp, context_.store.wall_time())) {
             clock.restore(found->stamp);
         }
         join(has_state ? raft_value().bytes : encoded_view(), epoch_);

@@ -30,14 +30,13 @@ struct field_context {
 
     net::loop& loop;
     field_host& host;
+    object_store& store;
     const raft_fields& agreed;
     raft::group group;
     cache_service& cache;
     const schema_exchange& schema;
     commit_exchange& commits;
     bool has_disk = false;
-    /// Null until the node exists.
-    object_store* store = nullptr;
 
     /// The open fields, by key. A slot removes itself when it is destroyed.
     std::map<std::string, std::weak_ptr<field_slot>, std::less<>> slots = {};

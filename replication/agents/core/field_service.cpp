@@ -4,6 +4,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/agents/core/value_register.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
@@ -24,6 +25,7 @@ constexpr std::string_view fields_component = "fields";
 constexpr std::chrono::milliseconds upkeep_interval(200);
 constexpr std::chrono::seconds upkeep_timeout(2);
 constexpr std::size_t cells_per_turn = 256;
+constexpr std::size_t agent_id_bytes_max = 256;
 
 [[nodiscard]] std::vector<field_description> describe(const schema& declared) {
     std::vector<field_description> all;
@@ -48,13 +50,13 @@ constexpr std::size_t cells_per_turn = 256;
 
 } // namespace
 
-field_service::field_service(net::loop& owner, field_host& host, raft::raft_service& agreement,
+field_service::field_service(net::loop& owner, object_store& store, raft::raft_service& groups,
                              schema declared, const cache_options& cache, bool has_disk)
     : schema_(std::move(declared)), agreed_([this](std::string_view key) { note_move(key); }),
-      group_(agreement.open("phoenix.fields", agreed_)), cache_(owner, cache),
+      group_(groups.open("phoenix.fields", agreed_)), cache_(owner, cache),
       announcements_(describe(schema_), true, has_disk), commits_(owner, group_), conflict_server_(*this),
-      context_{owner, host, agreed_, group_, cache_, announcements_, commits_, has_disk} {
-    const std::size_t voters = agreement.options().bootstrap_expect != 0 ? agreement.options().voters_max : 0;
+      context_{owner, *this, store, agreed_, group_, cache_, announcements_, commits_, has_disk} {
+    const std::size_t voters = groups.options().bootstrap_expect != 0 ? groups.options().voters_max : 0;
     group_.follow_members(std::max(voters, highest_factor(schema_)));
 }
 
@@ -62,12 +64,22 @@ field_service::~field_service() {
     PHOENIX_ASSERT(context_.slots.empty(), "agents are destroyed before their node", context_.slots.size());
 }
 
-void field_service::start(net::scope& children) {
-    children.spawn(watch_members());
-    children.spawn(confirm_moves());
+net::task<> field_service::run() {
+    co_await net::when_all(watch_members(), confirm_moves());
 }
 
 // --- Slots.
+
+std::shared_ptr<field_slot> field_service::open_slot(std::type_index state, std::size_t index,
+                                                     std::string_view id) {
+    const schema::kind& kind = schema_.kind_of(state);
+    if (id.empty() || id.size() > agent_id_bytes_max) {
+        throw_error(
+            errc::invalid_options,
+            fmt::format("opening a {}: expected an id of 1 to 256 bytes, found {}", kind.name, id.size()));
+    }
+    return open(*schema_.fields()[kind.first_field + index], id);
+}
 
 std::shared_ptr<field_slot> field_service::open(const field_definition& field, std::string_view agent) {
     std::string key = field_slot::key_of(field.name, agent);
@@ -182,7 +194,7 @@ net::task<> field_service::confirm_moves() {
 
 net::task<bool> field_service::confirm_move(std::string key) {
     const raft_field* const found = agreed_.find(key);
-    if (found == nullptr || !std::ranges::binary_search(found->awaited, context_.store->self().node)) {
+    if (found == nullptr || !std::ranges::binary_search(found->awaited, context_.store.self().node)) {
         co_return true;
     }
     // Without the field in its schema, this node has no changes of it, but cannot follow the move either.
@@ -206,7 +218,7 @@ net::task<bool> field_service::confirm_move(std::string key) {
 // --- Conflicts.
 
 bool field_service::may_have_conflict(const stored_object& object) const {
-    if (&object.type() != context_.store->types().find<cell<value_register>>()) {
+    if (&object.type() != context_.store.types().find<cell<value_register>>()) {
         return false;
     }
     // The group's state of a marked cell may have writes that the cell lacks.
@@ -217,11 +229,11 @@ bool field_service::may_have_conflict(const stored_object& object) const {
 net::task<std::vector<field_conflict>> field_service::conflicts() {
     co_await net::with_deadline(context_.host.caught_up(), default_timeout);
     std::vector<field_conflict> all;
-    for (std::size_t index = 0; index < context_.store->indices(); ++index) {
+    for (std::size_t index = 0; index < context_.store.indices(); ++index) {
         if (index % cells_per_turn == cells_per_turn - 1) {
             co_await net::yield();
         }
-        const stored_object* const object = context_.store->table().find_at(index);
+        const stored_object* const object = context_.store.table().find_at(index);
         const std::shared_ptr<field_slot> slot =
             object != nullptr && may_have_conflict(*object) ? open_key(object->key()) : nullptr;
         if (slot == nullptr) {

@@ -2,14 +2,13 @@
 #pragma once
 
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/scope.hpp>
+#include <phoenix/replication/agents/agent_service.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
-#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -20,41 +19,47 @@
 
 namespace phoenix::replication::agents::detail {
 
-class field_service final : public conflict_source {
+/// The node derives from this class to implement field_host.
+class field_service : public service, public agent_service, private conflict_source, private field_host {
 public:
-    /// Opens the fields' group in `agreement`. `owner`, `host` and `agreement` must outlive the service.
-    field_service(net::loop& owner, field_host& host, raft::raft_service& agreement, schema declared,
+    /// Opens the fields' group in `groups`. `store` and `groups` are those of the node.
+    field_service(net::loop& owner, object_store& store, raft::raft_service& groups, schema declared,
                   const cache_options& cache, bool has_disk);
     ~field_service() override;
 
-    /// The protocols to add to the node.
-    [[nodiscard]] std::array<protocol*, 3> protocols() noexcept {
-        return {&cache_, &announcements_, &commits_};
+private:
+    // --- service
+    void attach(const node_context& node) override { conflict_server_.serve(node.calls); }
+
+    std::vector<protocol*> protocols() override { return {&cache_, &announcements_, &commits_}; }
+
+    net::task<> run() override;
+    void write_metrics(telemetry::metric_writer& out) const override;
+
+    // --- agent_service and conflict_source
+    net::task<std::vector<field_conflict>> conflicts() override;
+    net::task<result<>> resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                std::size_t write) override;
+
+    net::task<result<>> resolve(const field_conflict& found, std::size_t write) override {
+        return resolve(found.field, found.agent, found.ticket, write);
     }
 
-    /// Call before any of the functions below. `store` and `calls` are those of the node.
-    void attach(object_store& store, rpc& calls) {
-        context_.store = &store;
-        conflict_server_.serve(calls);
+    std::vector<dispute> disputes() const override { return announcements_.disputes(); }
+
+    agents::cache_status cache_status() const override { return cache_.status(); }
+
+    raft::group group() noexcept override { return group_; }
+
+    std::shared_ptr<const void> layout_of(std::type_index state) const override {
+        return schema_.kind_of(state).layout;
     }
 
-    /// Starts the tasks that confirm moves.
-    void start(net::scope& children);
+    std::shared_ptr<field_slot> open_slot(std::type_index state, std::size_t index,
+                                          std::string_view id) override;
 
     /// Returns the slot of a field, and creates it if the field is not open.
     [[nodiscard]] std::shared_ptr<field_slot> open(const field_definition& field, std::string_view agent);
-
-    [[nodiscard]] net::task<std::vector<field_conflict>> conflicts() override;
-    [[nodiscard]] net::task<result<>> resolve(std::string field, std::string agent, std::uint64_t ticket,
-                                              std::size_t write) override;
-
-    void write_metrics(telemetry::metric_writer& out) const;
-
-    [[nodiscard]] const schema& declared() const noexcept { return schema_; }
-
-    [[nodiscard]] const field_context& context() const noexcept { return context_; }
-
-private:
     /// Returns null if the schema has no field of this name.
     [[nodiscard]] const field_definition* find_field(std::string_view name) const noexcept;
     /// Returns null if the schema has no field for this key.

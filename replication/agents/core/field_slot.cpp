@@ -19,7 +19,7 @@ std::string field_slot::key_of(std::string_view field, std::string_view agent) {
 }
 
 node_id field_slot::node() const noexcept {
-    return context_.store->self().node;
+    return context_.store.self().node;
 }
 
 crdt::byte_writer& field_slot::buffer() noexcept {
@@ -27,7 +27,7 @@ crdt::byte_writer& field_slot::buffer() noexcept {
 }
 
 crdt::timestamp field_slot::stamp() {
-    return where() == tier::consensus ? tiers_->consensus.stamp() : context_.store->stamp();
+    return where() == tier::consensus ? tiers_->consensus.stamp() : context_.store.stamp();
 }
 
 bool field_slot::has_copies() const {

@@ -39,7 +39,7 @@ void local_backend::expire() {
 
 encoded_state local_backend::export_state() {
     const auto age = std::chrono::duration_cast<std::chrono::microseconds>(context_.loop.now() - changed_at_);
-    const std::uint64_t now = context_.store->wall_time();
+    const std::uint64_t now = context_.store.wall_time();
     return slot_.export_local(writer_, {now - std::min(now, static_cast<std::uint64_t>(age.count())), 0});
 }
 
@@ -59,7 +59,7 @@ void local_backend::begin_epoch() {
 crdt::replica_id local_backend::choose_writer() const noexcept {
     // An incarnation is a time in microseconds, which leaves the bits from this one on free.
     constexpr int epoch_shift = 52;
-    const crdt::replica_id& self = context_.store->self();
+    const crdt::replica_id& self = context_.store.self();
     return {self.node, self.incarnation + ((cell_.epoch().number + 1) << epoch_shift)};
 }
 

@@ -145,7 +145,7 @@ crdt::timestamp raft_backend::stamp() {
     // In a type such as lww_map, a later commit must win even if its writer's clock is behind. The node's own clock is
     // left alone, so that a wrong time in one field cannot spread to other objects.
     const crdt::timestamp successor{stamp_.wall_us, stamp_.logical + 1};
-    stamp_ = std::max(context_.store->stamp(), successor);
+    stamp_ = std::max(context_.store.stamp(), successor);
     return stamp_;
 }
 
@@ -185,7 +185,7 @@ void raft_backend::mark_cell() {
     // A later release may declare another tier. A starting node must then see at once that the value is in the group.
     cell_.refresh();
     if (cell_.epoch().where == tier::consensus && !cell_.is_marked() && !field_.declared.ttl() &&
-        context_.store->can_change(*field_.stored, cell_.key())) {
+        context_.store.can_change(*field_.stored, cell_.key())) {
         cell_.join({}, cell_.epoch());
     }
 }

@@ -11,8 +11,8 @@
 
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/replication/agents/core/tier_epoch.hpp>
-#include <phoenix/replication/raft/group/receipt.hpp>
+#include <phoenix/replication/agents/core/cell.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/raft/kv_store.hpp>
 
 #include <chrono>

@@ -23,7 +23,7 @@ tier_backend::pending_update store_backend::update(field_operation& change, cons
     if (promised.is_durable() && !context_.has_disk) {
         throw refusal(errc::invalid_options, "the tier persistent needs a disk: set node_options::directory");
     }
-    if (promised.is_durable() && context_.store->is_disk_full()) {
+    if (promised.is_durable() && context_.store.is_disk_full()) {
         throw refusal(errc::storage_full, "the disk of this node is full or has failed");
     }
     const bool is_awaited = !promised.is_local() || !wanted.is_local();

@@ -16,7 +16,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/admin/field_conflict.hpp>
-#include <phoenix/replication/agents/core/field_definition.hpp>
+#include <phoenix/replication/agents/core/field_slot.hpp>
 
 #include <cstddef>
 #include <cstdint>

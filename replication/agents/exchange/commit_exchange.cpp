@@ -2,14 +2,12 @@
 
 #include <phoenix/codec/state_messages.hpp>
 #include <phoenix/config.hpp>
-#include <phoenix/net/deadline.hpp>
-#include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/rpc.hpp>
 #include <phoenix/replication/transport/rpc_service.hpp>
 
 #include <algorithm>
-#include <system_error>
+#include <utility>
 
 namespace phoenix::replication::agents {
 
@@ -24,7 +22,7 @@ constexpr net::nanoseconds commit_retry_pause = std::chrono::milliseconds(250);
 
 net::task<result<acknowledgements>>
 commit_exchange::until_applied(raft::log_index index, consistency_level wanted, net::nanoseconds timeout) {
-    PHOENIX_ASSERT(members_.self() != 0, "a commit_exchange is added to a node before it is used");
+    PHOENIX_ASSERT(members_ != nullptr, "a commit_exchange is added to a node before it is used");
     const net::monotonic_time deadline = net::later(loop_.now(), timeout);
     acknowledgements found = count(index, wanted);
     if (wanted.is_met_by(found)) {
@@ -34,25 +32,10 @@ commit_exchange::until_applied(raft::log_index index, consistency_level wanted, 
     const scope_exit leave([this, own] { awaited_.erase(own); });
     request_tick();
     while (!wanted.is_met_by(found) && loop_.now() < deadline) {
-        co_await until_changed(deadline);
+        co_await changed_.wait_until(deadline);
         found = count(index, wanted);
     }
     co_return wanted.check(std::move(found));
-}
-
-net::task<> commit_exchange::until_changed(net::monotonic_time deadline) {
-    try {
-        co_await net::with_deadline(changed_.wait(), deadline);
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
-    }
-}
-
-void commit_exchange::wake_writers() noexcept {
-    changed_.set();
-    changed_.reset();
 }
 
 raft::log_index commit_exchange::applied_here() const noexcept {
@@ -68,19 +51,19 @@ acknowledgements commit_exchange::count(raft::log_index index, consistency_level
         return peer != nullptr && peer->applied >= index && (peer->is_durable || !wanted.is_durable());
     };
     acknowledgements found;
-    for (const node_id node : members_.all()) {
-        const bool counts = node == members_.self() ? has_self : has_applied(node);
+    for (const node_id node : members_->members_and_self()) {
+        const bool counts = node == members_->members().self() ? has_self : has_applied(node);
         (counts ? found.nodes : found.missing).push_back(node);
     }
     found.others = found.nodes.size() - (has_self ? 1 : 0);
-    found.knows_members = members_.is_complete();
+    found.knows_members = members_->knows_members();
     return found;
 }
 
 // --- The node.
 
 void commit_exchange::attach(const node_context& node) {
-    members_.attach(node.members);
+    members_ = &node.members;
     calls_ = node.calls.service();
     if (group_) {
         serving_ = calls_->serve<codec::commit_query>(
@@ -113,7 +96,7 @@ void commit_exchange::ask(link_id link, raft::log_index index) {
         }
         peer.applied = raft::log_index(reply.value.applied);
         peer.is_durable = reply.value.is_durable;
-        wake_writers();
+        changed_.notify();
     };
     peer.call = calls_->start<codec::commit_reply>(link, commit_method, codec::commit_query{index.value},
                                                    net::nanoseconds::max(), record);
@@ -121,8 +104,9 @@ void commit_exchange::ask(link_id link, raft::log_index index) {
 
 void commit_exchange::tick(net::monotonic_time now, protocol_output& /*out*/) {
     const raft::log_index applied = applied_here();
-    if (members_.refresh() || applied != applied_at_tick_) {
-        wake_writers();
+    const membership::version_type members = members_->version();
+    if (std::exchange(members_at_tick_, members) != members || applied != applied_at_tick_) {
+        changed_.notify();
     }
     applied_at_tick_ = applied;
     while (!owed_.empty() && owed_.begin()->first <= applied) {

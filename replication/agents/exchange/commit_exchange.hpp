@@ -11,18 +11,17 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/agents/exchange/member_view.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/core/change_signal.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/transport/rpc_protocol.hpp>
 
-#include <cstdint>
 #include <map>
 #include <memory>
 #include <optional>
@@ -34,8 +33,7 @@ namespace phoenix::replication::agents {
 
 class commit_exchange final : public protocol {
 public:
-    /// All nodes must pass the same group. A node without a group never counts. The exchange must outlive its node and
-    /// its tasks, and the group's service must outlive the node and these tasks, too.
+    /// All nodes must pass the same group. A node without a group never counts.
     commit_exchange(net::loop& owner, std::optional<raft::group> group) : loop_(owner), group_(group) {}
 
     /// Waits until the members that have applied the entry `index` meet the level, or until the timeout. A peer counts
@@ -72,13 +70,11 @@ private:
     [[nodiscard]] raft::log_index applied_here() const noexcept;
     void ask(link_id link, raft::log_index index);
     [[nodiscard]] acknowledgements count(raft::log_index index, consistency_level wanted) const;
-    /// Waits for the next wake_writers(), but not beyond the deadline.
-    [[nodiscard]] net::task<> until_changed(net::monotonic_time deadline);
-    void wake_writers() noexcept;
 
     net::loop& loop_;
     const std::optional<raft::group> group_;
-    member_view members_;
+    const membership* members_ = nullptr;
+    membership::version_type members_at_tick_;
     std::map<link_id, peer_progress> peers_;
     /// One element for each call of until_applied() that waits.
     std::multiset<raft::log_index> awaited_;
@@ -89,7 +85,7 @@ private:
     std::shared_ptr<rpc_protocol> calls_;
     subscription serving_;
     net::monotonic_time retry_due_ = net::no_deadline;
-    net::event changed_;
+    change_signal changed_;
 };
 
 } // namespace phoenix::replication::agents

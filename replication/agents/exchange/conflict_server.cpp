@@ -1,7 +1,6 @@
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>
 
 #include <phoenix/net/deadline.hpp>
-#include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/transport/rpc_service.hpp>
 
 #include <algorithm>

@@ -92,7 +92,7 @@ schema_exchange::schema_exchange(std::vector<field_description> fields, bool has
 
 const schema_exchange::reason_map& schema_exchange::disputes_with(const announcement& peer) const noexcept {
     static const reason_map none;
-    return members_.contains(peer.from.node) ? peer.differences : none;
+    return std::ranges::binary_search(members_, peer.from.node) ? peer.differences : none;
 }
 
 std::string schema_exchange::why_disputed(std::size_t field) const {
@@ -108,7 +108,7 @@ std::string schema_exchange::why_disputed(std::size_t field) const {
 std::string schema_exchange::why_unshareable(std::size_t field) const {
     for (const auto& [node, peer] : announcements_) {
         const auto found = peer.local_differences.find(fields_.at(field).name);
-        if (found != peer.local_differences.end() && members_.contains(node)) {
+        if (found != peer.local_differences.end() && std::ranges::binary_search(members_, node)) {
             return found->second;
         }
     }
@@ -153,7 +153,7 @@ std::span<const codec::frame_kind> schema_exchange::kinds() const noexcept {
 }
 
 void schema_exchange::attach(const node_context& node) {
-    members_.attach(node.members);
+    node_ = &node.members;
 }
 
 void schema_exchange::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
@@ -172,16 +172,16 @@ void schema_exchange::receive(net::monotonic_time /*now*/, link_id link, const c
     const crdt::replica_id& sender = links_.at(link);
     announcement& peer = announcements_[sender.node];
     if (sender.incarnation < peer.incarnation) {
-        // The sender was overtaken, so it no longer speaks for its node.
+        // The sender was fenced, so it no longer speaks for its node.
         return;
     }
     peer.from = {sender.node, message.has_group, message.has_disk};
     peer.incarnation = sender.incarnation;
     peer.link = link;
-    peer.differences = compare_schemas(members_.self(), fields_, sender.node, message.fields, false);
-    peer.local_differences = compare_schemas(members_.self(), fields_, sender.node, message.fields, true);
+    const node_id self = node_->members().self();
+    peer.differences = compare_schemas(self, fields_, sender.node, message.fields, false);
+    peer.local_differences = compare_schemas(self, fields_, sender.node, message.fields, true);
     has_changed_ = true;
-    members_.refresh();
     mark_disputed_fields();
 }
 
@@ -190,8 +190,7 @@ void schema_exchange::tick(net::monotonic_time /*now*/, protocol_output& out) {
         out.send(link, own_announcement_);
     }
     new_links_.clear();
-    has_changed_ = members_.refresh() || has_changed_;
-    if (!has_changed_) {
+    if (!has_changed_ && node_->version() == version_) {
         return;
     }
     mark_disputed_fields();
@@ -199,12 +198,14 @@ void schema_exchange::tick(net::monotonic_time /*now*/, protocol_output& out) {
         log_changes(peer, out);
     }
     std::erase_if(announcements_, [this](const auto& each) {
-        return !members_.contains(each.first) && !links_.contains(each.second.link);
+        return !std::ranges::binary_search(members_, each.first) && !links_.contains(each.second.link);
     });
     has_changed_ = false;
 }
 
 void schema_exchange::mark_disputed_fields() {
+    members_ = members();
+    version_ = node_->version();
     std::ranges::fill(is_disputed_, 0);
     for (const auto& [node, peer] : announcements_) {
         const reason_map& reasons = disputes_with(peer);

@@ -12,7 +12,7 @@
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/admin/field_conflict.hpp>
-#include <phoenix/replication/agents/exchange/member_view.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
@@ -70,10 +70,10 @@ public:
     [[nodiscard]] std::vector<participant> linked() const;
 
     /// Returns the ids of the members and of this node, ascending.
-    [[nodiscard]] std::vector<node_id> members() const { return members_.all(); }
+    [[nodiscard]] std::vector<node_id> members() const { return node_->members_and_self(); }
 
-    /// See member_view::is_complete().
-    [[nodiscard]] bool knows_members() const noexcept { return members_.is_complete(); }
+    /// See membership::knows_members().
+    [[nodiscard]] bool knows_members() const { return node_->knows_members(); }
 
 private:
     /// The reasons of disputes, by the name of the field.
@@ -111,7 +111,10 @@ private:
     const codec::frame own_announcement_;
     /// One element for each field: 1 if disputes_with() contains the field for some node.
     std::vector<std::uint8_t> is_disputed_;
-    member_view members_;
+    const membership* node_ = nullptr;
+    /// The members from which `is_disputed_` was computed, ascending, and their version.
+    std::vector<node_id> members_;
+    membership::version_type version_;
     std::map<link_id, crdt::replica_id> links_;
     /// The links that still need this node's announcement.
     std::vector<link_id> new_links_;

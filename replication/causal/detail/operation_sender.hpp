@@ -5,7 +5,6 @@
 #include <phoenix/replication/causal/detail/shared_state.hpp>
 
 #include <cstddef>
-#include <cstdint>
 #include <deque>
 #include <map>
 #include <optional>

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <exception>
 #include <limits>
-#include <string>
 #include <utility>
 
 namespace phoenix::replication::placement::detail {

@@ -6,7 +6,6 @@
 
 #include <phoenix/replication/keyspace/detail/shard_replica.hpp>
 
-#include <cstdint>
 #include <list>
 #include <optional>
 

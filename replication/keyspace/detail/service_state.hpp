@@ -15,7 +15,6 @@
 #include <map>
 #include <memory>
 #include <set>
-#include <string>
 #include <vector>
 
 namespace phoenix::replication::placement::detail {
@@ -57,7 +56,7 @@ struct service_state {
     bool has_started = false;
     /// True if the node is about to leave the member list. Its groups then move to other members.
     bool is_leaving = false;
-    /// True if the node is stopping, was overtaken, or has asked to be taken off the list. It then gives up its groups.
+    /// True if the node is stopping, was fenced, or has asked to be taken off the list. It then gives up its groups.
     bool is_retiring = false;
 
     // --- Output, which the next tick passes on.

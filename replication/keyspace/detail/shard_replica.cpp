@@ -87,7 +87,7 @@ void shard_replica::receive(net::monotonic_time now, link_id link,
 
 // --- Ticks.
 
-net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use, announcements& news) {
+net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use, announcements& outgoing) {
     const copy_stage before = stage_;
     if (is_holder_ && domain_ == nullptr) {
         create_copy(now);
@@ -111,7 +111,7 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
     if (domain_ != nullptr) {
         due = serve_domain(now);
     }
-    announce(news);
+    announce(outgoing);
     check();
     if (stage_ != before) {
         return now;
@@ -324,7 +324,7 @@ net::monotonic_time shard_replica::serve_domain(net::monotonic_time now) {
     return due;
 }
 
-void shard_replica::announce(announcements& news) {
+void shard_replica::announce(announcements& outgoing) {
     codec::placement_copy own{.group = number_};
     if (stage() != copy_stage::absent) {
         own = {number_, stage_, is_holder_, serves(), domain_->objects().self().incarnation};
@@ -332,7 +332,7 @@ void shard_replica::announce(announcements& news) {
     for (auto& [link, peer] : peers_) {
         own.offer = peer.offer;
         if (own != peer.told) {
-            news[link].push_back(own);
+            outgoing[link].push_back(own);
             peer.told = own;
         }
     }

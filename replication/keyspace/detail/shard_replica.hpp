@@ -45,7 +45,7 @@ public:
 
     /// Produces all output that is due, and returns the latest time for the next call. The copy is not dropped while
     /// it `is_in_use`.
-    [[nodiscard]] net::monotonic_time tick(net::monotonic_time now, bool is_in_use, announcements& news);
+    [[nodiscard]] net::monotonic_time tick(net::monotonic_time now, bool is_in_use, announcements& outgoing);
 
     // --- Status.
 
@@ -107,7 +107,7 @@ private:
     [[nodiscard]] bool wants_channel(link_id link, const group_peer& peer) const noexcept;
     void update_channels(net::monotonic_time now);
     [[nodiscard]] net::monotonic_time serve_domain(net::monotonic_time now);
-    void announce(announcements& news);
+    void announce(announcements& outgoing);
     void log(net::log_level level, std::string_view key, const std::string& text) const;
     void check() const noexcept;
 

@@ -147,7 +147,7 @@ void space_machine::take_census() {
     space_.unreachable = 0;
     std::map<std::uint64_t, std::uint64_t> views;
     for (const auto& [link, peer] : links_) {
-        // An overtaken process has the earlier link, so the view of its successor prevails.
+        // A fenced process has the earlier link, so the view of its successor prevails.
         if (peer.view != 0) {
             views[shared().links.at(link).replica.node] = peer.view;
         }

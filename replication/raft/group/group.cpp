@@ -1,5 +1,6 @@
 #include <phoenix/replication/raft/group/group.hpp>
 
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
 #include <phoenix/replication/raft/group/detail/member_changes.hpp>
 #include <phoenix/replication/raft/group/detail/snapshot_store.hpp>
@@ -86,11 +87,11 @@ raft::watch group::watch(log_index from) {
 }
 
 net::task<> group::bootstrap(std::string backup, net::nanoseconds timeout) {
-    return found_group(hosted_, std::move(backup), false, timeout);
+    return bootstrap_group(hosted_, std::move(backup), false, timeout);
 }
 
 net::task<> group::force_bootstrap(std::string backup) {
-    return found_without_asking(hosted_, std::move(backup));
+    return bootstrap_without_asking(hosted_, std::move(backup));
 }
 
 void group::follow_members(std::size_t voters_max) noexcept {
@@ -142,6 +143,25 @@ bool group::is_durable() const noexcept {
 
 const consensus* group::core() const noexcept {
     return hosted_->is_running() ? &hosted_->core() : nullptr;
+}
+
+net::task<change> watch::next() {
+    for (;;) {
+        co_await group_->until_applied(next_);
+        const entry_log& log = group_->core().log();
+        if (next_ <= log.base()) {
+            throw_error(errc::compacted, fmt::format("watching group {} from entry {}: the log begins with "
+                                                     "entry {}: read the state, and watch from there on",
+                                                     group_->name(), next_.value, log.base().next().value));
+        }
+        const log_index index = std::exchange(next_, next_.next());
+        if (group_->has_executed(index)) {
+            const entry& found = log.at(index);
+            const std::span<const std::byte> data = operation::decode(found.data.bytes()).data;
+            change made{index, found.time, {data.begin(), data.end()}};
+            co_return made;
+        }
+    }
 }
 
 } // namespace phoenix::replication::raft

@@ -17,8 +17,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/raft/group/group_status.hpp>
-#include <phoenix/replication/raft/group/receipt.hpp>
-#include <phoenix/replication/raft/group/watch.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -35,6 +34,59 @@ inline constexpr net::nanoseconds default_timeout = std::chrono::seconds(5);
 
 /// The size of the largest command, in bytes.
 inline constexpr std::size_t command_bytes_max = 512UL * 1024;
+
+/// Identifies a proposal. Any node of the group can use this id to find out whether the proposal was applied.
+struct operation_id {
+    /// The session of the process that made the proposal.
+    std::uint64_t session = 0;
+    std::uint64_t number = 0;
+
+    friend auto operator<=>(const operation_id&, const operation_id&) = default;
+};
+
+/// The value in the result of a proposal.
+struct receipt {
+    /// The index of the command in the log, if it was committed.
+    log_index index = {};
+    /// The return value of state_machine::apply(), if the command was committed.
+    std::vector<std::byte> reply = {};
+    /// The argument for group::resolve(), if the outcome is unknown.
+    operation_id id = {};
+    /// With errc::not_leader: the node that leads the group; 0 if none is known.
+    node_id leader = {};
+};
+
+/// A copy of an applied command.
+struct change {
+    log_index index;
+    std::chrono::microseconds time{0};
+    std::vector<std::byte> data;
+};
+
+/// The commands that a Raft group has applied, in order and exactly once each, even across leader changes.
+///
+///   co_await stock.catch_up();                             // then read the state
+///   raft::watch changes = stock.watch(stock.applied().next());
+///   for (;;) { const raft::change next = co_await changes.next(); ... }
+///
+/// Indexes are the same on all nodes. So a client whose node has failed can connect to another node, and continue from
+/// the last index that it received. A watch must not outlive its node.
+class watch {
+public:
+    watch(hosted_group& of, log_index from) noexcept : group_(&of), next_(from) {}
+
+    /// The index at which next() resumes.
+    [[nodiscard]] log_index position() const noexcept { return next_; }
+
+    /// Waits for the next command. A cancelled wait skips nothing. Throws errc::compacted if a snapshot has replaced
+    /// the entries; in that case, read the state and start a new watch from there. Throws errc::unavailable if this
+    /// node has stopped applying entries, or is no longer a member.
+    [[nodiscard]] net::task<change> next();
+
+private:
+    hosted_group* group_;
+    log_index next_;
+};
 
 enum class member_kind : std::uint8_t {
     voter,

@@ -111,17 +111,17 @@ raft_service::~raft_service() {
 group raft_service::open(const std::string& name, state_machine& machine) {
     auto made = std::make_unique<hosted_group>(*context_, name, machine);
     made->voters_wanted = options().voters_max;
-    const auto [index, is_new] = groups_.try_emplace(made->id(), std::move(made));
+    const auto [opened, is_new] = groups_.try_emplace(made->id(), std::move(made));
     if (!is_new) {
         throw_error(errc::invalid_options, "opening a Raft group: \"" + name + "\" is already open");
     }
     if (has_stopped_) {
-        index->second->close(stopped_reason);
+        opened->second->close(stopped_reason);
     }
     is_wanted_.set();
     has_groups_.set();
     request_tick();
-    return group(*index->second);
+    return group(*opened->second);
 }
 
 bool raft_service::is_running() const noexcept {
@@ -236,7 +236,7 @@ net::task<> raft_service::bootstrap_groups(std::string_view skipped, net::nanose
     for (const auto& each : groups_) {
         if (hosted_group* const group = each.second.get(); group->name() != skipped) {
             const std::string no_backup;
-            co_await found_group(group, no_backup, true, timeout);
+            co_await bootstrap_group(group, no_backup, true, timeout);
         }
     }
 }

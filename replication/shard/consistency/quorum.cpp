@@ -1,11 +1,8 @@
 #include <phoenix/replication/shard/consistency/quorum.hpp>
 
-#include <phoenix/net/deadline.hpp>
-#include <phoenix/net/error.hpp>
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
 
 #include <algorithm>
-#include <system_error>
 #include <vector>
 
 namespace phoenix::replication::detail {
@@ -36,18 +33,6 @@ const known_peer* quorum::find_latest(node_id node) const {
     const bool is_former =
         known != nullptr && row != rows.end() && row->second.incarnation > known->replica.incarnation;
     return is_former ? nullptr : known;
-}
-
-net::task<bool> change_signal::wait_until(net::monotonic_time deadline) {
-    try {
-        co_await net::with_deadline(changed_.wait(), deadline);
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
-        co_return false;
-    }
-    co_return true;
 }
 
 } // namespace phoenix::replication::detail

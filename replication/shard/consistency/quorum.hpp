@@ -6,10 +6,9 @@
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
-#include <phoenix/net/event.hpp>
-#include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/core/change_signal.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
 
 #include <cstdint>
@@ -48,21 +47,6 @@ struct wait_totals {
         ++(is_met ? met : timed_out);
         time += took;
     }
-};
-
-/// Lets coroutines wait until something has changed. Unlike net::event, it keeps no state, and has a deadline.
-class change_signal {
-public:
-    /// Waits for the next notify(). Returns false if `deadline` comes first.
-    [[nodiscard]] net::task<bool> wait_until(net::monotonic_time deadline);
-
-    void notify() noexcept {
-        changed_.set();
-        changed_.reset();
-    }
-
-private:
-    net::event changed_;
 };
 
 } // namespace phoenix::replication::detail

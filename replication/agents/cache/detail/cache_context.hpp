@@ -12,7 +12,6 @@
 #include <phoenix/replication/transport/rpc_service.hpp>
 
 #include <algorithm>
-#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <memory>

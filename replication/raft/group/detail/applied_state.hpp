@@ -10,7 +10,7 @@
 
 #include <phoenix/crdt/core/byte_stream.hpp>
 #include <phoenix/replication/raft/core/entry.hpp>
-#include <phoenix/replication/raft/group/receipt.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
 
 #include <chrono>

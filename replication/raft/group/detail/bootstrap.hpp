@@ -18,7 +18,6 @@
 #include <phoenix/replication/raft/group/detail/survey.hpp>
 #include <phoenix/replication/raft/log/shared_log.hpp>
 
-#include <cstdint>
 #include <set>
 #include <string>
 

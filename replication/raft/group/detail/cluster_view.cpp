@@ -1,7 +1,6 @@
 #include <phoenix/replication/raft/group/detail/cluster_view.hpp>
 
 #include <phoenix/replication/cluster/member_source.hpp>
-#include <phoenix/replication/cluster/membership.hpp>
 
 #include <fmt/format.h>
 
@@ -9,34 +8,14 @@
 
 namespace phoenix::replication::raft {
 
-void cluster_view::tick() {
-    if (is_fresh_.is_set() || others_ == nullptr) {
-        return;
-    }
-    const member_list& list = others_->members();
-    self_ = list.self();
-    members_ = list.configured();
-    is_closed_ = !members_.empty();
-    is_agreed_ = list.number() != 0;
-    if (!is_closed_) {
-        members_ = others_->other_members();
-        members_.insert(std::ranges::lower_bound(members_, self_), self_);
-    }
-    removed_.clear();
-    for (const auto& [node, row] : list.rows()) {
-        if (row.listing % 2 != 0) {
-            removed_.push_back(node);
-        }
-    }
-    is_loading_ = others_->phase() == codec::node_phase::loading;
-    missing_peers_ = host_->missing_peers();
-    is_fresh_.set();
+std::vector<node_id> cluster_view::members() const {
+    return is_closed() ? others_->members().configured() : others_->members_and_self();
 }
 
-net::task<> cluster_view::refresh() {
-    is_fresh_.reset();
+net::task<> cluster_view::until_tick() {
+    has_ticked_.reset();
     request_tick_();
-    co_await is_fresh_.wait();
+    co_await has_ticked_.wait();
 }
 
 std::vector<node_id> cluster_view::linked_hosts() const {
@@ -50,30 +29,31 @@ std::vector<node_id> cluster_view::linked_hosts() const {
 }
 
 bool cluster_view::is_former(node_id node) const noexcept {
-    return !std::ranges::binary_search(members_, node) &&
-           (is_closed_ || std::ranges::binary_search(removed_, node));
+    return !others_->members().is_listed(node) && (is_closed() || node != others_->members().self());
 }
 
 std::string cluster_view::absent_peers() const {
-    if (missing_peers_.empty()) {
+    const std::string missing = host_->missing_peers();
+    if (missing.empty()) {
         return {};
     }
-    return "expected all peers to confirm that they do not have the group, found no link to " +
-           missing_peers_ + ". Start them, or remove them from this node's peers";
+    return "expected all peers to confirm that they do not have the group, found no link to " + missing +
+           ". Start them, or remove them from this node's peers";
 }
 
 std::string cluster_view::absent_members() const {
-    for (const node_id node : members_) {
+    for (const node_id node : members()) {
         const auto leads_there = [node](const auto& link) {
             return link.second.node == node;
         };
-        if (node != self_ && std::ranges::none_of(links_, leads_there)) {
+        if (node != others_->members().self() && std::ranges::none_of(links_, leads_there)) {
             return fmt::format("expected all members to confirm that they do not have the group, found no "
                                "link to node {}. Start it, or remove it from the members",
                                node);
         }
     }
-    return is_loading_ && !is_closed_ ? "this node is still loading, and may not know all members yet" : "";
+    const bool is_loading = others_->phase() == codec::node_phase::loading;
+    return is_loading && !is_closed() ? "this node is still loading, and may not know all members yet" : "";
 }
 
 } // namespace phoenix::replication::raft

@@ -1,27 +1,17 @@
 // The knowledge of a node about its cluster, as the tasks of a raft_service see it.
-//
-//   co_await view.refresh();
-//   if (view.is_former(node)) { ... }
-//
-// A protocol may read its node only during calls from that node. So the view is a copy, which the service's tick() makes
-// on request.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 
-#include <cstdint>
 #include <functional>
 #include <map>
 #include <string>
 #include <utility>
 #include <vector>
-
-namespace phoenix::replication {
-class membership;
-}
 
 namespace phoenix::replication::raft {
 
@@ -42,21 +32,21 @@ public:
 
     void link_down(link_id link) noexcept { links_.erase(link); }
 
-    void tick();
+    void tick() noexcept { has_ticked_.set(); }
 
     // --- Queries.
 
-    /// Returns the linked nodes that can take part in Raft groups. Always up to date.
+    /// Returns the linked nodes that can take part in Raft groups.
     [[nodiscard]] std::vector<node_id> linked_hosts() const;
 
-    /// Waits until the results of the functions below are up to date. Never ends unless the node runs.
-    [[nodiscard]] net::task<> refresh();
+    /// Waits for the next tick. Call this before the functions below: a node ticks only once it has read its disk.
+    [[nodiscard]] net::task<> until_tick();
 
     /// The members, ascending.
-    [[nodiscard]] const std::vector<node_id>& members() const noexcept { return members_; }
+    [[nodiscard]] std::vector<node_id> members() const;
 
     /// True if the members are those of an agreed list.
-    [[nodiscard]] bool is_agreed() const noexcept { return is_agreed_; }
+    [[nodiscard]] bool is_agreed() const noexcept { return others_->members().number() != 0; }
 
     /// True if a node is known to be no member. Not having heard of the node is not enough.
     [[nodiscard]] bool is_former(node_id node) const noexcept;
@@ -71,21 +61,14 @@ private:
         bool has_groups = false;
     };
 
+    /// True if the members are configured or agreed.
+    [[nodiscard]] bool is_closed() const noexcept { return !others_->members().configured().empty(); }
+
     const std::function<void()> request_tick_;
     const membership* others_ = nullptr;
     const member_host* host_ = nullptr;
     std::map<link_id, linked_node> links_;
-
-    net::event is_fresh_;
-    node_id self_ = 0;
-    std::vector<node_id> members_;
-    /// The nodes that were taken off the list, ascending.
-    std::vector<node_id> removed_;
-    /// True if the members are configured or agreed.
-    bool is_closed_ = false;
-    bool is_agreed_ = false;
-    bool is_loading_ = true;
-    std::string missing_peers_;
+    net::event has_ticked_;
 };
 
 } // namespace phoenix::replication::raft

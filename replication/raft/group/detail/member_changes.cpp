@@ -305,7 +305,7 @@ net::task<> follow_cluster(hosted_group* group) {
         if (!leads()) {
             continue;
         }
-        co_await group->context().cluster.refresh();
+        co_await group->context().cluster.until_tick();
         const std::vector<member_change> changes =
             plan_member_changes(group->status(), wanted_members_of(*group));
         for (auto next = changes.begin(); next != changes.end() && leads(); ++next) {
@@ -325,7 +325,8 @@ bool may_be_voter(hosted_group& group) {
            find_node(log.members().voters, self) != nullptr || (learner != nullptr && learner->is_joining);
 }
 
-net::task<> found_group(hosted_group* group, std::string backup, bool may_exist, net::nanoseconds timeout) {
+net::task<> bootstrap_group(hosted_group* group, std::string backup, bool may_exist,
+                            net::nanoseconds timeout) {
     const service_context& context = group->context();
     const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
     const hosted_group::obstacle none = [] {
@@ -343,17 +344,17 @@ net::task<> found_group(hosted_group* group, std::string backup, bool may_exist,
         throw_error(errc::unavailable, fmt::format("founding group {}: {}", group->name(), claim.obstacle()));
     }
     if (holder == 0) {
-        co_await found_without_asking(group, std::move(backup));
+        co_await bootstrap_without_asking(group, std::move(backup));
     } else if (!may_exist) {
         refuse_request(*group, "founding", fmt::format("it exists already, on node {}", holder));
     }
 }
 
-net::task<> found_without_asking(hosted_group* group, std::string backup) {
+net::task<> bootstrap_without_asking(hosted_group* group, std::string backup) {
     const auto request = std::make_shared<bootstrap_request>();
     request->backup = std::move(backup);
     bool has_asked = false;
-    const hosted_group::obstacle cluster_id = [&]() -> std::string {
+    const hosted_group::obstacle saving = [&]() -> std::string {
         if (!std::exchange(has_asked, true)) {
             group->host().found(request);
         }
@@ -362,7 +363,7 @@ net::task<> found_without_asking(hosted_group* group, std::string backup) {
         }
         return request->is_done ? "" : "the group is not on disk yet";
     };
-    co_await group->wait_while(cluster_id, "founding", net::nanoseconds::max());
+    co_await group->wait_while(saving, "founding", net::nanoseconds::max());
 }
 
 net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {

@@ -153,11 +153,11 @@ void proposal_queue::refused(const proposal_refused& which) {
 }
 
 void proposal_queue::applied(result<receipt> found) {
-    const auto index = waiting_.find(found.value.id.number);
-    if (index == waiting_.end() || index->second->id != found.value.id) {
+    const auto waiter = waiting_.find(found.value.id.number);
+    if (waiter == waiting_.end() || waiter->second->id != found.value.id) {
         return;
     }
-    waiting_operation& own = *index->second;
+    waiting_operation& own = *waiter->second;
     set_in_flight(own, false);
     if (found.error == errc::outcome_expired) {
         // The group has ended the session to make room for others.
@@ -172,7 +172,7 @@ void proposal_queue::applied(result<receipt> found) {
         }
     }
     if (const auto fence = fences_.find(own.id.number); fence != fences_.end()) {
-        waiting_.erase(index);
+        waiting_.erase(waiter);
         fences_.erase(fence);
         return;
     }

@@ -9,7 +9,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/group/detail/applied_state.hpp>
-#include <phoenix/replication/raft/group/receipt.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -28,7 +28,7 @@ net::task<> survey::complete(std::string* obstacle) {
     service_context& context = group_.context();
     net::event_timer timer(context.loop, changed_);
     for (std::optional<net::monotonic_time> retry_due;;) {
-        co_await context.cluster.refresh();
+        co_await context.cluster.until_tick();
         std::erase_if(answers_, [&](const auto& each) {
             // A node without any group has no disk id. Its answer holds until it gets one.
             const codec::raft_hello* const greeting = context.links.greeting_of(each.first);
