@@ -17,7 +17,6 @@
 #include <phoenix/crdt/laws/state.hpp>
 
 #include <iterator>
-#include <utility>
 #include <vector>
 
 namespace phoenix::crdt::laws {

@@ -17,7 +17,6 @@
 #include <phoenix/crdt/lattice.hpp>
 
 #include <cstddef>
-#include <functional>
 #include <map>
 #include <string>
 #include <system_error>

@@ -17,7 +17,6 @@
 #include <cstring>
 #include <functional>
 #include <string_view>
-#include <utility>
 
 namespace phoenix::crdt {
 

@@ -6,7 +6,6 @@
 
 #include <phoenix/codec/detail/checks.hpp>
 
-#include <array>
 #include <bit>
 #include <cstddef>
 #include <cstdint>

@@ -12,7 +12,6 @@
 #include <phoenix/crdt/explain.hpp>
 
 #include <cstddef>
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <utility>

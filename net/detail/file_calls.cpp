@@ -3,7 +3,6 @@
 #include <phoenix/net/detail/socket.hpp>
 
 #include <cerrno>
-#include <cstdio>
 #include <cstring>
 #include <new>
 #include <stdexcept>

@@ -1,6 +1,5 @@
 #include <phoenix/net/tls/stream.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>

@@ -8,7 +8,6 @@
 #include <peer/protocol/glob.hpp>
 
 #include <cstdint>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>

@@ -9,7 +9,6 @@
 #include <algorithm>
 #include <cstddef>
 #include <iterator>
-#include <string_view>
 #include <vector>
 
 namespace resp {

@@ -12,14 +12,12 @@
 #include <cstdint>
 #include <limits>
 #include <locale>
-#include <optional>
 #include <sstream>
 #include <stdexcept>
 #include <string>
 #include <string_view>
 #include <type_traits>
 #include <utility>
-#include <vector>
 
 #include <CLI/CLI.hpp>
 

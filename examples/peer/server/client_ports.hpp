@@ -13,7 +13,6 @@
 #include <peer/server/server.hpp>
 
 #include <chrono>
-#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <span>

@@ -17,7 +17,6 @@
 #include <phoenix/net/sim/detail/disk_file.hpp>
 
 #include <cstddef>
-#include <cstdint>
 #include <deque>
 #include <functional>
 #include <map>

@@ -3,7 +3,6 @@
 
 #include <phoenix/net/time.hpp>
 
-#include <algorithm>
 #include <cstdint>
 #include <vector>
 

@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/gc/absence_monitor.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
 

@@ -106,7 +106,7 @@ BOOST_AUTO_TEST_CASE(a_group_can_shrink_to_one_node_and_grow_again) {
     for (const bool has_disks : {true, false}) {
         service_lab here({.has_disks = has_disks, .snapshot_after = 20});
         for (const node_id kept : {1, 3, 2}) {
-            const std::array gone{kept % 3 + 1, (kept + 1) % 3 + 1};
+            const std::array gone{node_id(kept % 3 + 1), node_id((kept + 1) % 3 + 1)};
             for (const node_id id : gone) {
                 here.await(id, here.group(id).remove_member(id));
                 here.kill(id);

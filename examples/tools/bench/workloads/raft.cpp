@@ -11,11 +11,9 @@
 #include <tools/bench/workloads/random_values.hpp>
 #include <tools/bench/workloads/workload.hpp>
 
-#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <stdexcept>
-#include <string>
 #include <vector>
 
 namespace bench {
