@@ -27,7 +27,8 @@ struct clock_reading {
     std::uint64_t node = 0;
     /// The node's cluster time, in microseconds since 1970. While that is provisional, the node's own clock.
     std::uint64_t time_us = 0;
-    /// The node's wall clock plus the offset from its disk; 0 without an offset, or if the time is founded or agreed.
+    /// The node's wall clock plus the offset from its disk; 0 without an offset, or if the time is bootstrapped or
+    /// agreed.
     std::uint64_t restored_us = 0;
     /// The maximum error of both times.
     std::uint32_t error_us = 0;

@@ -4,7 +4,8 @@
 //   mine.peers.push_back({.about = here, .has = vector});
 //   const frame sent = encode(mine, bounds);
 //
-// A version vector has at most one entry per origin, and is sorted by origin. docs/reference/wire.md explains acks and transfers.
+// A version vector has at most one entry per origin, and is sorted by origin. docs/reference/wire.md explains acks and
+// transfers.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -195,8 +196,8 @@ struct transfer_cancel {
 };
 
 /// The barrier requests and answers of the node `about`. Nodes exchange them to confirm that all members have the same
-/// batches (docs/reference/wire.md). The sender may be relaying the message for `about`. In any case, the sender has already joined
-/// and reported all batches that `about` had at the time when `about` set these fields.
+/// batches (docs/reference/wire.md). The sender may be relaying the message for `about`. In any case, the sender has
+/// already joined and reported all batches that `about` had at the time when `about` set these fields.
 struct barrier {
     static constexpr frame_kind kind = frame_kind::barrier;
 

@@ -7,7 +7,8 @@
 //           close(peer, e.what());
 //   }
 //
-// Input that violates docs/reference/wire.md throws std::system_error, whose message names the place, expected value and actual value.
+// Input that violates docs/reference/wire.md throws std::system_error, whose message names the place, expected value
+// and actual value.
 #pragma once
 
 #include <string>

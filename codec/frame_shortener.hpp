@@ -8,8 +8,8 @@
 //
 // Batches become `short_batch` (short_frames.hpp), acks `short_ack` or `compact_ack` (compact_ack.hpp), and the
 // envelopes of placement `short_envelope`. All other frames pass unchanged. A short form refers to earlier frames of
-// its lane, so the expander must get every frame of each lane, in order. docs/reference/wire.md specifies the formats. Not
-// thread-safe.
+// its lane, so the expander must get every frame of each lane, in order. docs/reference/wire.md specifies the formats.
+// Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/compact_ack.hpp>

@@ -6,7 +6,8 @@
 //   frame_reader reader(mine);
 //
 // Encoding checks the limits too, so a peer with the same limits accepts every encoded frame. If nodes have different
-// limits for frames, entries, keys or objects, each node sends only changes that all nodes accept (docs/reference/wire.md, members).
+// limits for frames, entries, keys or objects, each node sends only changes that all nodes accept
+// (docs/reference/wire.md, members).
 #pragma once
 
 #include <cstdint>

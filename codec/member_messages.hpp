@@ -33,7 +33,8 @@ struct member {
     /// Ids of the object types for which the node has skipped data, ascending. The node skips objects and changes if it
     /// does not know their type, or if they exceed a limit.
     std::vector<std::uint64_t> skipped = {};
-    /// True if the node was removed for good. Other nodes then no longer wait for it before folding counters (docs/reference/wire.md).
+    /// True if the node was removed for good. Other nodes then no longer wait for it before folding counters
+    /// (docs/reference/wire.md).
     bool is_dismissed = false;
     /// Batches of this node whose changes may have reached another node without the batches, for example in an
     /// interrupted state transfer. One entry for each of at most `uncovered_max` incarnations, ascending.

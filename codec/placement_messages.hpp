@@ -41,7 +41,7 @@ struct placement_copy {
     friend bool operator==(const placement_copy&, const placement_copy&) = default;
 };
 
-/// The sender's replicas in one key space that have changed since the previous message on this connection.
+/// The sender's replicas in one keyspace that have changed since the previous message on this connection.
 struct placement_copies {
     static constexpr frame_kind kind = frame_kind::placement_copies;
     /// The number of replicas that fit into a frame of the smallest permitted size.

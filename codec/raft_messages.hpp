@@ -4,7 +4,8 @@
 //   all.steps.push_back({.group = group, .to_disk = disk, .term = 3, .kind = raft_kind::vote_request});
 //   const frame sent = encode(all, bounds);
 //
-// One frame carries the messages of any number of groups. docs/reference/wire.md describes how Raft uses these messages.
+// One frame carries the messages of any number of groups. docs/reference/wire.md describes how Raft uses these
+// messages.
 #pragma once
 
 #include <phoenix/codec/message.hpp>

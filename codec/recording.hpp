@@ -4,9 +4,9 @@
 //   while (const std::optional<recorded_frame> each = reader.next(bytes))
 //       print(each->note, each->content);
 //
-// The file is itself a stream of frames (docs/reference/wire.md): a `recording_start`, then pairs of a `recording_note` and the frame
-// that it describes. A note about dropped frames stands alone. The position in the file tells notes from recorded
-// frames, so the kinds of notes remain free for applications.
+// The file is itself a stream of frames (docs/reference/wire.md): a `recording_start`, then pairs of a `recording_note`
+// and the frame that it describes. A note about dropped frames stands alone. The position in the file tells notes from
+// recorded frames, so the kinds of notes remain free for applications.
 #pragma once
 
 #include <phoenix/codec/frame_reader.hpp>

@@ -104,8 +104,8 @@ struct capabilities {
     friend bool operator==(const capabilities&, const capabilities&) = default;
 };
 
-/// The conditions on which the sender of a `welcome` links with its receiver (docs/reference/wire.md, "Admission"). By default, there
-/// are none.
+/// The conditions on which the sender of a `welcome` links with its receiver (docs/reference/wire.md, "Admission"). By
+/// default, there are none.
 struct admission_terms {
     /// The receiver is not a member, and must not restrict the types and limits of the sender's cluster.
     static constexpr std::uint32_t checks_receiver = 1;

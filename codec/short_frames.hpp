@@ -7,7 +7,8 @@
 // a timestamp. A `short_batch` contains only the bytes in which each entry differs from the one before it. The first
 // entry refers to the previous batch on the connection. Unlike compression, shortening takes only a few nanoseconds per
 // entry, and also works for a batch with a single entry. The receiver restores the ordinary frame, so logs and journals
-// never contain short forms. frame_shortener.hpp applies them to a connection, and docs/reference/wire.md specifies the formats.
+// never contain short forms. frame_shortener.hpp applies them to a connection, and docs/reference/wire.md specifies the
+// formats.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>

@@ -10,7 +10,6 @@
 // std::string, so either can replace the other without a new version of the replicated type.
 #pragma once
 
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/shared_bytes.hpp>
 #include <phoenix/crdt/short_string.hpp>
 

@@ -8,7 +8,6 @@
 // memory, and lookups cause fewer cache misses. A short_string sorts and serializes like a std::string.
 #pragma once
 
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/core/key_hash.hpp>
 
 #include <array>

@@ -4,7 +4,6 @@
 // End Bob's process with Ctrl-C: Ann sees him leave at once. Start it again, and end it with `kill -9`: Bob disappears
 // after 5 s, although his process had no chance to say goodbye. If you only suspend the process, Bob returns when it
 // resumes.
-#include <phoenix/replication/presence.hpp>
 
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/parse_number.hpp>

@@ -4,7 +4,6 @@
 #include <phoenix/net/detail/op_awaiter.hpp>
 #include <phoenix/net/detail/path_argument.hpp>
 #include <phoenix/net/detail/uninterrupted.hpp>
-#include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_op.hpp>
 #include <phoenix/net/loop.hpp>

@@ -12,7 +12,6 @@
 #include <phoenix/net/core/branch.hpp>
 #include <phoenix/net/core/shield.hpp>
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 
 #include <coroutine>

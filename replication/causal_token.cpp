@@ -3,7 +3,6 @@
 #include <phoenix/replication/causal_token.hpp>
 
 #include <phoenix/codec/crc32c.hpp>
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <fmt/format.h>

@@ -6,7 +6,8 @@
 //   co_await other.reach(causal_token::parse(cookie), 50ms);       // before its next request, on any node
 //
 // A token is a version vector. Each start of a node adds an entry to that vector. To keep tokens short, one hash
-// replaces the entries of a node's former incarnations, once all members agree on these entries (docs/guides/consistency.md).
+// replaces the entries of a node's former incarnations, once all members agree on these entries
+// (docs/guides/consistency.md).
 //
 // The text has a checksum against accidents, but no signature. A client that forges a token can only weaken its own
 // guarantees, or make its request wait until the timeout. Tokens are values, and belong to no thread.

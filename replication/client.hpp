@@ -8,8 +8,8 @@
 //   const result<> written = co_await hits.update(three);
 //   if (written) { std::cout << hits->value(); }         // includes the write
 //
-// A client needs no id, and nobody waits for it. docs/guides/clients.md describes the guarantees. Use it only on its loop's thread.
-// Destroy it before the loop, but only after run() and its other tasks have ended.
+// A client needs no id, and nobody waits for it. docs/guides/clients.md describes the guarantees. Use it only on its
+// loop's thread. Destroy it before the loop, but only after run() and its other tasks have ended.
 #pragma once
 
 #include <phoenix/codec/client_messages.hpp>
@@ -169,7 +169,8 @@ public:
 
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 
-    /// Returns the state in the copy; bottom if the object is missing or has expired. Valid until the caller is suspended.
+    /// Returns the state in the copy; bottom if the object is missing or has expired. Valid until the caller is
+    /// suspended.
     [[nodiscard]] const value_type& read() const {
         static const value_type bottom;
         const stored_object* const found = owner_->objects().find_object(*type_, key_);

@@ -41,7 +41,8 @@ struct acknowledgements {
 /// Returns a line for a log, such as "acknowledged by 1; missing 2, 3".
 [[nodiscard]] std::string to_string(const acknowledgements& found);
 
-/// The nodes that must acknowledge a write or a read. Only members count (docs/operating/membership.md), whether linked or not.
+/// The nodes that must acknowledge a write or a read. Only members count (docs/operating/membership.md), whether linked
+/// or not.
 class consistency_level {
 public:
     enum class kind : std::uint8_t { local, nodes, others, majority, all };

@@ -152,7 +152,7 @@ net::task<> member_service::parts::restore() {
                  {{"node", exchange.self()}, {"reason", e.what()}});
     }
     exchange.offer(saved);
-    // The Raft group may have supplied a list first. If that list has another founding, it replaces the saved one.
+    // The Raft group may have supplied a list first. If that list has another bootstrapping, it replaces the saved one.
     exchange.use(saved.cluster_id == exchange.latest().cluster_id ? saved : codec::raft_member_list());
 }
 

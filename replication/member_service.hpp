@@ -5,8 +5,9 @@
 //   replication::node node(loop, types, options);
 //   const auto left = co_await node.members()->leave();
 //
-// A running node that is not in the list joins by itself, and is loading until it has joined. docs/operating/membership.md describes the
-// rules. Use the service only on the loop's thread, and only while its node runs.
+// A running node that is not in the list joins by itself, and is loading until it has joined.
+// docs/operating/membership.md describes the rules. Use the service only on the loop's thread, and only while its node
+// runs.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -92,7 +93,7 @@ public:
     [[nodiscard]] net::task<result<std::uint64_t>> until_joined(net::nanoseconds timeout = default_timeout);
 
     /// Refuses further writes with errc::stopping, hands over this node's data, and takes the node off the list for
-    /// good. Key groups move to their new holders; placed writes are forwarded, not refused. All other objects must reach
+    /// good. Shards move to their new holders; placed writes are forwarded, not refused. All other objects must reach
     /// every linked member, and a majority of the other members. If this node keeps data on disk, the same rule applies
     /// to the disks of the other members that keep data on disk. If there is no such member, the node leaves only
     /// departure::for_now, and the reason has a warning. First of all, the node gives up its votes in the groups that

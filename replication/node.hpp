@@ -137,7 +137,8 @@ struct node_options {
     /// node waits only for the peers in its list. All nodes may have the same list: a node ignores its own addresses.
     std::vector<std::string> peers = {};
     /// Ids of all nodes of the cluster, this one included. If the list is empty, every node that becomes known is a
-    /// member until remove_member() removes it. New object types and higher limits are used once all members support them.
+    /// member until remove_member() removes it. New object types and higher limits are used once all members support
+    /// them.
     std::vector<node_id> members = {};
     /// An existing directory for this node's data, not shared with other nodes. If no directory is given, the node
     /// keeps everything in memory, and gets its data from its peers after a restart.
@@ -216,9 +217,9 @@ public:
     /// Remote procedure calls between this node and the other members.
     [[nodiscard]] replication::rpc& rpc() noexcept;
 
-    /// Lets clients (docs/guides/clients.md) change objects of a type; client_writes.hpp does this with the usual handler. `handler`
-    /// makes the write, or rejects it by throwing std::system_error before any change. Another exception closes the
-    /// client's link. An empty handler makes the type read-only again.
+    /// Lets clients (docs/guides/clients.md) change objects of a type; client_writes.hpp does this with the usual
+    /// handler. `handler` makes the write, or rejects it by throwing std::system_error before any change. Another
+    /// exception closes the client's link. An empty handler makes the type read-only again.
     void set_client_handler(const object_type& type, std::function<void(const codec::client_write&)> handler);
 
     /// Adds a peer to dial, like node_options::peers, at any time. Returns false if it is dialled already.
@@ -243,8 +244,8 @@ public:
     [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = raft::default_timeout);
 
     /// True until this node has caught up or is stopped. Objects can be changed during this time, too. Becomes true
-    /// again if the node has missed removals that the other nodes have forgotten (docs/reference/guarantees.md). In that case, writes
-    /// throw errc::reloading until a peer has all earlier changes of this node.
+    /// again if the node has missed removals that the other nodes have collected (docs/reference/guarantees.md). In
+    /// that case, writes throw errc::reloading until a peer has all earlier changes of this node.
     [[nodiscard]] bool is_loading() const noexcept;
 
     /// Waits until this node has everything that its peers had when they were linked. node_options::life limits the
@@ -264,16 +265,16 @@ public:
     /// expired objects are hidden but not deleted, and changing one of them may throw errc::provisional_time.
     [[nodiscard]] bool is_time_provisional() const noexcept;
 
-    /// Returns a cluster time such that all earlier changes have reached every member that is not excluded; 0 if unknown.
-    /// May decrease when a node restarts or returns.
+    /// Returns a cluster time such that all earlier changes have reached every member that is not excluded; 0 if
+    /// unknown. May decrease when a node restarts or returns.
     [[nodiscard]] std::uint64_t stable_time() const noexcept;
 
     /// Returns the ids of the unreachable members that keep this node from freeing expired and removed data, ascending.
     [[nodiscard]] std::vector<node_id> absent_members() const;
 
     /// Sets a function that returns the bytes in use, for a program that enforces node_options::memory_max. Above three
-    /// quarters of the limit, a majority then excludes absent members early. A minority leaves it to the program to refuse
-    /// writes. The function is called on the loop's thread, about once a second while a member is absent.
+    /// quarters of the limit, a majority then excludes absent members early. A minority leaves it to the program to
+    /// refuse writes. The function is called on the loop's thread, about once a second while a member is absent.
     void set_memory_gauge(std::function<std::size_t()> gauge);
 
     /// Opens an object; types.hpp has the usual types. Throws errc::unknown_type if the node's registry lacks T.
@@ -306,7 +307,7 @@ public:
     /// Opens a Raft group that holds a map of strings. Otherwise like open_group().
     [[nodiscard]] raft::kv open_kv(const std::string& name);
 
-    /// Opens a key space, which lives as long as the node. Call this before run(), with equal layouts on all members.
+    /// Opens a keyspace, which lives as long as the node. Call this before run(), with equal layouts on all members.
     /// Throws errc::invalid_options if the node runs, if an option is invalid, or if the name is in use.
     [[nodiscard]] placement::keyspace& open_keyspace(const placement::space_options& layout);
 
@@ -391,7 +392,8 @@ public:
     [[nodiscard]] std::optional<net::endpoint> local_endpoint() const;
 
     /// Sends all local changes without further delay, and returns a mark that identifies them. If one of the changes is
-    /// withheld (docs/reference/guarantees.md, "Withheld changes"), no other node and no disk ever acknowledges the mark.
+    /// withheld (docs/reference/guarantees.md, "Withheld changes"), no other node and no disk ever acknowledges the
+    /// mark.
     [[nodiscard]] write_mark mark();
 
     /// Returns the members that are known to have all writes up to `mark`. Copies lost in a restart
@@ -409,8 +411,8 @@ public:
                                                                     net::nanoseconds timeout);
 
     /// Waits until this node has everything that enough members had when the wait began, or until `timeout` has passed.
-    /// Once consistency_level::majority is met, local reads see every write that a majority had acknowledged before the wait. Nodes
-    /// that are loading do not count. Throws errc::invalid_options for a durable level.
+    /// Once consistency_level::majority is met, local reads see every write that a majority had acknowledged before the
+    /// wait. Nodes that are loading do not count. Throws errc::invalid_options for a durable level.
     [[nodiscard]] net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
                                                                    net::nanoseconds timeout);
 
@@ -445,11 +447,11 @@ public:
     /// If objects are repaired, a comparison with all peers follows.
     bool repair_now(node_id peer);
 
-    /// Fetches all ordinary objects of a linked peer and joins them, even if the nodes seem to be equal (docs/reference/guarantees.md,
-    /// "Full sync"). Local changes are kept, and both nodes go on serving. The value counts the objects that have
-    /// arrived; they stay joined after a failure, whose outcome is then `unknown`. The errors are errc::not_linked,
-    /// `busy`, `not_ready`, `stale`, `incomplete`, `closed` and `interrupted`. Cancelling the task ends only the wait,
-    /// not the transfer. The node must outlive the task.
+    /// Fetches all ordinary objects of a linked peer and joins them, even if the nodes seem to be equal
+    /// (docs/reference/guarantees.md, "Full sync"). Local changes are kept, and both nodes go on serving. The value
+    /// counts the objects that have arrived; they stay joined after a failure, whose outcome is then `unknown`. The
+    /// errors are errc::not_linked, `busy`, `not_ready`, `stale`, `incomplete`, `closed` and `interrupted`. Cancelling
+    /// the task ends only the wait, not the transfer. The node must outlive the task.
     [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
 
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the

@@ -128,10 +128,10 @@ public:
     /// Returns the number of visible entries, without decoding them. So it also counts entries of another type.
     [[nodiscard]] std::size_t size() const noexcept { return registry_->size(room_); }
 
-    /// Calls `callback` with presence_event::joined for each entry that is visible now, and then for every change, here or
-    /// on another node. Applying the events in order therefore gives the result of entries(). Calls come at the end of
-    /// a turn while the node runs, never from join() or on_change(). The callback may use the node and all handles. Its
-    /// exceptions are logged.
+    /// Calls `callback` with presence_event::joined for each entry that is visible now, and then for every change, here
+    /// or on another node. Applying the events in order therefore gives the result of entries(). Calls come at the end
+    /// of a turn while the node runs, never from join() or on_change(). The callback may use the node and all handles.
+    /// Its exceptions are logged.
     [[nodiscard]] subscription on_change(callback handler) {
         return registry_->subscribe(room_, [handler = std::move(handler)](const encoded_change& change) {
             if (const auto decoded = presence_entry<T>::decode(change.entry)) {

@@ -8,9 +8,9 @@
 //   for (const auto& [name, price] : *prices) { ... }
 //   prices.expire_after(std::chrono::hours(1));
 //
-// Objects of these types can be removed and can expire (object.hpp). An object that becomes empty counts as removed, and
-// its next write starts it without a deadline. Removed data and restarts of nodes leave nothing behind once all members
-// know of them. A removal affects only the writes that its node has seen, so concurrent writes survive it.
+// Objects of these types can be removed and can expire (object.hpp). An object that becomes empty counts as removed,
+// and its next write starts it without a deadline. Removed data and restarts of nodes leave nothing behind once all
+// members know of them. A removal affects only the writes that its node has seen, so concurrent writes survive it.
 //
 // Elements, keys and values must be serializable (crdt/bytes.hpp, crdt/memberwise.hpp) and equal to themselves, which
 // excludes NaN. Elements and keys also need an order. Pointers and iterators are valid until the state changes.

@@ -4,7 +4,6 @@
 // A slot is a replica's number in one state's causal context. A dot that moves to another state must be translated.
 #pragma once
 
-
 #include <compare>
 #include <cstdint>
 

@@ -41,7 +41,8 @@ replica_id read_replica(byte_reader& in, const replica_id* previous) {
     if (gap > highest - before.node || (same_node && difference >= highest - before.incarnation)) {
         byte_reader::fail_at(at, "a replica id above the previous one and within 64 bits");
     }
-    return {node_id(before.node + gap), before.incarnation + (same_node ? difference + 1 : unzigzag(difference))};
+    return {node_id(before.node + gap),
+            before.incarnation + (same_node ? difference + 1 : unzigzag(difference))};
 }
 
 std::string replica_text(const replica_id& replica) {

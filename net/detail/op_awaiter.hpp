@@ -3,7 +3,6 @@
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
-#include <phoenix/net/op.hpp>
 #include <phoenix/net/strand.hpp>
 
 #include <cerrno>

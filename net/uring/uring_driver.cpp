@@ -5,7 +5,6 @@
 #include <phoenix/net/detail/socket.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_op.hpp>
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/uring/file_entry.hpp>
 #include <phoenix/net/uring/ring.hpp>
 

@@ -22,7 +22,7 @@ namespace phoenix::replication {
 
 namespace {
 
-/// A visitor knows nothing of the cluster.
+/// An admin client knows nothing of the cluster.
 class no_view final : public cluster_view {
 public:
     [[nodiscard]] std::uint64_t highest_incarnation(node_id /*node*/) const override { return 0; }
@@ -40,7 +40,7 @@ public:
     who.secret = options.secret;
     who.frames = options.frames;
     who.compressions = 0;
-    who.software = "phoenix visitor";
+    who.software = "phoenix admin client";
     who.security = options.security;
     who.validate();
     return who;
@@ -74,7 +74,7 @@ admin_client& admin_client::operator=(admin_client&&) noexcept = default;
 admin_client::~admin_client() {
     if (connection_ != nullptr && connection_->frames) {
         // No need to wait: `bye` fits into the transport's buffer, which is sent even after the transport is destroyed.
-        const session_closed end(close_reason::leaving, "the visitor has its answers");
+        const session_closed end(close_reason::leaving, "the admin client has its answers");
         static_cast<void>(connection_->frames->try_write(end.bye()));
     }
 }
@@ -120,7 +120,7 @@ net::task<result<codec::frame>> admin_client::call(std::string_view method, code
 }
 
 net::task<codec::frame> admin_client::ask(codec::frame question, codec::frame_kind expected) {
-    PHOENIX_ASSERT(connection_->frames, "a visitor is connected before it asks");
+    PHOENIX_ASSERT(connection_->frames, "an admin client is connected before it asks");
     co_await connection_->frames->write(question);
     co_return co_await net::with_deadline(next_answer(expected), connection_->deadline);
 }

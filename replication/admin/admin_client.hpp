@@ -1,11 +1,11 @@
 // Asks a node about its objects, without joining its cluster.
 //
-//   visitor seen(loop, {.cluster = "tea", .secret = secret});
+//   admin client seen(loop, {.cluster = "tea", .secret = secret});
 //   co_await seen.connect(address);                          // where the node listens for its peers
 //   const codec::frame answer = co_await seen.ask(question, codec::frame_kind::object_copies);
 //
-// The node sends no changes to a visitor, and does not list it as a member. comparison.hpp uses visitors to compare the
-// objects of two nodes. Use only on the loop's thread.
+// The node sends no changes to an admin client, and does not list it as a member. comparison.hpp uses admin clients to
+// compare the objects of two nodes. Use only on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -33,7 +33,7 @@ struct admin_options {
     codec::limits frames = {};
     /// Timeout for connecting, and for each answer.
     net::nanoseconds deadline = std::chrono::seconds(20);
-    /// With TLS, the certificate needs the URI phoenix://CLUSTER/visitor. A visitor watches no files.
+    /// With TLS, the certificate needs the URI phoenix://CLUSTER/visitor. An admin client watches no files.
     security_options security = {};
 };
 
@@ -46,7 +46,7 @@ public:
     ~admin_client();
 
     /// Connects to a node. May be called again only after a failure. Throws std::system_error, e.g. `session_closed`
-    /// if the node refuses the visitor.
+    /// if the node refuses the admin client.
     [[nodiscard]] net::task<> connect(net::endpoint where);
 
     /// The connected node.
@@ -55,8 +55,8 @@ public:
     /// The limits for questions and answers.
     [[nodiscard]] const codec::limits& limits() const noexcept;
 
-    /// Calls a method that the node serves for admin clients. The value is the body of the reply, if it has one. A request
-    /// that does not fit into a frame is rejected. Throws like ask().
+    /// Calls a method that the node serves for admin clients. The value is the body of the reply, if it has one. A
+    /// request that does not fit into a frame is rejected. Throws like ask().
     [[nodiscard]] net::task<result<codec::frame>> call(std::string_view method, codec::frame body);
 
     /// Sends a question, and returns the node's answer, which has the kind `expected`. Throws std::system_error if the

@@ -154,7 +154,8 @@ private:
                    request.prefixes.size() < std::min(first_.subtrees_max(), second_.subtrees_max())) {
                 request.prefixes.push_back(open.extract(open.begin()).value().second.prefix);
             }
-            // Query both nodes concurrently. Otherwise, a node could close its connection after seconds without a query.
+            // Query both nodes concurrently. Otherwise, a node could close its connection after seconds without a
+            // query.
             const auto replies = co_await net::when_all(first_.ask(&request), second_.ask(&request));
             const auto& [ours, theirs] = replies;
             for (std::size_t at = 0; at < ours.hashes.size(); at += source::hash_bytes) {

@@ -30,14 +30,14 @@ void expect_fields(const result<>& answer, node_id node) {
 } // namespace
 
 net::task<conflict_list> conflict_client::list() {
-    const codec::frame request = codec::encode(codec::conflict_request{}, visitor_.limits());
-    const result<codec::frame> answer = co_await visitor_.call(agents::conflicts_method, request);
-    expect_fields(answer, visitor_.node().node);
+    const codec::frame request = codec::encode(codec::conflict_request{}, admin_.limits());
+    const result<codec::frame> answer = co_await admin_.call(agents::conflicts_method, request);
+    expect_fields(answer, admin_.node().node);
     if (!answer) {
-        throw_error(errc::unavailable, fmt::format("node {} cannot list its conflicts: {}",
-                                                   visitor_.node().node, answer.reason));
+        throw_error(errc::unavailable,
+                    fmt::format("node {} cannot list its conflicts: {}", admin_.node().node, answer.reason));
     }
-    const auto reply = codec::decode_body<codec::conflict_reply>(answer.value, visitor_.limits());
+    const auto reply = codec::decode_body<codec::conflict_reply>(answer.value, admin_.limits());
     conflict_list found;
     for (const codec::listed_conflict& each : reply.conflicts) {
         found.conflicts.push_back(to_field_conflict(each));
@@ -50,17 +50,17 @@ net::task<result<>> conflict_client::resolve(std::string field, std::string agen
                                              std::uint32_t write) {
     const codec::conflict_request decision{codec::conflict_action::resolve, std::move(field),
                                            std::move(agent), ticket, write};
-    const codec::frame request = codec::encode(decision, visitor_.limits());
+    const codec::frame request = codec::encode(decision, admin_.limits());
     result<codec::frame> answer;
     try {
-        answer = co_await visitor_.call(agents::conflicts_method, request);
+        answer = co_await admin_.call(agents::conflicts_method, request);
     } catch (const std::system_error& e) {
         if (net::is_canceled(e.code())) {
             throw;
         }
         co_return result<>::unknown(e.code(), std::string("the node did not answer: ") + e.what());
     }
-    expect_fields(answer, visitor_.node().node);
+    expect_fields(answer, admin_.node().node);
     co_return result<>(answer);
 }
 

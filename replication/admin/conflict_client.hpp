@@ -33,12 +33,12 @@ struct conflict_list {
 class conflict_client {
 public:
     /// Throws errc::invalid_options.
-    conflict_client(net::loop& owner, admin_options options) : visitor_(owner, std::move(options)) {}
+    conflict_client(net::loop& owner, admin_options options) : admin_(owner, std::move(options)) {}
 
-    /// Throws like visitor::connect(). The other functions throw errc::refused if the node has no fields.
-    [[nodiscard]] net::task<> connect(net::endpoint where) { return visitor_.connect(where); }
+    /// Throws like admin client::connect(). The other functions throw errc::refused if the node has no fields.
+    [[nodiscard]] net::task<> connect(net::endpoint where) { return admin_.connect(where); }
 
-    /// Throws like visitor::ask(), and errc::unavailable with the reason if the node cannot list its conflicts.
+    /// Throws like admin client::ask(), and errc::unavailable with the reason if the node cannot list its conflicts.
     [[nodiscard]] net::task<conflict_list> list();
 
     /// Keeps the write with the index `write`, and discards the conflict's other writes. The outcome is `unknown` if
@@ -48,7 +48,7 @@ public:
                                               std::uint32_t write);
 
 private:
-    admin_client visitor_;
+    admin_client admin_;
 };
 
 } // namespace phoenix::replication

@@ -21,7 +21,8 @@ struct field_conflict {
     struct write {
         node_id node = 0;
         crdt::timestamp time;
-        /// The value as readable text. A function `to_string(value)` in the value's namespace supplies it, if there is one.
+        /// The value as readable text. A function `to_string(value)` in the value's namespace supplies it, if there is
+        /// one.
         std::string value;
     };
 

@@ -51,8 +51,9 @@ public:
     /// Also prints the time, direction, link and peer. Notes about dropped frames pass all filters.
     [[nodiscard]] std::string print(const codec::recorded_frame& recorded);
 
-    /// Prints all frames of a recording. Blocks while it reads. Returns false if the file ends within a frame, as it may
-    /// after a crash. Throws std::system_error if the file is unreadable or damaged; earlier frames are still printed.
+    /// Prints all frames of a recording. Blocks while it reads. Returns false if the file ends within a frame, as it
+    /// may after a crash. Throws std::system_error if the file is unreadable or damaged; earlier frames are still
+    /// printed.
     bool print_file(const std::string& path, std::ostream& out);
 
 private:

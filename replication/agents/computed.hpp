@@ -6,7 +6,8 @@
 //
 // Each read asks the field's tier, like field::read(). The function runs only if the field has been updated on any
 // node, has expired or has moved since the previous read. The agent must outlive this object, and this object must
-// outlive its tasks. Copies share their result. It stays in memory as long as they do, unless a computed_cache evicts it.
+// outlive its tasks. Copies share their result. It stays in memory as long as they do, unless a computed_cache evicts
+// it.
 #pragma once
 
 #include <phoenix/net/task.hpp>

@@ -9,7 +9,8 @@
 //       field<log<std::string>> history;
 //   };
 //
-// <cmath> declares a global function `log`. So write `agents::log`, or put `using agents::log;` into your own namespace.
+// <cmath> declares a global function `log`. So write `agents::log`, or put `using agents::log;` into your own
+// namespace.
 #pragma once
 
 #include <phoenix/crdt/append_log.hpp>

@@ -6,9 +6,9 @@
 //   const crdt::version_vector seen = ordered.delivered();
 //   const result<> replied = elsewhere.publish(answer, seen);    // queued until that node has the question
 //
-// docs/guides/causal.md describes restarts, stability and the bounds. For sets, registers and counters, see pure_store.hpp. Use the
-// service only on the loop's thread. Source: K. Birman, A. Schiper, P. Stephenson, Lightweight Causal and Atomic Group
-// Multicast (1991).
+// docs/guides/causal.md describes restarts, stability and the bounds. For sets, registers and counters, see
+// pure_store.hpp. Use the service only on the loop's thread. Source: K. Birman, A. Schiper, P. Stephenson, Lightweight
+// Causal and Atomic Group Multicast (1991).
 #pragma once
 
 #include <phoenix/replication/causal/causal_options.hpp>

@@ -1,4 +1,5 @@
-// The member's side of the protocol for clients (docs/guides/clients.md): keeps their copies current, and applies their writes.
+// The member's side of the protocol for clients (docs/guides/clients.md): keeps their copies current, and applies their
+// writes.
 //
 //   client_server clients(objects, host, frames, bytes_max);
 //   clients.set_handler(type, handler);             // otherwise, clients can only read this type

@@ -184,7 +184,7 @@ const copy_source::erasure* copy_source::next_erasure(std::uint64_t& position, s
     if (position < erasures_dropped_ && covered < dropped_change_) {
         throw_error(
             errc::limit_exceeded,
-            "the client has missed removals that this member has forgotten: connect again for a new copy");
+            "the client has missed removals that this member has collected: connect again for a new copy");
     }
     position = std::max(position, erasures_dropped_);
     return position < erasures_end() ? &erasures_[position++ - erasures_dropped_] : nullptr;

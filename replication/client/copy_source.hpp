@@ -70,7 +70,7 @@ private:
         /// The change that joined() has reported last.
         std::uint64_t last_joined = 0;
         /// Once the deltas outweigh the state, clients get the whole state again. That at most doubles the traffic, and
-        /// rids their copies of the tombstones that this node has forgotten.
+        /// rids their copies of the tombstones that this node has collected.
         std::size_t state_bytes = 0;
         std::size_t delta_bytes = 0;
         /// The state that is being sent, with the number of its last change and its version.

@@ -10,8 +10,8 @@
 // A later incarnation of this node, a rival, may be a running process, one that has ended, or a peer's mistake. This
 // process yields only while the rival shows signs of life. Otherwise it takes a new incarnation, which loses nothing.
 //
-// A peer that reports batches which this process has not made loses its link. But the peer may be right, if this machine
-// was reverted to a snapshot, and this process would then use numbers twice. So a repeated claim leads to a new
+// A peer that reports batches which this process has not made loses its link. But the peer may be right, if this
+// machine was reverted to a snapshot, and this process would then use numbers twice. So a repeated claim leads to a new
 // incarnation, too. A new incarnation closes all links, so both reactions are rate-limited. Not thread-safe.
 #pragma once
 

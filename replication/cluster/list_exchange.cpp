@@ -140,7 +140,7 @@ std::string list_exchange::bootstrap_obstacle() const {
                 "node {} is not linked to this node, or does not take part in agreed member lists", node);
         }
     }
-    // All members see the same candidates, so only one of them founds a list, even if all try at once.
+    // All members see the same candidates, so only one of them bootstraps a list, even if all try at once.
     node_id founder = self_;
     for (const auto& [id, link] : links_) {
         founder = link.theirs && link.theirs->can_vote ? std::min(founder, link.node) : founder;
@@ -217,7 +217,7 @@ void list_exchange::receive(net::monotonic_time /*now*/, link_id link, const cod
 void list_exchange::check_number(link_id link, std::uint64_t cluster_id, std::uint64_t number) const {
     if ((cluster_id == 0) != (number == 0) || number > latest_.number + list_lead_max) {
         throw_error(errc::protocol_violation,
-                    fmt::format("expected node {} to name no member list, or one with a founding id and a "
+                    fmt::format("expected node {} to name no member list, or one with a cluster id and a "
                                 "number from 1 to {}, found {} and {}",
                                 links_.at(link).node, latest_.number + list_lead_max, cluster_id, number));
     }
@@ -278,9 +278,10 @@ void list_exchange::serve(link_id id, link_state& link, protocol_output& out) {
         return;
     }
     if (is_foreign(link)) {
-        const std::string why = fmt::format("node {} has a member list that was founded separately. Keep one "
-                                            "list, and restart the nodes of the other with empty directories",
-                                            link.node);
+        const std::string why =
+            fmt::format("node {} has a member list that was bootstrapped separately. Keep one "
+                        "list, and restart the nodes of the other with empty directories",
+                        link.node);
         if (!std::exchange(link.has_logged_bootstrap, true)) {
             out.log(net::log_level::error, "member_list_bootstrapped_twice", why, {{"peer", link.node}});
         }
@@ -302,7 +303,7 @@ void list_exchange::serve(link_id id, link_state& link, protocol_output& out) {
 }
 
 void list_exchange::write_metrics(telemetry::metric_writer& out) const {
-    out.gauge("phoenix_member_list_number", "The number of the agreed member list; 0 before the founding.")
+    out.gauge("phoenix_member_list_number", "The number of the agreed member list; 0 before the bootstrap.")
         .add(current_.number);
     out.gauge("phoenix_member_list_members", "Members in the agreed list.").add(count_members(current_));
     out.gauge("phoenix_member_list_contains_self", "1 if the agreed list contains this node.")

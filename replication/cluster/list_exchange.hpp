@@ -46,7 +46,7 @@ public:
     /// The advice for a node for which has_left_with_last_disk() is true.
     static constexpr std::string_view last_disk_warning =
         "no other member keeps data on disk, so keep the directory of this node. Counters are not folded, "
-        "and pinned objects are not forgotten, until this node returns or is removed for good";
+        "and pinned objects are not collected, until this node returns or is removed for good";
 
     /// `address` and `can_vote` are the values for this node's row. `changed` is called after a list or a request has
     /// arrived, and after a list was adopted. `initial_members` is node_options::bootstrap_expect.
@@ -55,7 +55,7 @@ public:
 
     // --- Lists.
 
-    /// Records a committed list if its number is higher than that of latest(), and it has the same founding.
+    /// Records a committed list if its number is higher than that of latest(), and it has the same bootstrapping.
     void offer(const codec::raft_member_list& list);
 
     /// The newest committed list that this node knows.

@@ -140,7 +140,7 @@ void check_list(const codec::raft_member_list& list) {
     if (list.cluster_id == 0 || list.number > number_max || count_members(list) == 0 ||
         count_members(list) > list_members_max) {
         throw_error(errc::protocol_violation,
-                    fmt::format("reading a member list: expected a founding id, a number of at most {} and 1 "
+                    fmt::format("reading a member list: expected a cluster id, a number of at most {} and 1 "
                                 "to {} members, found {}, {} and {}",
                                 number_max, list_members_max, list.cluster_id, list.number,
                                 count_members(list)));

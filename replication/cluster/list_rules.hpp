@@ -53,8 +53,8 @@ inline constexpr std::uint64_t list_lead_max = std::uint64_t{1} << 50;
 /// Returns the request that removes the node of the row `present`.
 [[nodiscard]] codec::list_row removing_row(const codec::list_row& present, departure kind);
 
-/// A removal with `keeps_data` is the request of a leaving node. It applies only if the other members with data on disk are
-/// the same as during its handover: the nodes that have taken the data may have left since.
+/// A removal with `keeps_data` is the request of a leaving node. It applies only if the other members with data on disk
+/// are the same as during its handover: the nodes that have taken the data may have left since.
 [[nodiscard]] bool is_applicable(const codec::raft_member_list& to, const codec::list_row& request);
 
 /// Adds a row, or replaces the row of the same node.

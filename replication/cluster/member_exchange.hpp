@@ -7,7 +7,6 @@
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
-#include <phoenix/codec/session_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/core/protocol.hpp>
@@ -47,8 +46,8 @@ public:
     /// Merges a row from this node's disk. Throws std::system_error if no peer could have sent it.
     void restore(const codec::member& row);
 
-    /// Like member_list::remove_member(), but also returns false if the node is linked to this one. Set `is_reported` if the
-    /// node appears in a peer's report. The node can then be forgotten even if its row has not arrived.
+    /// Like member_list::remove_member(), but also returns false if the node is linked to this one. Set `is_reported`
+    /// if the node appears in a peer's report. The node can then be forgotten even if its row has not arrived.
     bool remove_member(node_id node, bool is_reported = false, bool is_for_good = false);
 
     /// Like member_list::exclude(). Precondition: the node is not linked to this one.

@@ -41,7 +41,7 @@ public:
     /// node is the local one, is unknown, or was already removed with the same `is_for_good`.
     bool remove_member(node_id node, bool is_for_good = false);
 
-    /// Lets expiry and forgetting go on without a member (shard/gc/absence_monitor.hpp).
+    /// Lets expiry and garbage collection go on without a member (shard/gc/absence_monitor.hpp).
     void exclude(node_id node);
 
     /// Undoes remove_member() and exclude().
@@ -61,7 +61,7 @@ public:
     /// The ids of the excluded members, ascending. Exclusions count only while the other members are a majority.
     [[nodiscard]] const std::vector<node_id>& excluded() const { return derived().excluded; }
 
-    /// True if expiry and forgetting wait for this node: it is listed, and not excluded.
+    /// True if expiry and garbage collection wait for this node: it is listed, and not excluded.
     [[nodiscard]] bool is_awaited(node_id node) const;
 
     /// The ids of the members that count when majorities are computed, ascending. Configured and agreed members all

@@ -51,8 +51,9 @@ public:
     [[nodiscard]] virtual std::string missing_peers() const = 0;
 
     /// Refuses all further writes, and returns a vector that covers everything that the node has. Returns nothing while
-    /// some changes are too large to be sent, or cannot be put into batches yet (shard/delta/uncovered_objects.hpp). Also
-    /// returns nothing during a reload, and while the node's disk has changes that the reload has not brought back.
+    /// some changes are too large to be sent, or cannot be put into batches yet (shard/delta/uncovered_objects.hpp).
+    /// Also returns nothing during a reload, and while the node's disk has changes that the reload has not brought
+    /// back.
     [[nodiscard]] virtual std::optional<crdt::version_vector> refuse_writes() = 0;
 
     /// Undoes refuse_writes(), unless the node is stopping or was fenced.

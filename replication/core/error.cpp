@@ -31,7 +31,7 @@ public:
         case errc::cryptography_failed:
             return "cryptography failed";
         case errc::fenced:
-            return "overtaken: a later process runs with this node's id";
+            return "fenced: a later process runs with this node's id";
         case errc::stopping:
             return "the node is stopping";
         case errc::unsupported_type:

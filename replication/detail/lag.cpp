@@ -36,7 +36,7 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
                                         const session& connection) {
     const std::pair<bool, lag_reason> by_priority[] = {
         {connection.is_silent(), lag_reason::peer_silent},
-        {!link.peer.has_reported, lag_reason::awaiting_report},
+        {!link.peer.has_acked, lag_reason::awaiting_report},
         {link.transfer.is_active(), lag_reason::sending_transfer},
         {link.sender.is_peer_behind(), lag_reason::needs_transfer},
         {connection.is_blocked(), lag_reason::socket_full},
@@ -112,7 +112,7 @@ lag_status lag_of_link(net::monotonic_time now, const replicator& delta, const r
     // Before the first report on this link, earlier links or other nodes may have reported the peer's batches.
     const known_peer* const known = delta.acks().peers().find(link.peer.peer);
     const crdt::version_vector& has =
-        link.peer.has_reported || known == nullptr ? link.peer.has : known->has.entries();
+        link.peer.has_acked || known == nullptr ? link.peer.has : known->has.entries();
     for (const auto& [origin, number] : delta.joined()) {
         if (origin != link.peer.peer) {
             add_backlog(lag, now, delta.log(), origin, has.at(origin), number);
@@ -135,7 +135,7 @@ cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta, std
     const ack_exchange& acks = delta.acks();
     cluster_lag all{.self = delta.self().node};
     all.is_incomplete = !acks.has_opened() || std::ranges::any_of(acks.links(), [](const auto& each) {
-        return !each.second.has_reported;
+        return !each.second.has_acked;
     });
     // Peers also relay the last news of a node that has died. But every route without a direct link has a second hop.
     const bool has_relays = !second_hop_of(acks).empty();

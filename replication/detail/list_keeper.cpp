@@ -101,18 +101,18 @@ net::task<result<std::uint64_t>> list_keeper::commit(codec::raft_member_list nex
     co_return result<std::uint64_t>::ok(next.number);
 }
 
-// --- Founding and recovering.
+// --- Bootstrapping and recovering.
 
 net::task<result<std::uint64_t>> list_keeper::bootstrap(net::nanoseconds timeout) {
     if (std::exchange(is_bootstrapping_, true)) {
-        co_return result<>::rejected(errc::busy, "this node is founding a list already");
+        co_return result<>::rejected(errc::busy, "this node is bootstrapping a list already");
     }
     const scope_exit guard([this] { is_bootstrapping_ = false; });
     co_await group_.allow_stale_read(timeout);
     co_await discard_lost_group(timeout);
     std::string obstacle = exchange_.bootstrap_obstacle();
     if (obstacle.empty()) {
-        // The group exists already if an earlier founding was interrupted.
+        // The group exists already if an earlier bootstrapping was interrupted.
         if (status().members.voters.empty()) {
             // All peers and members have said that they have no list. They may have the remains of a lost group.
             co_await group_.force_bootstrap();
@@ -138,7 +138,7 @@ net::task<> list_keeper::finish_bootstrap() {
 
 net::task<result<std::uint64_t>> list_keeper::commit_first(net::nanoseconds timeout) {
     codec::raft_member_list first = exchange_.draft_first();
-    // The other founders must keep their votes until they have sent their own rows.
+    // The other initial members must keep their votes until they have sent their own rows.
     for (const raft::member& each : status().members.all()) {
         if (each.id.node != exchange_.self()) {
             put_row(first, joining_row(first, {.node = each.id.node, .can_vote = true}));
@@ -174,7 +174,7 @@ bool list_keeper::is_recovering() const {
 }
 
 net::task<result<std::uint64_t>> list_keeper::recover(net::nanoseconds timeout) {
-    // The group has a new founding id already if an earlier recovery was interrupted.
+    // The group has a new cluster id already if an earlier recovery was interrupted.
     if (!status().is_leader() || status().members.cluster_id == exchange_.latest().group) {
         group_.recover();
         group_.prefer_cluster_id(0);
@@ -182,7 +182,7 @@ net::task<result<std::uint64_t>> list_keeper::recover(net::nanoseconds timeout) 
     co_await group_.catch_up(timeout);
     codec::raft_member_list next = exchange_.latest();
     next.group = status().members.cluster_id;
-    // The random founding id keeps two survivors that both recover from choosing the same number.
+    // The random cluster id keeps two survivors that both recover from choosing the same number.
     next.number = (next.number / numbers_skipped + 2 + next.group % 1'000'000) * numbers_skipped;
     co_return co_await commit(std::move(next), timeout);
 }
@@ -228,7 +228,7 @@ net::task<> list_keeper::serve() {
     if (options_.bootstrap_expect != 0 && exchange_.latest().number == 0 && status().is_leader()) {
         co_await finish_bootstrap();
     }
-    // This node may be left with another group: from a founding that failed, or from before a recovery.
+    // This node may be left with another group: from a bootstrapping that failed, or from before a recovery.
     group_.prefer_cluster_id(is_recovering() ? 0 : exchange_.latest().group);
     list_exchange::requests wanted = exchange_.take_requests();
     if (!leads() || (wanted.empty() && find_misplaced() == 0)) {

@@ -21,7 +21,8 @@
 
 namespace phoenix::replication::detail {
 
-/// Decodes and checks the payload of an `raft_member_list` frame, which need not be aligned. Throws errc::unreadable_data.
+/// Decodes and checks the payload of an `raft_member_list` frame, which need not be aligned. Throws
+/// errc::unreadable_data.
 [[nodiscard]] codec::raft_member_list read_list(std::span<const std::byte> payload);
 
 class list_keeper final : private raft::state_machine {
@@ -49,9 +50,9 @@ private:
     void restore(crdt::byte_reader& in) override;
 
     [[nodiscard]] net::task<result<std::uint64_t>> commit_first(net::nanoseconds timeout);
-    /// Commits the first list of a group that was founded automatically, unless the group has one.
+    /// Commits the first list of a group that was bootstrapped automatically, unless the group has one.
     [[nodiscard]] net::task<> finish_bootstrap();
-    /// Discards the data of a group that has neither a list nor a majority, so that a new one can be founded.
+    /// Discards the data of a group that has neither a list nor a majority, so that a new one can be bootstrapped.
     [[nodiscard]] net::task<> discard_lost_group(net::nanoseconds timeout);
     /// True if this node has recovered the group, and may not have committed a list in it yet.
     [[nodiscard]] bool is_recovering() const;

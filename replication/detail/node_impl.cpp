@@ -507,7 +507,7 @@ void node_impl::stop_writing(std::uint64_t later) {
 bool node_impl::is_established() const noexcept {
     const ack_exchange& acks = shard_.progress();
     return has_past_ || acks.has_opened() || std::ranges::any_of(acks.links(), [](const auto& each) {
-               return each.second.has_reported && each.second.phase == codec::node_phase::open;
+               return each.second.has_acked && each.second.phase == codec::node_phase::open;
            });
 }
 
@@ -554,7 +554,7 @@ namespace {
     std::erase(voters, opponent);
     const auto linked = std::ranges::count_if(voters, [&](node_id node) {
         return node == acks.members().self() || std::ranges::any_of(acks.links(), [node](const auto& each) {
-                   return each.second.peer.node == node && each.second.has_reported;
+                   return each.second.peer.node == node && each.second.has_acked;
                });
     });
     return std::cmp_greater(2 * linked, voters.size() + 1);
@@ -620,7 +620,7 @@ bool node_impl::needs_open_peer() const {
         return row == list_.rows().end() || row->second.listing % 2 == 0;
     }
     const member_list& members = list_;
-    // A supervisor may start the other founders only once this one has opened.
+    // A supervisor may start the other initial members only once this one has opened.
     if (members.number() != 0 || shard_.has_reloaded() || source_->is_initial_member()) {
         return false;
     }

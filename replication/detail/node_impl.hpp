@@ -101,7 +101,7 @@ private:
     /// Returns a random incarnation above `highest` and the present one.
     [[nodiscard]] std::uint64_t incarnation_above(std::uint64_t highest);
     void trace(const session& from, const codec::received_frame& frame);
-    /// Returns the settings for the key groups of placement.
+    /// Returns the settings for the shards of placement.
     [[nodiscard]] placement::domain_settings domain_settings_of(const node_options& options);
     void members_changed();
     /// Sets codec::member::is_named for the members that have answered at a dialled address.

@@ -98,24 +98,25 @@ void write_repair(metric_writer& out, const convergence_status& status) {
 }
 
 void write_gc(metric_writer& out, const gc_status& status) {
-    out.gauge("phoenix_gc_removed_objects", "Objects that are removed but not yet forgotten.")
+    out.gauge("phoenix_gc_removed_objects", "Objects that are removed but not yet collected.")
         .add(status.removed_objects);
-    out.gauge("phoenix_gc_pinned_bytes", "A lower bound on the memory that forgetting will free.")
+    out.gauge("phoenix_gc_pinned_bytes", "A lower bound on the memory that garbage collection will free.")
         .add(status.pinned_bytes);
     out.gauge("phoenix_gc_waiting_seconds", "Time since the current garbage collection began.")
         .add(status.waiting);
-    auto blocked = out.gauge("phoenix_gc_blocked", "1 for the node that a step of forgetting waits for.");
+    auto blocked =
+        out.gauge("phoenix_gc_blocked", "1 for the node that a step of garbage collection waits for.");
     if (status.blocked_by != 0) {
         blocked.add({{"peer", std::to_string(status.blocked_by)}, {"step", "collect"}}, 1);
     }
     if (status.fold_blocked_by != 0) {
         blocked.add({{"peer", std::to_string(status.fold_blocked_by)}, {"step", "fold"}}, 1);
     }
-    out.gauge("phoenix_gc_absent_members", "Unreachable members that expiry and forgetting wait for.")
+    out.gauge("phoenix_gc_absent_members", "Unreachable members that expiry and garbage collection wait for.")
         .add(status.absent.size());
     out.gauge("phoenix_gc_excluded_members", "Unreachable members without which a majority goes on.")
         .add(status.excluded.size());
-    out.counter("phoenix_gc_collected_objects_total", "Removed objects that were forgotten.")
+    out.counter("phoenix_gc_collected_objects_total", "Removed objects that were collected.")
         .add(status.collected_objects);
     out.counter("phoenix_gc_folded_objects_total",
                 "Objects in which the shares of former incarnations were merged.")

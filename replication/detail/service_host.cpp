@@ -52,7 +52,7 @@ void service_host::add(service& added) {
     if (has_started_) {
         throw_error(
             errc::invalid_options,
-            "adding a service, a key space or causal broadcast: expected a node that does not run yet");
+            "adding a service, a keyspace or causal broadcast: expected a node that does not run yet");
     }
     core_->add(added);
     services_.push_back(&added);

@@ -13,9 +13,9 @@ namespace phoenix::replication::placement {
 
 namespace {
 
-/// Returns the number of holders that must acknowledge a request. It is 0 if the node that carries it out is enough.
+/// Returns the number of replicas that must acknowledge a request. It is 0 if the node that carries it out is enough.
 [[nodiscard]] std::uint32_t copies_for(consistency_level wanted, const space_options& space) {
-    const std::string expected = "using key space '" + space.name + "': expected a level ";
+    const std::string expected = "using keyspace '" + space.name + "': expected a level ";
     if (wanted.is_durable()) {
         throw_error(errc::invalid_options,
                     expected + "that is not durable, since placed objects are not on disk");

@@ -9,7 +9,7 @@
 //
 // A write may be carried out by another node, so it consists of a named operation and an argument.
 // A request is carried out by this node if it holds the key's group, and otherwise by a linked holder. Levels count the
-// holders of that group: docs/guides/keyspaces.md. Use a key space only on the loop's thread, and end all of its
+// replicas of that group: docs/guides/keyspaces.md. Use a keyspace only on the loop's thread, and end all of its
 // tasks before its node is destroyed.
 #pragma once
 
@@ -64,7 +64,7 @@ public:
     keyspace(const keyspace&) = delete;
     keyspace& operator=(const keyspace&) = delete;
 
-    /// Defines an operation for all key spaces of the node: `edit(editor, argument)` changes an object of type T. For
+    /// Defines an operation for all keyspaces of the node: `edit(editor, argument)` changes an object of type T. For
     /// types that order writes by time, `edit` may take a crdt::timestamp as its third parameter. Define the operation
     /// under the same name on all members before one of them uses it. `edit` runs once for each write, on one holder.
     /// If it throws, its changes stay, and the outcome is `unknown`. Throws errc::invalid_options if the name is in
@@ -110,7 +110,7 @@ public:
         return remove_object(types().at<T>(), std::move(key), wanted, timeout);
     }
 
-    /// Returns a copy of an object, from a holder that has caught up with as many holders as the level requires. The
+    /// Returns a copy of an object, from a holder that has caught up with as many replicas as the level requires. The
     /// read is rejected if this takes longer than `timeout`, or if the object must come from another node and does not
     /// fit into a frame. The value is bottom then, and if the object does not exist. The errors are those of update().
     /// The task also throws errc::unknown_type if T is not registered.

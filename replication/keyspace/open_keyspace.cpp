@@ -1,4 +1,4 @@
-// Defined here, so that only programs with key spaces link this folder.
+// Defined here, so that only programs with keyspaces link this folder.
 #include <phoenix/replication/detail/service_host.hpp>
 #include <phoenix/replication/keyspace/placement_service.hpp>
 #include <phoenix/replication/node.hpp>

@@ -1,4 +1,4 @@
-// Options of placement: the layout of a key space, and the limits and timeouts of a node.
+// Options of placement: the layout of a keyspace, and the limits and timeouts of a node.
 #pragma once
 
 #include <phoenix/net/time.hpp>
@@ -10,11 +10,11 @@
 
 namespace phoenix::replication::placement {
 
-/// All fields must be equal on all nodes. To change `groups` or `factor`, add a key space with a new name.
+/// All fields must be equal on all nodes. To change `groups` or `factor`, add a keyspace with a new name.
 struct space_options {
     /// 1 to 200 bytes.
     std::string name = {};
-    /// The number of key groups, 1 to 4096. With about ten groups for each node, the nodes get similar amounts of data.
+    /// The number of shards, 1 to 4096. With about ten groups for each node, the nodes get similar amounts of data.
     std::uint32_t groups = 64;
     /// The replication factor: the number of nodes that hold each group, 1 to 64.
     std::uint32_t factor = 3;
@@ -28,7 +28,7 @@ struct placement_options {
     /// have a different member list.
     net::nanoseconds load_timeout = std::chrono::seconds(3);
 
-    /// Maximum number of groups of one key space that this node receives at the same time.
+    /// Maximum number of groups of one keyspace that this node receives at the same time.
     std::size_t moves_max = 4;
 
     /// Maximum size of each group's log of batches (delta_options::buffer_bytes_max). It is raised to the size of a

@@ -1,6 +1,5 @@
 #include <phoenix/replication/keyspace/placement_service.hpp>
 
-#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/keyspace/detail/request_client.hpp>
 #include <phoenix/replication/keyspace/detail/space_machine.hpp>
 #include <phoenix/replication/keyspace/rendezvous.hpp>
@@ -35,7 +34,7 @@ struct placement_service::parts {
         detail::space_machine* const space = find(id);
         if (space == nullptr) {
             throw_error(errc::protocol_violation,
-                        fmt::format("expected a key space that this node has announced, found {}", id));
+                        fmt::format("expected a keyspace that this node has announced, found {}", id));
         }
         return *space;
     }
@@ -63,12 +62,11 @@ keyspace& placement_service::add_space(const space_options& options) {
     options.validate();
     if (parts_->observed || !parts_->shared.links.empty()) {
         throw_error(errc::invalid_options,
-                    "adding key space '" + options.name + "': expected a node that does not run yet");
+                    "adding keyspace '" + options.name + "': expected a node that does not run yet");
     }
     const auto [added, is_new] = parts_->spaces.try_emplace(space_id(options.name), *parts_, options);
     if (!is_new) {
-        throw_error(errc::invalid_options,
-                    "adding key space '" + options.name + "': expected an unused name");
+        throw_error(errc::invalid_options, "adding keyspace '" + options.name + "': expected an unused name");
     }
     return added->second.handle;
 }
@@ -155,7 +153,7 @@ void placement_service::receive(net::monotonic_time now, link_id link, const cod
     const codec::limits& bounds = parts_->shared.node.delta.frames;
     if (frame.kind() == codec::frame_kind::placement_copies) {
         const auto message = codec::decode<codec::placement_copies>(frame, bounds);
-        // During a rolling upgrade, a peer may announce a key space that this node lacks.
+        // During a rolling upgrade, a peer may announce a keyspace that this node lacks.
         if (detail::space_machine* const space = parts_->find(message.space)) {
             space->receive(now, link, message);
         }
@@ -222,7 +220,7 @@ std::string placement_service::leaving_obstacle() const {
 }
 
 void placement_service::write_metrics(telemetry::metric_writer& out) const {
-    auto groups = out.gauge("phoenix_placement_groups", "Key groups, by the role of this node.");
+    auto groups = out.gauge("phoenix_placement_groups", "Shards, by the role of this node.");
     auto objects = out.gauge("phoenix_placement_objects", "Objects in the copies of this node.");
     auto awaited = out.gauge("phoenix_placement_awaited_members",
                              "Members that are unreachable, or that have a different member list.");

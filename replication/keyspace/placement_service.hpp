@@ -1,7 +1,7 @@
 // Placement: keeps each object on N of the M members, instead of on all of them.
 //
-// The first call of node::open_keyspace() adds this service to the node. docs/guides/keyspaces.md describes moves, levels and the
-// features that placed objects lack. Use the service only on the loop's thread.
+// The first call of node::open_keyspace() adds this service to the node. docs/guides/keyspaces.md describes moves,
+// levels and the features that placed objects lack. Use the service only on the loop's thread.
 #pragma once
 
 #include <phoenix/replication/core/protocol.hpp>
@@ -23,7 +23,7 @@ public:
     explicit placement_service(const placement_options& options = {});
     ~placement_service() override;
 
-    /// Adds a key space, which lives as long as the service. Call it before node::run(), with equal options on all
+    /// Adds a keyspace, which lives as long as the service. Call it before node::run(), with equal options on all
     /// members. Throws errc::invalid_options if an option is invalid, or if the name is in use.
     keyspace& add_space(const space_options& options);
 

@@ -1,4 +1,4 @@
-// The condition of a key space on one node.
+// The condition of a keyspace on one node.
 //
 //   const placement::space_status now = carts.status();
 //   if (now.is_settled()) { ... }                   // the next node may be restarted
@@ -13,23 +13,23 @@
 
 namespace phoenix::replication::placement {
 
-/// A node's relation to a key group.
+/// A node's relation to a shard.
 enum class group_role : std::uint8_t {
     none,    ///< the node is not a holder, and has no copy
     loading, ///< the node is a holder, but has not caught up yet
     holding, ///< the node is a holder, and has caught up
-    leaving, ///< the node is no longer a holder, and keeps its copy until the holders have acknowledged it
+    leaving, ///< the node is no longer a holder, and keeps its copy until the replicas have acknowledged it
 };
 
 struct group_status {
     group_role role = group_role::none;
-    /// The ids of the holders according to this node's member list, ascending.
-    std::vector<node_id> holders;
+    /// The ids of the replicas according to this node's member list, ascending.
+    std::vector<node_id> replicas;
     /// The number of objects in this node's copy, including removed ones.
     std::size_t objects = 0;
 };
 
-/// Numbers of events since the key space was added.
+/// Numbers of events since the keyspace was added.
 struct space_counters {
     /// The outcomes of this node's calls.
     std::uint64_t writes_applied = 0;
@@ -56,7 +56,7 @@ struct space_status {
     std::size_t leaving = 0;
     /// The number of objects in all copies of this node.
     std::size_t objects = 0;
-    /// Ids of the members that are not linked, lack this key space, or have a different member list; ascending.
+    /// Ids of the members that are not linked, lack this keyspace, or have a different member list; ascending.
     std::vector<node_id> awaited;
     space_counters counters;
 

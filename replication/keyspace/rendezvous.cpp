@@ -23,20 +23,20 @@ std::uint64_t score_of(std::uint64_t space, std::uint32_t group, node_id node) n
     return crdt::hash_bytes(std::as_bytes(std::span(words)));
 }
 
-std::vector<node_id> holders_of(std::uint64_t space, std::uint32_t group, std::span<const node_id> members,
-                                std::size_t factor) {
+std::vector<node_id> replicas_of(std::uint64_t space, std::uint32_t group, std::span<const node_id> members,
+                                 std::size_t factor) {
     std::vector<std::pair<std::uint64_t, std::uint64_t>> scored;
     scored.reserve(members.size());
     for (const node_id node : members) {
         scored.emplace_back(score_of(space, group, node), node);
     }
     std::ranges::sort(scored, std::greater<>());
-    std::vector<node_id> holders;
+    std::vector<node_id> replicas;
     for (const auto& [score, node] : std::span(scored).first(std::min(factor, scored.size()))) {
-        holders.push_back(node_id(node));
+        replicas.push_back(node_id(node));
     }
-    std::ranges::sort(holders);
-    return holders;
+    std::ranges::sort(replicas);
+    return replicas;
 }
 
 } // namespace phoenix::replication::placement

@@ -1,12 +1,12 @@
-// Assigns keys to key groups, and key groups to nodes.
+// Assigns keys to shards, and shards to nodes.
 //
 //   const std::uint32_t group = group_of("cart:17", 64);
-//   const std::vector<node_id> nodes = holders_of(space_id("carts"), group, members, 3);
+//   const std::vector<node_id> nodes = replicas_of(space_id("carts"), group, members, 3);
 //
 // Each node has a pseudo-random score for each group, and the nodes with the highest scores hold the group. So a new
 // member only takes groups over, and a departing member only gives groups away: no group moves between two other nodes.
-// All releases and machines calculate the same results (docs/reference/wire.md). Source: D. Thaler, C. Ravishankar, Using
-// Name-Based Mappings to Increase Hit Rates (1998).
+// All releases and machines calculate the same results (docs/reference/wire.md). Source: D. Thaler, C. Ravishankar,
+// Using Name-Based Mappings to Increase Hit Rates (1998).
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -20,7 +20,7 @@
 
 namespace phoenix::replication::placement {
 
-/// Returns the number that identifies a key space on the wire.
+/// Returns the number that identifies a keyspace on the wire.
 [[nodiscard]] std::uint64_t space_id(const std::string& name);
 
 /// Returns a number below `groups`, which must not be 0.
@@ -29,7 +29,7 @@ namespace phoenix::replication::placement {
 [[nodiscard]] std::uint64_t score_of(std::uint64_t space, std::uint32_t group, node_id node) noexcept;
 
 /// Returns the `factor` members with the highest scores, or all members if there are fewer. The ids ascend.
-[[nodiscard]] std::vector<node_id> holders_of(std::uint64_t space, std::uint32_t group,
-                                              std::span<const node_id> members, std::size_t factor);
+[[nodiscard]] std::vector<node_id> replicas_of(std::uint64_t space, std::uint32_t group,
+                                               std::span<const node_id> members, std::size_t factor);
 
 } // namespace phoenix::replication::placement

@@ -3,7 +3,6 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/replication/cluster/failure_detector.hpp>
-#include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>

@@ -4,8 +4,8 @@
 //   self.add(*service);                             // every node does this itself
 //   const std::uint64_t id = service->join("lobby", value);
 //
-// docs/guides/presence.md describes the protocol. The service is idle until it has heard of an entry. It may outlive its node. Use it
-// only on the loop's thread.
+// docs/guides/presence.md describes the protocol. The service is idle until it has heard of an entry. It may outlive
+// its node. Use it only on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>

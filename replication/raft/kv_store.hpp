@@ -1,4 +1,5 @@
-// The base of state machines that map keys to values. It provides revisions, expiry and snapshots; you add the commands.
+// The base of state machines that map keys to values. It provides revisions, expiry and snapshots; you add the
+// commands.
 //
 //   struct tallies final : raft::kv_store<std::int64_t> {
 //       tallies() : kv_store("tallies, version 1") {}

@@ -317,7 +317,7 @@ void shard::begin_handover(node_id to) {
     delta_.request_acks();
     work_.set();
     loop_.log(net::log_level::warning, node_component, "stale",
-              fmt::format("node {} has forgotten removals that this node has missed: this node hands over "
+              fmt::format("node {} has collected removals that this node has missed: this node hands over "
                           "its changes, and then {}",
                           to, is_fenced_ ? "must be restarted with an id of its own" : "loads again"),
               {{"node", self().node}, {"peer", to}});

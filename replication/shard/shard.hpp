@@ -8,9 +8,9 @@
 //   replica.notify(has_sent);
 //   replica.advance();
 //
-// A shard owns the store, deltas, repair, garbage collection, expiry, persistence, notifications and consistency levels.
-// It is given the members, the cluster's clock and a directory. Beyond these, it knows its node only as a shard_host.
-// Use it only on the loop's thread.
+// A shard owns the store, deltas, repair, garbage collection, expiry, persistence, notifications and consistency
+// levels. It is given the members, the cluster's clock and a directory. Beyond these, it knows its node only as a
+// shard_host. Use it only on the loop's thread.
 #pragma once
 
 #include <phoenix/net/event.hpp>

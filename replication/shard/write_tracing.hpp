@@ -1,4 +1,4 @@
-// Connects the tracing of writes (telemetry/write_tracer.hpp) to a node's store, its delta machine and its hooks.
+// Connects the tracing of writes (telemetry/write_tracer.hpp) to a node's store, its replicator and its hooks.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
@@ -19,7 +19,7 @@ public:
     write_tracing(net::loop& owner, object_store& objects, replicator& delta, const trace_options& options)
         : loop_(owner), objects_(objects), delta_(delta), tracer_(*this, options, delta.options().frames) {}
 
-    /// The protocol, which must be added to the node before the delta machine.
+    /// The protocol, which must be added to the node before the replicator.
     [[nodiscard]] protocol& tracer() noexcept { return tracer_; }
 
     [[nodiscard]] subscription subscribe(callback_list<trace_event>::callback hook) {

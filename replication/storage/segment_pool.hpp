@@ -9,7 +9,6 @@
 #pragma once
 
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/file.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/storage/journal_reader.hpp>

@@ -41,8 +41,8 @@ public:
     /// Throws errc::invalid_options.
     frame_recorder(net::loop& owner, const recording_options& options, const codec::recording_start& start);
 
-    /// Runs `work` and meanwhile writes the file. Then writes the remaining frames, even if `work` has thrown. Errors of
-    /// the file are only logged. Call once.
+    /// Runs `work` and meanwhile writes the file. Then writes the remaining frames, even if `work` has thrown. Errors
+    /// of the file are only logged. Call once.
     [[nodiscard]] net::task<> write_during(net::task<> work);
 
 private:

@@ -52,7 +52,8 @@ public:
     registry& operator=(const registry&) = delete;
 
     /// Adds a series, which lives as long as the registry. If one has this name and labels already, returns it.
-    /// Throws errc::invalid_options if the name breaks the conventions (metric_names.hpp), or is in use with another type.
+    /// Throws errc::invalid_options if the name breaks the conventions (metric_names.hpp), or is in use with another
+    /// type.
     [[nodiscard]] net::counter& add_counter(std::string name, std::string help, label_set labels = {});
 
     /// Like add_counter(). Use a collector for a gauge that is not a whole number.

@@ -5,7 +5,8 @@
 //   });
 //
 // The events of one write on one node form a span. A span begins with `changed` or `joined`, and has exactly one
-// `ended`. Before that, it has one `acknowledged` or `abandoned` for each peer that it waited for. See docs/guides/tracing.md.
+// `ended`. Before that, it has one `acknowledged` or `abandoned` for each peer that it waited for. See
+// docs/guides/tracing.md.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

@@ -49,7 +49,8 @@ public:
 
     [[nodiscard]] bool has_events() const noexcept { return !events_.empty(); }
 
-    /// Passes the queued events to `hook`, which must not throw. Events caused by the hook stay queued until the next call.
+    /// Passes the queued events to `hook`, which must not throw. Events caused by the hook stay queued until the next
+    /// call.
     void deliver(const std::function<void(const trace_event&)>& hook);
 
     // --- protocol

@@ -26,7 +26,6 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/transport/authenticated_transport.hpp>
 #include <phoenix/replication/transport/close_reason.hpp>
-#include <phoenix/replication/transport/mac.hpp>
 #include <phoenix/replication/transport/security_options.hpp>
 
 #include <array>

@@ -9,7 +9,6 @@
 // handshake, which comes first if security_options::tls calls for it. Use only on the loop's thread.
 #pragma once
 
-#include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
@@ -19,7 +18,6 @@
 #include <phoenix/replication/transport/handshake.hpp>
 #include <phoenix/replication/transport/mesh_status.hpp>
 #include <phoenix/replication/transport/session_options.hpp>
-#include <phoenix/replication/transport/transport.hpp>
 
 #include <cstddef>
 #include <cstdint>

@@ -1,4 +1,5 @@
-// The protection of the links between nodes: TLS, or else the authentication of frames. docs/operating/security.md is the guide.
+// The protection of the links between nodes: TLS, or else the authentication of frames. docs/operating/security.md is
+// the guide.
 //
 //   const net::tls_files files{{{"node1.crt", "node1.key"}}, "authority.crt"};
 //   options.security.tls = tls_mode::required;

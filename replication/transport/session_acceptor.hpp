@@ -10,7 +10,6 @@
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/transport/close_reason.hpp>
 #include <phoenix/replication/transport/handshaker.hpp>
 #include <phoenix/replication/transport/mesh_state.hpp>
 #include <phoenix/replication/transport/session_host.hpp>

@@ -1,7 +1,6 @@
 #include <phoenix/replication/transport/tls_transport.hpp>
 
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/transport/socket_transport.hpp>
 

@@ -3,7 +3,7 @@
 //
 // Each write adds 1 to a digit of its own in a counter, in base 4. So a counter shows which writes it contains, and
 // whether one was applied twice. The promise for an acknowledged write is judged throughout the run: its copies, plus
-// the processes that ended with it since it was last on a majority of holders, are always at least a majority.
+// the processes that ended with it since it was last on a majority of replicas, are always at least a majority.
 #include <phoenix/net/sim/random.hpp>
 
 #include "placed_machine.hpp"
@@ -32,7 +32,7 @@ struct placed_write {
     /// `unknown` until the result has arrived.
     replication::outcome outcome = replication::outcome::unknown;
     bool is_acknowledged = false;
-    /// The processes that ended with this write since it was last on a majority of holders.
+    /// The processes that ended with this write since it was last on a majority of replicas.
     std::size_t crashes = 0;
 };
 
@@ -289,18 +289,18 @@ private:
             members.push_back(&each);
         }
         for (std::size_t key = 0; key < placed_keys; ++key) {
-            const std::vector<node_id> holders = status_at(*members.front(), key).holders;
-            if (holders.size() != std::min<std::size_t>(layout_.factor, members.size())) {
-                return placed_key(key) + " has the wrong number of holders";
+            const std::vector<node_id> replicas = status_at(*members.front(), key).replicas;
+            if (replicas.size() != std::min<std::size_t>(layout_.factor, members.size())) {
+                return placed_key(key) + " has the wrong number of replicas";
             }
             for (const placed_machine* const each : members) {
                 const std::string node = "node " + std::to_string(each->options.id);
-                if (!std::ranges::binary_search(holders, each->options.id)) {
+                if (!std::ranges::binary_search(replicas, each->options.id)) {
                     if (status_at(*each, key).role != placement::group_role::none ||
                         value_at(*each, key) != 0) {
                         return node + " has not freed its copy of " + placed_key(key);
                     }
-                } else if (value_at(*each, key) != value_at(machines_[holders.front() - 1], key)) {
+                } else if (value_at(*each, key) != value_at(machines_[replicas.front() - 1], key)) {
                     return node + " differs from another holder in " + placed_key(key);
                 }
             }

@@ -121,12 +121,12 @@ private:
         }
     }
 
-    /// Writes on the holders themselves, which saves most of the simulator's work.
+    /// Writes on the replicas themselves, which saves most of the simulator's work.
     void preload() {
         const placement::keyspace& space = machines_.front().placed->space;
         while (started_ < preloaded_keys) {
             std::string key = next_key();
-            placed_machine& holder = machines_[space.status(space.group_of(key)).holders[started_ % 3] - 1];
+            placed_machine& holder = machines_[space.status(space.group_of(key)).replicas[started_ % 3] - 1];
             holder.node->here().spawn(write(&*holder.placed, std::move(key)));
         }
         while (acknowledged_.size() + failures_ < preloaded_keys) {

@@ -22,8 +22,8 @@ inline constexpr std::size_t acl_file_bytes_max = 16UL * 1024 * 1024;
 /// line. The message quotes nothing from the file.
 [[nodiscard]] std::vector<acl_user> parse_acl_file(std::string_view text);
 
-/// Answers ACL LOAD or ACL SAVE; errors become the reply. All arguments must outlive the task. Run only one such task at
-/// a time, so that an older list of users never replaces a newer one.
+/// Answers ACL LOAD or ACL SAVE; errors become the reply. All arguments must outlive the task. Run only one such task
+/// at a time, so that an older list of users never replaces a newer one.
 [[nodiscard]] net::task<> answer_acl_file(executor& run, client_state& client,
                                           std::span<const std::string_view> request, reply_writer& reply);
 

@@ -47,8 +47,8 @@ void end_append(call& c, std::string_view text, const crdt::shared_bytes* owner)
     return a.size() == b.size() && (a.size() < crdt::large_value_bytes ? a == b : a.data() == b.data());
 }
 
-/// Copies the value and the suffix to a new buffer, and then stores that buffer. If the value changes in a pause, begins
-/// again without pauses, so that other writers cannot delay the command for ever.
+/// Copies the value and the suffix to a new buffer, and then stores that buffer. If the value changes in a pause,
+/// begins again without pauses, so that other writers cannot delay the command for ever.
 steps append_in_steps(call c) {
     crdt::buffer_allocator* const buffers = c.client.large != nullptr ? c.client.large->buffers() : nullptr;
     const auto permit = c.owner.paused_copies().try_acquire();

@@ -15,7 +15,6 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/presence.hpp>
-#include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/update_log.hpp>
 
 #include <peer/commands/access_control.hpp>

@@ -100,8 +100,8 @@ using namespace std::chrono_literals;
     return std::max(keys_before, keys_now) - std::min(keys_before, keys_now) <= keys_before / 16;
 }
 
-/// Moves all small keys, and repeats this until a pass frees less than 1 % of the allocated memory. Gives up if many keys
-/// are created or deleted meanwhile. Takes a tenth of the loop's time while it runs. Returns the CPU time used.
+/// Moves all small keys, and repeats this until a pass frees less than 1 % of the allocated memory. Gives up if many
+/// keys are created or deleted meanwhile. Takes a tenth of the loop's time while it runs. Returns the CPU time used.
 net::task<net::nanoseconds> defragment(replication::object_store* objects,
                                        const crdt::buffer_allocator* buffers) {
     const std::size_t keys = objects->size();

@@ -1,4 +1,5 @@
-// The flags of phoenix-peer that say who may connect, and how. Their names are those of Redis. See docs/operating/access.md.
+// The flags of phoenix-peer that say who may connect, and how. Their names are those of Redis. See
+// docs/operating/access.md.
 //
 //   access_flags given;
 //   given.add_to(app);
@@ -20,8 +21,9 @@ public:
     /// This object must live until `app` has parsed the flags.
     void add_to(CLI::App& app);
 
-    /// Reads and checks the files, and completes `made.ports`, `made.access` and `made.clients`. `made.ports.plain` must
-    /// hold the addresses of --resp. Throws std::runtime_error, whose message names the flag and contains no password.
+    /// Reads and checks the files, and completes `made.ports`, `made.access` and `made.clients`. `made.ports.plain`
+    /// must hold the addresses of --resp. Throws std::runtime_error, whose message names the flag and contains no
+    /// password.
     void apply(const CLI::App& app, peer_options& made) const;
 
 private:

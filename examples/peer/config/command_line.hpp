@@ -1,4 +1,5 @@
-// Parses the command lines of the programs, with the same result for each version of CLI11. See also number_options.hpp.
+// Parses the command lines of the programs, with the same result for each version of CLI11. See also
+// number_options.hpp.
 //
 //   CLI::App app("phoenix-peer");
 //   app.add_option("--data", directory);

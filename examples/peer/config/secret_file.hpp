@@ -1,5 +1,6 @@
 // The file with the secrets of a cluster, one on each line. Peers may use any of these secrets. This node uses the
-// first, and tries the others if a peer rejects that secret. docs/operating/security.md describes how to change the secret.
+// first, and tries the others if a peer rejects that secret. docs/operating/security.md describes how to change the
+// secret.
 #pragma once
 
 #include <cstddef>

@@ -4,10 +4,8 @@
 // the number of its latest write. Writes up to the lane's floor were replaced. The times are stored in deadlines.hpp.
 #pragma once
 
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/core/share_table.hpp>
 #include <phoenix/crdt/entry_hashes.hpp>
-#include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/replica.hpp>
 
 #include <cstddef>

@@ -217,7 +217,8 @@ private:
     net::task<bool> execute();
     /// Adapts the limits to a new login. Returns false if the connection must be closed.
     bool apply_login();
-    /// Answers a request that has to wait, after sending earlier replies. Returns false if the connection must be closed.
+    /// Answers a request that has to wait, after sending earlier replies. Returns false if the connection must be
+    /// closed.
     net::task<bool> answer(const outcome& asked);
     /// Adds this client's incomplete request to the memory total. Returns false if the total exceeds its limit.
     bool count_request();
@@ -236,8 +237,8 @@ private:
     /// Reads ahead until the client has left. Returns false if `ahead_bytes_max` is reached first.
     net::task<bool> has_left();
     [[nodiscard]] bool has_hung_up() const;
-    /// Runs a task that reads nothing from the client. If the client leaves meanwhile, its presence entries are removed.
-    /// The task goes on, since the client may have closed only its sending side.
+    /// Runs a task that reads nothing from the client. If the client leaves meanwhile, its presence entries are
+    /// removed. The task goes on, since the client may have closed only its sending side.
     net::task<> watching_presence(net::task<> work);
     net::task<> run_beside_watch(net::task<> work);
     /// Removes the presence entries once the client has left. Ends only if it is cancelled.

@@ -144,9 +144,9 @@ public:
     [[nodiscard]] phoenix::net::task<connection> log_in(phoenix::net::stream socket,
                                                         std::string address) const;
 
-    /// Sends `command` on a new connection, and runs the loop until the reply arrives. Throws `unreachable` or `refusal`.
-    /// Throws std::runtime_error after other failures, such as a server that accepts the connection but does not reply.
-    /// All messages begin with `address`.
+    /// Sends `command` on a new connection, and runs the loop until the reply arrives. Throws `unreachable` or
+    /// `refusal`. Throws std::runtime_error after other failures, such as a server that accepts the connection but does
+    /// not reply. All messages begin with `address`.
     reply ask(const std::string& address, const std::vector<std::string>& command,
               std::chrono::seconds timeout) const;
 

@@ -11,8 +11,8 @@ namespace top {
 /// Controls the terminal while this object exists. At most one screen may exist at a time.
 class screen {
 public:
-    /// Throws std::runtime_error if standard input or output is not a terminal, if the terminal's type is unknown, or if
-    /// this build lacks ncurses.
+    /// Throws std::runtime_error if standard input or output is not a terminal, if the terminal's type is unknown, or
+    /// if this build lacks ncurses.
     screen();
 
     screen(const screen&) = delete;

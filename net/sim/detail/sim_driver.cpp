@@ -3,7 +3,6 @@
 #include <phoenix/net/detail/look_up.hpp>
 #include <phoenix/net/detail/socket.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/sim/detail/address.hpp>
 #include <phoenix/net/socket_options.hpp>
 

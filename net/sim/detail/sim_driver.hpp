@@ -10,7 +10,6 @@
 #include <phoenix/net/sim/detail/connection.hpp>
 #include <phoenix/net/sim/detail/port_table.hpp>
 #include <phoenix/net/sim/detail/sim_files.hpp>
-#include <phoenix/net/sim/detail/sim_handle.hpp>
 #include <phoenix/net/sim/detail/world_core.hpp>
 #include <phoenix/net/sim/node_number.hpp>
 #include <phoenix/net/socket_options.hpp>

@@ -2,7 +2,6 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
-#include <phoenix/net/loop.hpp>
 
 #include <algorithm>
 #include <cstring>

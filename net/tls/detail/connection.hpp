@@ -4,7 +4,6 @@
 // queue at once, whatever its limit, and writers wait before their data is encrypted.
 #pragma once
 
-#include <phoenix/net/op.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/stream.hpp>
 #include <phoenix/net/tls/core/open_record.hpp>

@@ -89,7 +89,7 @@ net::task<> raft_backend::until_readable(net::monotonic_time deadline) {
 
 bool raft_backend::has_enough_voters() const noexcept {
     // A commit must need as many nodes as it would in a group that has `factor` voters. This also keeps a group that
-    // was founded by mistake, and has found no other member, from answering.
+    // was bootstrapped by mistake, and has found no other member, from answering.
     const std::size_t voters = voters_in(context_.group);
     return voters > 0 && voters / 2 >= field_.declared.factor() / 2;
 }

@@ -222,8 +222,8 @@ verdict raft_fields::move(const move_command& command, const raft::command& entr
     if (field.epoch > command.from) {
         return verdict::outdated;
     }
-    // A promotion to `consensus` can be undone at any time, since the cells keep their changes. Any other move drops the
-    // state of an earlier demotion, which members may still need.
+    // A promotion to `consensus` can be undone at any time, since the cells keep their changes. Any other move drops
+    // the state of an earlier demotion, which members may still need.
     if (command.from.where != tier::consensus) {
         if (std::ranges::find_first_of(field.awaited, command.members) != field.awaited.end()) {
             return verdict::busy;

@@ -102,8 +102,8 @@ public:
     /// Precondition: the command was committed.
     [[nodiscard]] static verdict verdict_of(const result<raft::receipt>& sent) noexcept;
 
-    /// Like find(), but also returns null for a field that will expire. Such a field must not decide a slot's tier, since
-    /// a slot that is opened later would not see it.
+    /// Like find(), but also returns null for a field that will expire. Such a field must not decide a slot's tier,
+    /// since a slot that is opened later would not see it.
     [[nodiscard]] const raft_field* find_lasting(std::string_view key) const {
         const record* const found = records().find(key);
         return found != nullptr && !found->deadline ? &found->value : nullptr;

@@ -83,7 +83,8 @@ protected:
     protected:
         explicit any_operation(any_value_slot& slot) noexcept : slot_(slot) {}
 
-        /// Returns the new value, which is valid until the next operation. `before` is empty if the field is, or if the operation is blind.
+        /// Returns the new value, which is valid until the next operation. `before` is empty if the field is, or if the
+        /// operation is blind.
         [[nodiscard]] virtual std::string_view rewrite(std::optional<std::string_view> before) = 0;
 
         /// Throws `refusal` if the operation may not replace these writes.

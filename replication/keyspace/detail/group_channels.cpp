@@ -1,7 +1,5 @@
 #include <phoenix/replication/keyspace/detail/group_channels.hpp>
 
-#include <phoenix/replication/cluster/member_list.hpp>
-
 #include <fmt/format.h>
 
 #include <vector>
@@ -88,7 +86,7 @@ const crdt::version_vector* vector_probe::find(group_domain& domain, link_id lin
     }
     question& asked = found->second;
     const peer_link& reported = reports.link(link);
-    if (!asked.answer && reported.has_reported && reported.probes.is_answered(asked.number)) {
+    if (!asked.answer && reported.has_acked && reported.probes.is_answered(asked.number)) {
         asked.answer = reported.has;
     }
     return asked.answer ? &*asked.answer : nullptr;

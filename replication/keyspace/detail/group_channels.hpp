@@ -1,4 +1,4 @@
-// The channels between this node's copy of a key group and the copies of its peers.
+// The channels between this node's copy of a shard and the copies of its peers.
 //
 // Each side announces an offer, a number that it never reuses, for as long as it wants a channel. A channel is open
 // while both offers stay the same. Every envelope names both offers, so frames of an earlier channel are recognized and

@@ -79,9 +79,8 @@ void group_domain::receive(net::monotonic_time now, link_id link, std::span<cons
         } else if (handles(repair_, frame.kind())) {
             repair_.receive(now, link, frame);
         } else if (!codec::is_optional(frame.kind())) {
-            throw_error(errc::protocol_violation,
-                        fmt::format("expected a frame of a key group, found kind {}",
-                                    static_cast<int>(frame.kind())));
+            throw_error(errc::protocol_violation, fmt::format("expected a frame of a shard, found kind {}",
+                                                              static_cast<int>(frame.kind())));
         }
     });
     if (reader.buffered() > 0) {

@@ -1,4 +1,4 @@
-// One node's copy of a key group: a replication domain with its own store, delta machine and anti-entropy.
+// One node's copy of a shard: a replication domain with its own store, replicator and anti-entropy.
 //
 // The domain's links are channels to other copies of the group. A channel has the id of the link that carries it.
 // Not thread-safe.
@@ -19,7 +19,7 @@ public:
     /// `shared` must outlive the domain. No other copy of the group may ever have had the identity `self`.
     group_domain(const service_state& shared, const crdt::replica_id& self);
 
-    /// Returns the options of a group's delta machine, given those of the node.
+    /// Returns the options of a group's replicator, given those of the node.
     [[nodiscard]] static delta_options options_for(delta_options node,
                                                    const placement_options& options) noexcept;
 

@@ -46,7 +46,7 @@ request_client::call(space_machine& space, codec::placement_request& request, ne
                         : reply.status != reply_status::elsewhere) {
                 co_return reply;
             }
-            // A reply that names the missing holders says more than a later timeout.
+            // A reply that names the missing replicas says more than a later timeout.
             if (!last || last->status != reply_status::done || reply.status == reply_status::done) {
                 last = std::move(reply);
             }

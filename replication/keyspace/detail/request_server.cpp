@@ -124,7 +124,7 @@ codec::placement_reply request_server::count(net::monotonic_time now, open_reque
                        : open.batches && open.batches->leq(delta.acks().link(link).has);
     };
     codec::placement_reply reply;
-    for (const node_id node : group_.holders()) {
+    for (const node_id node : group_.replicas()) {
         const bool counts =
             node == shared_.self.node
                 ? group_.counts_here()

@@ -1,4 +1,4 @@
-// Carries out the reads and writes of one key group, and answers each once it has met its level or its time is up.
+// Carries out the reads and writes of one shard, and answers each once it has met its level or its time is up.
 //
 // A node counts towards a level if it is a holder according to this node's member list. It must also have announced
 // that it has loaded its copy and will keep it. Not thread-safe.
@@ -42,7 +42,7 @@ private:
     /// Returns false if the write may have changed nothing.
     [[nodiscard]] bool write(const codec::placement_request& request);
     [[nodiscard]] const object_type& type_of(const codec::placement_request& request) const;
-    /// Returns the holders that have acknowledged the request so far.
+    /// Returns the replicas that have acknowledged the request so far.
     [[nodiscard]] codec::placement_reply count(net::monotonic_time now, open_request& open);
     [[nodiscard]] std::vector<std::byte> read(const codec::placement_request& request) const;
     void send(call_id call, codec::placement_reply reply);

@@ -1,4 +1,4 @@
-// The state that all parts of a placement_service share, and the state that the groups of one key space share.
+// The state that all parts of a placement_service share, and the state that the groups of one keyspace share.
 #pragma once
 
 #include <phoenix/codec/placement_messages.hpp>
@@ -66,13 +66,13 @@ struct service_state {
 };
 
 struct space_state {
-    /// The number of holders that consistency_level::majority needs.
+    /// The number of replicas that consistency_level::majority needs.
     [[nodiscard]] std::size_t majority() const noexcept { return options.factor / 2 + 1; }
 
     service_state& shared;
     const space_options options;
     const std::uint64_t id;
-    /// The nodes among which the holders are chosen, ascending: the members, except those known to be leaving.
+    /// The nodes among which the replicas are chosen, ascending: the members, except those known to be leaving.
     std::vector<node_id> candidates = {};
     /// A hash of `candidates`; 0 before the first tick.
     std::uint64_t view = 0;

@@ -29,10 +29,10 @@ constexpr std::uint64_t copies_max = 1024;
 void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
     const service_state& shared = space_.shared;
     const std::vector<node_id> before =
-        std::exchange(holders_, holders_of(space_.id, number_, space_.candidates, space_.options.factor));
+        std::exchange(replicas_, replicas_of(space_.id, number_, space_.candidates, space_.options.factor));
     const bool was_holder =
         std::exchange(is_holder_, shared.has_started && !shared.is_retiring &&
-                                      std::ranges::binary_search(holders_, shared.self.node));
+                                      std::ranges::binary_search(replicas_, shared.self.node));
     if (domain_ != nullptr) {
         domain_->apply_members();
     }
@@ -40,7 +40,7 @@ void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
         handover_.reset();
     }
     // Writes may have met their level without this copy while it was not a holder, or while its node was unknown.
-    const bool is_stale = !was_holder || was_alone || (stage_ != copy_stage::loaded && holders_ != before);
+    const bool is_stale = !was_holder || was_alone || (stage_ != copy_stage::loaded && replicas_ != before);
     if (is_holder_ && domain_ != nullptr && is_stale) {
         begin_loading(now, std::min(stage_, copy_stage::loading));
     }
@@ -152,7 +152,7 @@ void shard_replica::renew_if_disputed(net::monotonic_time now) {
 }
 
 void shard_replica::drop_copy() {
-    log(net::log_level::debug, "group_dropped", "the holders have everything, so this node frees its copy");
+    log(net::log_level::debug, "group_dropped", "the replicas have everything, so this node frees its copy");
     for (auto& [link, peer] : peers_) {
         peer.offer = 0;
         peer.channel.reset();
@@ -229,12 +229,12 @@ void shard_replica::advance_loading(net::monotonic_time now) {
     std::set<node_id> loaded;
     for (const auto& [link, peer] : peers_) {
         has_all = (!peer.has_data() || load_probe_.has_caught_up(*domain_, link, peer)) && has_all;
-        // Levels do not wait for former holders, so their copies may lack an acknowledged write.
+        // Levels do not wait for former replicas, so their copies may lack an acknowledged write.
         if (peer.is_loaded_holder()) {
             loaded.insert(peer.node);
         }
     }
-    // The unreachable members must not be able to form a majority of the holders.
+    // The unreachable members must not be able to form a majority of the replicas.
     if (has_all && (space_.unreachable < space_.majority() || loaded.size() >= space_.majority())) {
         stage_ = copy_stage::loaded;
         domain_->delta().acks().set_phase(codec::node_phase::open);
@@ -269,7 +269,7 @@ bool shard_replica::is_handed_over(net::monotonic_time now) {
             confirmed.insert(peer.node);
         }
     }
-    return !holders_.empty() && std::ranges::includes(confirmed, holders_) && !delta.has_withheld_changes();
+    return !replicas_.empty() && std::ranges::includes(confirmed, replicas_) && !delta.has_withheld_changes();
 }
 
 bool shard_replica::is_handing_over() const noexcept {
@@ -353,7 +353,7 @@ bool shard_replica::serves() const noexcept {
 }
 
 group_status shard_replica::status() const {
-    group_status now{.holders = holders_, .objects = domain_ != nullptr ? domain_->objects().size() : 0};
+    group_status now{.replicas = replicas_, .objects = domain_ != nullptr ? domain_->objects().size() : 0};
     if (is_holder_) {
         now.role = counts_here() ? group_role::holding : group_role::loading;
     } else if (domain_ != nullptr) {

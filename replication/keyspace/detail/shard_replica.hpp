@@ -1,11 +1,11 @@
-// One key group on one node: creates the node's copy, loads it, hands it over and drops it.
+// One shard on one node: creates the node's copy, loads it, hands it over and drops it.
 //
 //   absent -> empty -> loading -> loaded            while this node is a holder
-//   any stage -> absent                             once it is not, and the holders have everything
+//   any stage -> absent                             once it is not, and the replicas have everything
 //
 // An empty copy has a channel to a single source, so the group is sent only once. A loading copy catches up with all
 // other copies. No step relies on the nodes having equal member lists. In particular, this node drops its copy only
-// after the holders have confirmed that they keep the group. A confirmation counts only if it was made after this node
+// after the replicas have confirmed that they keep the group. A confirmation counts only if it was made after this node
 // gave up the group. So two nodes never both drop a group, each relying on the other's copy. Not thread-safe.
 #pragma once
 
@@ -33,7 +33,8 @@ public:
 
     // --- Input. The group needs a tick after each call.
 
-    /// Chooses the holders among space_state::candidates. If `was_alone`, the copy has loaded without knowing any other node.
+    /// Chooses the replicas among space_state::candidates. If `was_alone`, the copy has loaded without knowing any other
+    /// node.
     void reassign(net::monotonic_time now, bool was_alone);
     void link_up(link_id link);
     void link_down(net::monotonic_time now, link_id link) noexcept;
@@ -55,7 +56,7 @@ public:
     [[nodiscard]] const group_peers& peers() const noexcept { return peers_; }
 
     /// Ascending.
-    [[nodiscard]] const std::vector<node_id>& holders() const noexcept { return holders_; }
+    [[nodiscard]] const std::vector<node_id>& replicas() const noexcept { return replicas_; }
 
     /// True if this node's copy counts towards a level.
     [[nodiscard]] bool counts_here() const noexcept {
@@ -73,7 +74,7 @@ public:
     /// True while a peer with a channel lacks batches that this node had when it gave up the group.
     [[nodiscard]] bool is_handing_over() const noexcept;
 
-    /// True if this node is a holder, or has a copy that the holders have not taken over.
+    /// True if this node is a holder, or has a copy that the replicas have not taken over.
     [[nodiscard]] bool is_needed() const noexcept {
         return is_holder_ || (stage() != codec::copy_stage::absent && !is_dispensable_);
     }
@@ -82,7 +83,7 @@ public:
 
 private:
     struct handover {
-        /// The batches that the holders must have. For later batches of other nodes, this copy never counted towards a
+        /// The batches that the replicas must have. For later batches of other nodes, this copy never counted towards a
         /// level.
         crdt::version_vector owed;
         vector_probe probe = {};
@@ -113,8 +114,8 @@ private:
 
     space_state& space_;
     const std::uint32_t number_;
-    std::vector<node_id> holders_;
-    /// True if this node is among `holders_`, has started, and is not retiring.
+    std::vector<node_id> replicas_;
+    /// True if this node is among `replicas_`, has started, and is not retiring.
     bool is_holder_ = false;
     group_peers peers_;
     /// Null if and only if `stage_` is `absent`.

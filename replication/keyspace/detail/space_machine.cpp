@@ -43,7 +43,8 @@ void space_machine::reassign(net::monotonic_time now, bool was_alone) {
 }
 
 std::vector<node_id> space_machine::find_candidates() const {
-    // A leaving node with copies is left out only while it is linked. So a new holder knows these copies, and loads them.
+    // A leaving node with copies is left out only while it is linked. So a new holder knows these copies, and loads
+    // them.
     std::map<std::uint64_t, bool> is_leaving;
     for (const auto& [node, until] : departed_) {
         is_leaving[node] = true;
@@ -92,7 +93,7 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
         if (!std::exchange(from.is_mismatched, true)) {
             const node_id peer = shared().links.at(link).replica.node;
             space_.shared.out.log(net::log_level::error, "space_mismatch",
-                                  fmt::format("key space '{}' is not shared with node {}: expected {}, found "
+                                  fmt::format("keyspace '{}' is not shared with node {}: expected {}, found "
                                               "{}; use the same space_options on all members",
                                               options().name, peer,
                                               describe_layout(options().groups, options().factor),
@@ -213,17 +214,18 @@ void space_machine::tick_group(net::monotonic_time now, std::uint32_t group) {
 void space_machine::send_announcements(protocol_output& out) {
     for (auto& [link, peer] : links_) {
         std::span<const codec::placement_copy> rest = delta_[link];
-        while (!rest.empty() || peer.told_view != space_.view || peer.told_leaving != shared().is_leaving) {
+        while (!rest.empty() || peer.announced_view != space_.view ||
+               peer.announced_leaving != shared().is_leaving) {
             const auto page = rest.first(std::min(rest.size(), codec::placement_copies::page_size));
             rest = rest.subspan(page.size());
-            peer.told_view = rest.empty() ? space_.view : 0;
-            peer.told_leaving = shared().is_leaving;
+            peer.announced_view = rest.empty() ? space_.view : 0;
+            peer.announced_leaving = shared().is_leaving;
             out.send(link, codec::encode(codec::placement_copies{id(),
                                                                  options().groups,
                                                                  options().factor,
-                                                                 peer.told_view,
+                                                                 peer.announced_view,
                                                                  {page.begin(), page.end()},
-                                                                 peer.told_leaving}));
+                                                                 peer.announced_leaving}));
         }
     }
     delta_.clear();
@@ -251,7 +253,7 @@ std::string space_machine::leaving_obstacle() const {
     for (std::uint32_t number = 0; number < slots_.size(); ++number) {
         if (group(number).is_needed()) {
             return fmt::format("group {} of '{}' has not moved to other members{}", number, options().name,
-                               describe_holders(number));
+                               describe_replicas(number));
         }
     }
     return {};
@@ -259,25 +261,25 @@ std::string space_machine::leaving_obstacle() const {
 
 void space_machine::expect_node() const {
     if (shared().node.loop == nullptr) {
-        throw_error(errc::invalid_options, "using key space '" + options().name +
+        throw_error(errc::invalid_options, "using keyspace '" + options().name +
                                                "': expected its service to be passed to node::add() first");
     }
 }
 
 std::string space_machine::describe_unserved(std::uint32_t number) const {
     return fmt::format("no holder of group {} was linked, loaded and ready for a request in time{}", number,
-                       describe_holders(number));
+                       describe_replicas(number));
 }
 
-std::string space_machine::describe_holders(std::uint32_t number) const {
+std::string space_machine::describe_replicas(std::uint32_t number) const {
     std::string text;
     const auto add_nodes = [&text](const char* label, const std::vector<node_id>& nodes) {
         for (const node_id node : nodes) {
             text += (node == nodes.front() ? label : ", ") + std::to_string(node);
         }
     };
-    add_nodes("; holders: ", group(number).holders());
-    add_nodes("; members that are unreachable, lack the key space or have another member list: ",
+    add_nodes("; replicas: ", group(number).replicas());
+    add_nodes("; members that are unreachable, lack the keyspace or have another member list: ",
               space_.awaited);
     return text;
 }

@@ -1,4 +1,4 @@
-// One key space on one node, as a pure state machine: it passes input to the groups, ticks those that are due, and
+// One keyspace on one node, as a pure state machine: it passes input to the groups, ticks those that are due, and
 // announces this node's copies to the peers. Not thread-safe.
 #pragma once
 
@@ -41,7 +41,8 @@ public:
 
     [[nodiscard]] bool delays_stop() const noexcept;
 
-    /// Names a group that this node holds, or whose holders still need its copy. Returns an empty string if there is none.
+    /// Names a group that this node holds, or whose replicas still need its copy. Returns an empty string if there is
+    /// none.
     [[nodiscard]] std::string leaving_obstacle() const;
 
     /// Throws errc::invalid_options unless the service was added to a node.
@@ -75,18 +76,18 @@ private:
     struct space_link {
         /// The last view that was announced in each direction; 0 before the first.
         std::uint64_t view = 0;
-        std::uint64_t told_view = 0;
+        std::uint64_t announced_view = 0;
         /// The last value of codec::placement_copies::is_leaving in each direction.
         bool is_leaving = false;
-        bool told_leaving = false;
-        /// True if the peer has other options for this key space. Its announcements are then ignored.
+        bool announced_leaving = false;
+        /// True if the peer has other options for this keyspace. Its announcements are then ignored.
         bool is_mismatched = false;
     };
 
     void schedule(std::uint32_t group, net::monotonic_time due);
     [[nodiscard]] std::vector<node_id> find_candidates() const;
-    /// Returns the holders of a group and the awaited members, as the end of an error message.
-    [[nodiscard]] std::string describe_holders(std::uint32_t number) const;
+    /// Returns the replicas of a group and the awaited members, as the end of an error message.
+    [[nodiscard]] std::string describe_replicas(std::uint32_t number) const;
     /// Recounts the awaited members, and makes all groups due.
     void take_census();
     void tick_group(net::monotonic_time now, std::uint32_t group);
@@ -97,8 +98,8 @@ private:
     /// An entry for each slot whose `due` is not net::no_deadline.
     std::set<std::pair<net::monotonic_time, std::uint32_t>> timers_;
     std::map<link_id, space_link> links_;
-    /// Leaving members whose link has closed after they had freed all copies, and the time until which they do not count
-    /// as candidates. Such a node closes its links a moment before this node adopts the list without it.
+    /// Leaving members whose link has closed after they had freed all copies, and the time until which they do not
+    /// count as candidates. Such a node closes its links a moment before this node adopts the list without it.
     std::map<node_id, net::monotonic_time> departed_;
     announcements delta_;
     /// True if a link, a view or the member list has changed since the last tick.

@@ -41,7 +41,7 @@ void remove_node(std::vector<member>& from, node_id node);
 struct configuration {
     static constexpr std::size_t members_max = 32;
 
-    /// A random id chosen when the group is founded or recovered. It distinguishes groups that have the same name.
+    /// A random id chosen when the group is bootstrapped or recovered. It distinguishes groups that have the same name.
     std::uint64_t cluster_id = 0;
     /// Each list is sorted by id.
     std::vector<member> voters;

@@ -141,9 +141,9 @@ public:
     // --- Administration. These functions throw errc::invalid_request if they are refused, and errc::unavailable if
     // they do not complete in time. A change that has timed out may still complete.
 
-    /// Creates the group, with this node as its only member. First waits, for at most `timeout`, until all of the node's
-    /// peers and members are linked, and have confirmed that they do not have the group. Refused if any node has it. If
-    /// several nodes call this at once, one succeeds. Most programs use node_options::bootstrap_expect or
+    /// Creates the group, with this node as its only member. First waits, for at most `timeout`, until all of the
+    /// node's peers and members are linked, and have confirmed that they do not have the group. Refused if any node has
+    /// it. If several nodes call this at once, one succeeds. Most programs use node_options::bootstrap_expect or
     /// node::bootstrap().
     ///
     /// If `backup` is the path of a backup, the group starts from the saved state, and continues after the backup's

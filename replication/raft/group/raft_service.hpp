@@ -58,8 +58,8 @@ public:
     [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout);
 
     /// Waits until no group that follows the members needs this node's vote. Returns the reason if the time is up,
-    /// otherwise an empty string. The node can become a voter again afterwards, unless it is leaving the cluster by then.
-    /// member_service::leave() calls this.
+    /// otherwise an empty string. The node can become a voter again afterwards, unless it is leaving the cluster by
+    /// then. member_service::leave() calls this.
     [[nodiscard]] net::task<std::string> give_up_votes(net::nanoseconds timeout);
 
 private:

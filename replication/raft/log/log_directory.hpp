@@ -5,7 +5,7 @@
 //   segment-N        the write-ahead log that all groups share (storage/journal.hpp)
 //   checkpoint       the number of the first record in that log that is still needed
 //   snapshot-GROUP, entries-GROUP-INDEX, incoming-GROUP-INDEX      the files of each group (group_file)
-//   promise-GROUP    the first configuration of a group, as this node has promised it to the other founders
+//   promise-GROUP    the first configuration of a group, as this node has promised it to the other initial members
 //   discarded-GROUP  exists while the data of a group is being removed
 //   damaged-*, contradicted-*      the files of earlier members, kept for the operator (set_aside())
 #pragma once
@@ -35,7 +35,7 @@ struct group_file {
         incoming,  ///< the part received so far of another member's snapshot at `index`
         segment,   ///< committed entries up to `index` that were moved out of the shared log
         discarded, ///< an empty file: all other data of the group is void, and is being removed; `index` is 0
-        promise,   ///< the first configuration that this node has promised as a founder; `index` is 0
+        promise,   ///< the first configuration that this node has promised as an initial member; `index` is 0
     };
 
     kind what;

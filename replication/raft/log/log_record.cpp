@@ -66,7 +66,7 @@ void take_checkpoint(saved_state& log, const log_record& head) {
                     fmt::format("the log of a Raft group ends before entry {}", head.previous.value));
     }
     if (log.snapshot.index == log_index()) {
-        log.snapshot = *head.snapshot; // the founding members, which no snapshot file contains
+        log.snapshot = *head.snapshot; // the bootstrap members, which no snapshot file contains
     }
 }
 

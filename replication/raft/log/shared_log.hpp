@@ -62,7 +62,8 @@ public:
     /// See log_record::committed for the last argument.
     std::uint64_t append(std::uint64_t group, const output& work, log_index committed = {});
 
-    /// Appends a checkpoint record for one group. Call it after the group was founded, or has installed a snapshot.
+    /// Appends a checkpoint record for one group. Call it after the group was bootstrapped, or has installed a
+    /// snapshot.
     void append_checkpoint(std::uint64_t group);
 
     /// The number of the last durable record.

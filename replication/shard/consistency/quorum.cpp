@@ -26,7 +26,8 @@ acknowledgements quorum::count(bool has_self,
 }
 
 const known_peer* quorum::find_latest(node_id node) const {
-    // The member list is relayed at once, and reports only at intervals. So the list may be the first to show a restart.
+    // The member list is relayed at once, and reports only at intervals. So the list may be the first to show a
+    // restart.
     const known_peer* const known = acks_.peers().find(node);
     const auto& rows = acks_.members().rows();
     const auto row = rows.find(node);

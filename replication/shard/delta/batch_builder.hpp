@@ -15,7 +15,6 @@
 
 #include <phoenix/codec/batch.hpp>
 #include <phoenix/codec/frame.hpp>
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/shard/delta/delta_context.hpp>
 

@@ -28,7 +28,7 @@ namespace {
             peer);
     case errc::stale:
         return fmt::format(
-            "this node or node {} lacks removals that were forgotten: retry when both have caught up", peer);
+            "this node or node {} lacks removals that were collected: retry when both have caught up", peer);
     case errc::incomplete:
         return fmt::format("expected all data from node {}, found that it cannot supply some: check the "
                            "limits and types of both nodes, or choose another peer",
@@ -92,7 +92,7 @@ net::monotonic_time incoming_transfer::serve(net::monotonic_time now) {
 }
 
 void incoming_transfer::request_full_sync(node_id node, sync_callback callback) {
-    // An overtaken process may still be linked beside its successor.
+    // A fenced process may still be linked beside its successor.
     const peer_link* latest = nullptr;
     for (const auto& [id, link] : context_.acks.links()) {
         if (link.peer.node == node &&
@@ -110,7 +110,7 @@ void incoming_transfer::request_full_sync(node_id node, sync_callback callback) 
 }
 
 std::optional<errc> incoming_transfer::find_sync_obstacle(const peer_link& from) const {
-    if (!from.has_reported) {
+    if (!from.has_acked) {
         return errc::not_ready;
     }
     // A peer that lacks a watermark may hold removed data, and this node no longer has the removals. If this node lacks

@@ -63,8 +63,8 @@ public:
     /// time for the next call.
     net::monotonic_time serve(net::monotonic_time now);
 
-    /// Makes the next serve() request all objects of a node. Calls `callback` once, perhaps before returning. The callback
-    /// must neither throw nor use this object.
+    /// Makes the next serve() request all objects of a node. Calls `callback` once, perhaps before returning. The
+    /// callback must neither throw nor use this object.
     void request_full_sync(node_id node, sync_callback callback);
 
     /// Forgets all completed transfers, so that the next transfer from a peer is not limited to the objects that have

@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/delta/repeated_removals.hpp>
 
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
 
 #include <memory>
@@ -24,9 +23,9 @@ void repeated_removals::members_changed() noexcept {
 bool repeated_removals::note_peers() {
     bool have_all_reported = true;
     for (const auto& [id, link] : context_.acks.links()) {
-        have_all_reported = have_all_reported && link.has_reported;
-        // A peer that has no batches yet cannot have forgotten any removals, so there is nothing to repeat.
-        if (!link.has_reported || link.has.empty()) {
+        have_all_reported = have_all_reported && link.has_acked;
+        // A peer that has no batches yet cannot have collected any removals, so there is nothing to repeat.
+        if (!link.has_acked || link.has.empty()) {
             continue;
         }
         if (const std::uint64_t shared = context_.acks.history().find(link.has);

@@ -277,7 +277,7 @@ void replicator::apply_members() {
 }
 
 void replicator::serve(net::monotonic_time now, link_state& link) {
-    if (link.peer.has_reported) {
+    if (link.peer.has_acked) {
         wake_at(link.sender.serve(now));
         if (link.sender.is_peer_behind()) {
             wake_at(link.transfer.announce(now));
@@ -317,7 +317,7 @@ void replicator::serve_transfer(net::monotonic_time now, link_state& link) {
             wake_at(now);
             return;
         }
-        if (!acks_.has_reported_all(link.peer)) {
+        if (!acks_.has_acked_all(link.peer)) {
             acks_.send(now, link.peer);
         }
     }

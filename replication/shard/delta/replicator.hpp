@@ -140,7 +140,7 @@ public:
         incoming_.request_full_sync(node, std::move(callback));
     }
 
-    // --- Stale nodes, which have missed removals that the others have forgotten (shard/progress/watermarks.hpp).
+    // --- Stale nodes, which have missed removals that the others have collected (shard/progress/watermarks.hpp).
 
     /// Returns the watermark protocol, which must be added to the node before this machine.
     [[nodiscard]] watermarks& marks() noexcept { return marks_; }

@@ -1,7 +1,6 @@
 #include <phoenix/replication/shard/delta/uncovered_objects.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
 
 #include <algorithm>

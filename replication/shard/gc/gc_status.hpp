@@ -14,7 +14,7 @@ namespace phoenix::replication {
 struct gc_status {
     /// The batches whose removals may have been forgotten. A node that lacks any of them may have to reload its data.
     crdt::version_vector watermark;
-    /// The number of objects that are removed but not yet forgotten. `pinned_bytes` is a lower bound on the memory used
+    /// The number of objects that are removed but not yet collected. `pinned_bytes` is a lower bound on the memory used
     /// by these objects and by the states that the current collection has copied. While a member is absent, it also
     /// includes expired objects, and the records of removals inside other objects.
     std::size_t removed_objects = 0;

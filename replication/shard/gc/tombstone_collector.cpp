@@ -1,7 +1,5 @@
 #include <phoenix/replication/shard/gc/tombstone_collector.hpp>
 
-#include <phoenix/crdt/bytes.hpp>
-
 #include <algorithm>
 #include <chrono>
 #include <utility>

@@ -112,7 +112,7 @@ bool persistence::is_healed() const {
     return delta_.covered().leq(delta_.joined()) &&
            std::ranges::any_of(delta_.links(), [&](const auto& each) {
                const crdt::version_vector& has = each.second.peer.has;
-               return each.second.peer.has_reported && !has.empty() && has.leq(delta_.joined());
+               return each.second.peer.has_acked && !has.empty() && has.leq(delta_.joined());
            });
 }
 

@@ -7,8 +7,8 @@
 //       const snapshot_content found = co_await read_snapshot(path, *head, objects);
 //   }
 //
-// A snapshot is a state transfer in a file: a head of 4 KiB, followed by the frames of a transfer (docs/reference/wire.md).
-// Each frame is compressed as one item of block_file.hpp.
+// A snapshot is a state transfer in a file: a head of 4 KiB, followed by the frames of a transfer
+// (docs/reference/wire.md). Each frame is compressed as one item of block_file.hpp.
 //
 // Objects can change while the snapshot is written, so it may contain changes made after its start. These changes are
 // also in the journal. The head is written last, once these changes are durable in the journal. So a snapshot with a
@@ -24,13 +24,11 @@
 #include <phoenix/crdt/buffer_builder.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/version_vector.hpp>
-#include <phoenix/net/file.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/shard/delta/unsent_changes.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/storage/block_file.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
-#include <phoenix/replication/storage/segment.hpp>
 
 #include <cstddef>
 #include <functional>
@@ -46,7 +44,7 @@ struct snapshot_content {
     /// The node's latest timestamp when the snapshot was begun.
     crdt::timestamp latest;
     std::vector<codec::member> members;
-    /// The batches whose removals the node may have forgotten (shard/progress/watermarks.hpp).
+    /// The batches whose removals the node may have collected (shard/progress/watermarks.hpp).
     std::vector<crdt::version_vector> watermarks;
     /// A version vector that covers every change in the objects. It exceeds `has` if the objects changed while the
     /// snapshot was being written, or if they contain changes from batches that were not joined
@@ -88,7 +86,7 @@ inline constexpr std::size_t snapshot_head_bytes = 4096;
 
 using frame_visitor = std::function<void(const codec::received_frame&)>;
 
-/// Calls visit(frame) for each frame of a snapshot. Returns false if any of them is damaged, or if the visitor
+/// Calls visit(frame) for each frame of a snapshot. Returns false if any of them is damaged, or if the admin client
 /// refuses one. Yields to other tasks often. Throws errc::unsupported_format if this build lacks the compression
 /// algorithm.
 [[nodiscard]] net::task<bool> visit_frames(std::string path, snapshot_head head, frame_visitor visit,

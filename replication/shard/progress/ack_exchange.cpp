@@ -270,7 +270,7 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
 
 void ack_exchange::receive_own_row(net::monotonic_time now, peer_link& from, const codec::peer_ack& row) {
     from.reported = from_wire(row.has);
-    from.has_reported = true;
+    from.has_acked = true;
     from.has.merge(from.reported);
     known_peer* const known = peers_.meet(from.peer);
     if (known == nullptr) {

@@ -117,7 +117,7 @@ public:
     [[nodiscard]] net::monotonic_time next_due() const noexcept;
 
     /// True if the whole vector of this node was sent to the peer.
-    [[nodiscard]] bool has_reported_all(const peer_link& to) const noexcept {
+    [[nodiscard]] bool has_acked_all(const peer_link& to) const noexcept {
         return to.own.is_complete(joined_);
     }
 

@@ -126,7 +126,7 @@ void barriers::send_rows(net::monotonic_time now, const peer_link& to, link_stat
     if (link.unsent.empty()) {
         return;
     }
-    if (!acks_.has_reported_all(to)) {
+    if (!acks_.has_acked_all(to)) {
         // The replicator sends the ack at the beginning of the next tick.
         acks_.schedule(now, to.peer);
         request_tick();

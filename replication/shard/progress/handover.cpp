@@ -26,7 +26,7 @@ bool handover::is_delivered() const {
     return !has_leftovers_ && std::ranges::any_of(acks_.links(), [&](const auto& each) {
         const peer_link& link = each.second;
         // A peer that was replaced by a later process of its node does not count, even if it has everything.
-        return link.has_reported && link.phase != codec::node_phase::stopping &&
+        return link.has_acked && link.phase != codec::node_phase::stopping &&
                acks_.peers().find(link.peer) != nullptr && acks_.is_complete(link) && wanted_.leq(link.has);
     });
 }

@@ -26,7 +26,7 @@ void loading_options::validate() const {
 
 bool loading::is_beside_open() const noexcept {
     return std::ranges::any_of(acks_.links(), [](const auto& each) {
-        return each.second.has_reported && each.second.phase == codec::node_phase::open;
+        return each.second.has_acked && each.second.phase == codec::node_phase::open;
     });
 }
 

@@ -28,7 +28,7 @@ struct peer_link {
     // --- Reports by the peer.
 
     /// True if the peer has reported its own vector.
-    bool has_reported = false;
+    bool has_acked = false;
     /// The batches that the peer has joined: those that it has reported or sent.
     crdt::version_vector has;
     /// The entries of `has` that the peer's last ack contained.
@@ -74,7 +74,7 @@ struct peer_link {
 
     /// True if the peer has answered that probe, and has reported all nodes that it knows.
     [[nodiscard]] bool has_answered() const noexcept {
-        return has_reported && !has_more && probes.is_answered(last_of_all);
+        return has_acked && !has_more && probes.is_answered(last_of_all);
     }
 };
 

@@ -12,7 +12,7 @@ namespace {
 constexpr net::nanoseconds stall_check_interval = std::chrono::milliseconds(500);
 
 [[nodiscard]] std::string_view describe_stall(const peer_link& link) noexcept {
-    if (!link.has_reported) {
+    if (!link.has_acked) {
         return "has sent no report";
     }
     return link.has_answered() ? "does not send the batches that it has reported"
@@ -42,7 +42,7 @@ bool stall_watch::update(net::monotonic_time now) {
     }
     stalled_peers found;
     for (const auto& [node, link] : idle_links) {
-        const bool is_dispensable = has_open_source || !link->has_reported;
+        const bool is_dispensable = has_open_source || !link->has_acked;
         idle_[node] += passed;
         if (idle_[node] >= (is_dispensable ? options_.stall_max : options_.stall_max_of_source)) {
             found.emplace(node, describe_stall(*link));

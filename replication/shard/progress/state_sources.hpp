@@ -1,7 +1,7 @@
 // The origins of a node's data. They show whether the node may hold data that other nodes have removed and forgotten.
 //
 // A node is stale for a watermark (watermarks.hpp) if it lacks some of the watermark's batches, but holds data from the
-// watermark's other batches. A missing batch may have removed that data, and the other nodes may have forgotten the
+// watermark's other batches. A missing batch may have removed that data, and the other nodes may have collected the
 // removal. Data from a state transfer is harmless if the sender had the whole watermark. Not thread-safe.
 #pragma once
 

@@ -89,7 +89,7 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
     }
     for (auto& [id, link] : links_) {
         // Adopt the peer's watermarks once their batches are joined. If this node got its state from the peer, it also
-        // lacks the removal records that the peer has forgotten.
+        // lacks the removal records that the peer has collected.
         std::erase_if(link.theirs, [this](const crdt::version_vector& mark) {
             const bool is_joined = mark.leq(acks_.joined());
             if (is_joined) {
@@ -120,13 +120,13 @@ bool watermarks::serve(peer_link& peer, link_state& link, protocol_output& out) 
             continue;
         }
         peer.lacks_watermark = true;
-        if (peer.has_reported && link.sent_revision != revision_) {
+        if (peer.has_acked && link.sent_revision != revision_) {
             for (codec::frame& each : encode_watermark(mark, frames_)) {
                 out.send(peer.id, std::move(each));
             }
         }
     }
-    link.sent_revision = peer.has_reported ? revision_ : 0;
+    link.sent_revision = peer.has_acked ? revision_ : 0;
     if (!link.has_sent_stale && is_stale_for(link)) {
         link.has_sent_stale = true;
         out.send(peer.id, codec::encode(codec::watermark{.is_stale = true}, frames_));
@@ -181,7 +181,7 @@ bool watermarks::probe_staleness() {
     bool is_known = !acks_.links().empty();
     for (const auto& [id, peer] : acks_.links()) {
         // A peer sends its watermarks before it answers an ack. Each of them consists of batches that the peer has.
-        const bool is_caught_up = peer.has_reported && !peer.has_more && peer.has.leq(acks_.joined());
+        const bool is_caught_up = peer.has_acked && !peer.has_more && peer.has.leq(acks_.joined());
         if (peer.probes.has_answer() || is_caught_up) {
             continue;
         }

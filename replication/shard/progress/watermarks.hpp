@@ -1,4 +1,4 @@
-// Watermarks: the batches whose removals a node has forgotten. This protocol notifies peers that lack such batches.
+// Watermarks: the batches whose removals a node has collected. This protocol notifies peers that lack such batches.
 //
 //   watermarks marks(acks, sources, frames);
 //   node.add(marks);                                // before the replicator
@@ -15,7 +15,6 @@
 // independently. Combining these watermarks into one would make the nodes on both sides look stale. Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/delta_messages.hpp>
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/core/protocol.hpp>
@@ -61,7 +60,7 @@ public:
     [[nodiscard]] bool covers(const crdt::replica_id& origin, std::uint64_t number) const noexcept;
 
     /// False if this node is stale for a watermark of the peer. Exception: if each node is stale for the other, neither
-    /// could reload, so they exchange their changes. Removals that only one of them has forgotten are then lost.
+    /// could reload, so they exchange their changes. Removals that only one of them has collected are then lost.
     [[nodiscard]] bool accepts_transfer(link_id from) const;
 
     /// Returns the version vector `has`, joined with each watermark of the peer that this node lacks.

@@ -1,7 +1,6 @@
 #include <phoenix/replication/shard/repair/admin_link.hpp>
 
 #include <phoenix/codec/repair_messages.hpp>
-#include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 

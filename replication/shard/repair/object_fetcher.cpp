@@ -1,6 +1,5 @@
 #include <phoenix/replication/shard/repair/object_fetcher.hpp>
 
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>

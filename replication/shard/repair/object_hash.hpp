@@ -1,5 +1,5 @@
-// The keyed hash function for the keys and contents of objects: XXH3-128 or SHA-256 (docs/reference/wire.md, "Repairs").
-// Not thread-safe.
+// The keyed hash function for the keys and contents of objects: XXH3-128 or SHA-256 (docs/reference/wire.md,
+// "Repairs"). Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/keyed_hash.hpp>

@@ -1,7 +1,6 @@
 #include <phoenix/replication/shard/repair/repair_link.hpp>
 
 #include <phoenix/config.hpp>
-#include <phoenix/replication/cluster/member_list.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <fmt/format.h>

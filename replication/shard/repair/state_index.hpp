@@ -17,7 +17,6 @@
 // store's thread.
 #pragma once
 
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/shard/repair/field_element.hpp>
 #include <phoenix/replication/shard/repair/key_sketch.hpp>
 #include <phoenix/replication/shard/repair/merkle_tree.hpp>

@@ -11,7 +11,6 @@
 #include <phoenix/replication/core/callback_list.hpp>
 #include <phoenix/replication/core/subscription.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
-#include <phoenix/replication/shard/store/typed_object.hpp>
 
 #include <cstddef>
 #include <cstdint>

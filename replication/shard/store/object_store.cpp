@@ -286,7 +286,7 @@ void object_store::check_change(const object_type& type, std::string_view key) c
     if (const node_id unknown_to = versions_.unknown_to(type)) {
         throw_error(errc::unsupported_type,
                     fmt::format("changing an object of type \"{}\": node {} does not know this type yet: "
-                                "upgrade that node, or forget it if it has left the cluster. A program that "
+                                "upgrade that node, or remove it if it has left the cluster. A program that "
                                 "does not open the type must declare it with type_registry::add",
                                 type.name(), unknown_to));
     }

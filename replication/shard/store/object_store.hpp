@@ -264,7 +264,7 @@ public:
     /// Precondition: the index is in use.
     [[nodiscard]] const stored_object& at(std::size_t index) const noexcept { return objects_.at(index); }
 
-    /// The number of objects, including removed ones that are not forgotten yet.
+    /// The number of objects, including removed ones that are not collected yet.
     [[nodiscard]] std::size_t size() const noexcept { return objects_.size(); }
 
     /// Returns null if there is no such object.

@@ -4,7 +4,6 @@
 // Only object_store::relocate() moves an object in memory. Use objects only on the store's thread.
 #pragma once
 
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/short_string.hpp>
 
@@ -122,7 +121,7 @@ public:
 
     // --- The entry in the store.
 
-    /// True if readers see nothing. A removed object stays in the store until the node has forgotten it.
+    /// True if readers see nothing. A removed object stays in the store until the node has collected it.
     [[nodiscard]] bool is_removed() const noexcept { return is_removed_; }
 
     /// The object's index in the store, for object_store::at().

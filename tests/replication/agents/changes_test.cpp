@@ -225,7 +225,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_was_founded_twice_does_not_flood_the_log) {
         lab.machine(id).here().spawn(lab.node(id).agents().group().force_bootstrap());
     }
     lab.world.run_for(10s);
-    BOOST_TEST(lab.at(1).has_said("founded twice"));
+    BOOST_TEST(lab.at(1).has_said("bootstrapped twice"));
     const std::size_t lines = lab.at(1).said.size();
     lab.world.run_for(10s);
     BOOST_TEST(lab.at(1).said.size() == lines);

@@ -1,4 +1,5 @@
-// Fields with policies. The suites `policies`, `tiers` and `strategies` have one test for each row of the specification.
+// Fields with policies. The suites `policies`, `tiers` and `strategies` have one test for each row of the
+// specification.
 #include <phoenix/crdt/conflict/configuration.hpp>
 #include <phoenix/crdt/conflict/metrics.hpp>
 #include <phoenix/crdt/conflict/resource_allocation.hpp>

@@ -132,7 +132,7 @@ public:
     /// Lets all nodes receive all changes.
     void settle() { world.run_for(std::chrono::seconds(3)); }
 
-    /// Founds the group, and waits until all nodes are in it.
+    /// Bootstraps the group, and waits until all nodes are in it.
     void bootstrap() {
         machine(1).here().spawn(node(1).bootstrap());
         for (node_id id = 1; id <= machines_.size(); ++id) {

@@ -21,9 +21,7 @@ using codec::frame_kind;
 struct receiver_lab : part_lab {
     explicit receiver_lab(const delta_options& options = {}) : part_lab(options) {}
 
-    [[nodiscard]] std::uint64_t joined_of(node_id origin) const {
-        return joined.vector.at({origin, 1});
-    }
+    [[nodiscard]] std::uint64_t joined_of(node_id origin) const { return joined.vector.at({origin, 1}); }
 
     peer_link& peer = link(2);
     batch_sender sender{context, peer, 1'000'000};

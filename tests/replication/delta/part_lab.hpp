@@ -34,7 +34,7 @@ struct part_lab {
     /// Like link(), but the peer has already reported that it has no batches.
     void link_empty_peer(node_id node) {
         peer_link& added = link(node);
-        added.has_reported = true;
+        added.has_acked = true;
         added.has_more = false;
     }
 

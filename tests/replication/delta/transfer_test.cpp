@@ -93,7 +93,7 @@ BOOST_AUTO_TEST_CASE(a_transfer_begins_with_a_request_and_ends_with_the_version_
 BOOST_AUTO_TEST_CASE(a_full_sync_needs_an_open_peer_and_ends_if_it_stalls) {
     transfer_lab nodes;
     std::vector<std::error_code> errors;
-    nodes.from.has_reported = true;
+    nodes.from.has_acked = true;
     for (const codec::node_phase phase : {codec::node_phase::loading, codec::node_phase::open}) {
         nodes.from.phase = phase;
         nodes.incoming.request_full_sync(

@@ -44,8 +44,9 @@ struct upgrade_lab {
 
     /// Tells node 0 which node can read only the first version. Pass 0 if all nodes can read the second one.
     void select(node_id node_without_latest) {
-        bench.objects(0).select_versions(
-            [&](std::uint64_t id) { return id == types().at<tally>().id() ? node_without_latest : node_id(); });
+        bench.objects(0).select_versions([&](std::uint64_t id) {
+            return id == types().at<tally>().id() ? node_without_latest : node_id();
+        });
     }
 
     /// Makes changes until node 0 has evicted all earlier batches. Linked nodes receive these batches before that.

@@ -1,4 +1,5 @@
-// Checks the examples in docs/reference/wire.md against the bytes that nodes send. Updates the file if `PHOENIX_REWRITE` is set.
+// Checks the examples in docs/reference/wire.md against the bytes that nodes send. Updates the file if
+// `PHOENIX_REWRITE` is set.
 #include <phoenix/codec/frame_compression.hpp>
 #include <phoenix/codec/frame_shortener.hpp>
 #include <phoenix/codec/messages.hpp>

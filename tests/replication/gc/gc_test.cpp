@@ -137,8 +137,8 @@ void interrupt_transfer(trio& here) {
     BOOST_TEST_REQUIRE(here[3]->status().has.empty());
 }
 
-/// Node 1 is isolated and taken off the member list while it sends the other nodes their first objects. They then remove
-/// the objects "0" and "hits", although only node 1 has the batches that added them.
+/// Node 1 is isolated and taken off the member list while it sends the other nodes their first objects. They then
+/// remove the objects "0" and "hits", although only node 1 has the batches that added them.
 void remove_objects_of_absent_batches(trio& here) {
     here.all.kill(here[2].machine());
     count(here[1], 5);

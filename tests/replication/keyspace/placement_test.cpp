@@ -56,7 +56,7 @@ struct placed_program {
         });
 };
 
-/// Nodes with the ids 1, 2, ... in a full mesh, each with one key space.
+/// Nodes with the ids 1, 2, ... in a full mesh, each with one keyspace.
 class placement_lab {
 public:
     placement_lab(std::uint64_t nodes, std::uint32_t factor, std::uint32_t groups = 8)
@@ -153,23 +153,23 @@ public:
         return found;
     }
 
-    [[nodiscard]] ids holders(const std::string& key, const ids& members) const {
-        return holders_of(space_id(layout.name), group_of(key, layout.groups), members, layout.factor);
+    [[nodiscard]] ids replicas(const std::string& key, const ids& members) const {
+        return replicas_of(space_id(layout.name), group_of(key, layout.groups), members, layout.factor);
     }
 
-    /// Returns a key that has exactly these holders among `members`.
+    /// Returns a key that has exactly these replicas among `members`.
     [[nodiscard]] std::string key_held_by(const ids& wanted, const ids& members) const {
         for (const std::string& key : keys()) {
-            if (holders(key, members) == wanted) {
+            if (replicas(key, members) == wanted) {
                 return key;
             }
         }
-        throw std::logic_error("no key has these holders");
+        throw std::logic_error("no key has these replicas");
     }
 
     void expect_placed(const ids& members, std::uint64_t value = 1) const {
         for (const std::string& key : keys()) {
-            BOOST_TEST(nodes_with(key, value) == holders(key, members), boost::test_tools::per_element());
+            BOOST_TEST(nodes_with(key, value) == replicas(key, members), boost::test_tools::per_element());
         }
     }
 
@@ -224,40 +224,40 @@ BOOST_AUTO_TEST_CASE(a_new_member_takes_its_share_and_no_other_group_moves) {
     const ids six{1, 2, 3, 4, 5, 6};
     std::map<std::uint64_t, int> held;
     for (std::uint32_t group = 0; group < 1000; ++group) {
-        ids after = holders_of(7, group, six, 3);
+        ids after = replicas_of(7, group, six, 3);
         for (const node_id node : after) {
             ++held[node];
         }
         std::erase(after, 6);
-        BOOST_TEST_REQUIRE(std::ranges::includes(holders_of(7, group, five, 3), after));
+        BOOST_TEST_REQUIRE(std::ranges::includes(replicas_of(7, group, five, 3), after));
     }
     for (const node_id node : six) {
         BOOST_TEST(std::abs(held[node] - 500) < 60);
     }
-    BOOST_TEST(holders_of(7, 0, five, 9) == five);
+    BOOST_TEST(replicas_of(7, 0, five, 9) == five);
 }
 
 BOOST_AUTO_TEST_CASE(the_assignment_is_that_of_the_specification) {
     BOOST_TEST(group_of("cart:17", 64) == 14U);
-    BOOST_TEST(holders_of(space_id("carts"), 14, ids{1, 2, 3, 4, 5}, 3) == (ids{1, 2, 4}));
+    BOOST_TEST(replicas_of(space_id("carts"), 14, ids{1, 2, 3, 4, 5}, 3) == (ids{1, 2, 4}));
 }
 
-BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_holders_keep_it) {
+BOOST_AUTO_TEST_CASE(any_node_reads_and_writes_any_key_but_only_the_replicas_keep_it) {
     placement_lab here(5, 3);
     here.settle();
     const ids members{1, 2, 3, 4, 5};
-    const ids holders = here.holders("hits", members);
+    const ids replicas = here.replicas("hits", members);
     BOOST_TEST(here.read(1, "hits") == 0);
     for (const node_id id : members) {
         const result<acknowledgements> written = here.increment(id, "hits", consistency_level::all);
         BOOST_TEST((written && written.outcome == outcome::ok && written.reason.empty()));
-        BOOST_TEST(written.value.nodes == holders);
+        BOOST_TEST(written.value.nodes == replicas);
         BOOST_TEST(here.read(node_id(6 - id), "hits", consistency_level::local) ==
                    static_cast<std::int64_t>(id));
     }
-    BOOST_TEST(here.nodes_with("hits", 5) == holders);
+    BOOST_TEST(here.nodes_with("hits", 5) == replicas);
     for (const node_id id : members) {
-        const bool is_holder = std::ranges::binary_search(holders, id);
+        const bool is_holder = std::ranges::binary_search(replicas, id);
         const testing::scrape metrics(*here.peer(id));
         BOOST_TEST(metrics.value("phoenix_placement_objects", {{"space", "lab"}}) == (is_holder ? 1 : 0));
         BOOST_TEST((metrics.value("phoenix_placement_forwarded_total") == 0) == is_holder);
@@ -293,7 +293,7 @@ BOOST_AUTO_TEST_CASE(key_spaces_with_different_factors_share_a_node) {
     BOOST_TEST(here[3].space.find_here<word_set>("key")->contains("rum"));
 }
 
-BOOST_AUTO_TEST_CASE(a_write_stays_if_its_level_is_not_met_and_the_result_names_the_missing_holders) {
+BOOST_AUTO_TEST_CASE(a_write_stays_if_its_level_is_not_met_and_the_result_names_the_missing_replicas) {
     placement_lab here(3, 3);
     here.settle();
     here.world().isolate(here.machine(3));
@@ -381,7 +381,7 @@ BOOST_AUTO_TEST_CASE(requests_avoid_a_suspected_holder) {
     here.settle();
     const std::string key = here.key_held_by({2, 3, 4}, {1, 2, 3, 4});
     const node_id preferred =
-        holders_of(space_id("lab"), here[1].space.group_of(key), ids{2, 3, 4}, 1).front();
+        replicas_of(space_id("lab"), here[1].space.group_of(key), ids{2, 3, 4}, 1).front();
     here.world().isolate(here.machine(preferred));
     here.run_until([&] { return here.peer(1)->is_suspected(preferred); });
     BOOST_TEST(here.peer(1).is_linked(preferred));
@@ -396,7 +396,7 @@ BOOST_AUTO_TEST_CASE(the_limit_on_unread_frames_allows_for_the_windows_of_the_pr
             1024UL * 1024;
     }
     here.settle();
-    const node_id asking = node_id(3 - here.holders("w", {1, 2}).front());
+    const node_id asking = node_id(3 - here.replicas("w", {1, 2}).front());
     keyspace& space = here[asking].space;
     const std::string large(500'000, 'x');
     BOOST_TEST(static_cast<bool>(
@@ -416,7 +416,7 @@ BOOST_AUTO_TEST_CASE(a_write_whose_reply_is_lost_is_unknown_and_later_requests_g
     here.settle();
     const std::string key = here.key_held_by({2, 3, 4}, {1, 2, 3, 4});
     const node_id preferred =
-        holders_of(space_id("lab"), here[1].space.group_of(key), ids{2, 3, 4}, 1).front();
+        replicas_of(space_id("lab"), here[1].space.group_of(key), ids{2, 3, 4}, 1).front();
     here.world().clog(here.machine(preferred), here.machine(1));
     const result<acknowledgements> lost = here.increment(1, key);
     BOOST_TEST((lost.outcome == outcome::unknown && lost.error == errc::interrupted));
@@ -441,7 +441,7 @@ BOOST_AUTO_TEST_CASE(a_write_whose_reply_is_lost_is_unknown_and_later_requests_g
 BOOST_AUTO_TEST_CASE(a_moving_group_is_sent_once_and_the_former_holder_frees_it) {
     placement_lab here(3, 3, 1);
     here.settle();
-    BOOST_TEST_REQUIRE(here.holders("", {1, 2, 3, 4}).back() == 4U);
+    BOOST_TEST_REQUIRE(here.replicas("", {1, 2, 3, 4}).back() == 4U);
     const std::string large(100'000, 'x');
     for (const node_id id : {1, 2, 3}) {
         const std::string word = large + std::to_string(id);
@@ -475,7 +475,7 @@ BOOST_AUTO_TEST_CASE(the_only_copy_stays_and_takes_writes_until_the_new_holder_h
     here.settle();
     here.fill();
     const std::string key = here.key_held_by({3}, {1, 2, 3});
-    const node_id former = here.holders(key, {1, 2}).front();
+    const node_id former = here.replicas(key, {1, 2}).front();
     const std::uint32_t group = here[1].space.group_of(key);
     here.add();
     here.world().cut(here.machine(former), here.machine(3));
@@ -491,13 +491,13 @@ BOOST_AUTO_TEST_CASE(the_only_copy_stays_and_takes_writes_until_the_new_holder_h
     BOOST_TEST(here[former].space.status(group).objects == 0U);
 }
 
-BOOST_AUTO_TEST_CASE(former_holders_form_no_majority_for_a_loading_copy) {
+BOOST_AUTO_TEST_CASE(former_replicas_form_no_majority_for_a_loading_copy) {
     placement_lab here(4, 3);
     here.settle();
     here.fill();
     const std::string key = here.key_held_by({1, 2, 5}, {1, 2, 3, 4, 5});
     const std::uint32_t group = here[1].space.group_of(key);
-    const node_id former = here.holders(key, {1, 2, 3, 4}).back();
+    const node_id former = here.replicas(key, {1, 2, 3, 4}).back();
     here.add();
     here.world().isolate(here.machine(2));
     here.world().isolate(here.machine(node_id(7 - former)));
@@ -513,7 +513,7 @@ BOOST_AUTO_TEST_CASE(a_move_survives_the_death_of_its_source) {
     placement_lab here(3, 3, 1);
     here.settle();
     here.fill();
-    const ids remaining = here.holders("", {1, 2, 3, 4});
+    const ids remaining = here.replicas("", {1, 2, 3, 4});
     const node_id source = node_id(10 - remaining[0] - remaining[1] - remaining[2]);
     here.add();
     here.run_until([&] { return here[4].space.status().counters.moved_bytes > 0; });
@@ -544,7 +544,7 @@ BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_group_over) {
 BOOST_AUTO_TEST_CASE(trap_node_id_reuse_when_a_group_returns_to_a_node) {
     placement_lab here(3, 3, 1);
     here.settle();
-    const ids remaining = here.holders("", {1, 2, 3, 4});
+    const ids remaining = here.replicas("", {1, 2, 3, 4});
     const node_id former = node_id(10 - remaining[0] - remaining[1] - remaining[2]);
     BOOST_TEST(static_cast<bool>(here.increment(former, "hits")));
     here.add();
@@ -649,7 +649,7 @@ BOOST_AUTO_TEST_CASE(a_request_that_no_holder_accepts_names_the_awaited_members)
     here.peer(2).own_protocol = nullptr;
     here.world().run_for(5s);
     const result<acknowledgements> refused = here.increment(1, here.key_held_by({1}, {1, 2}));
-    BOOST_TEST(mentions(refused.reason, "holders: 1; members that are unreachable"), refused.reason);
+    BOOST_TEST(mentions(refused.reason, "replicas: 1; members that are unreachable"), refused.reason);
     BOOST_TEST(refused.reason.ends_with(": 2"), refused.reason);
 
     keyspace& unused = here[2].space;

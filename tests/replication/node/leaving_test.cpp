@@ -1,4 +1,4 @@
-// Nodes leave an agreed member list, and hand over their data, their key groups and their votes.
+// Nodes leave an agreed member list, and hand over their data, their shards and their votes.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/causal/causal_service.hpp>
 #include <phoenix/replication/consistency_level.hpp>

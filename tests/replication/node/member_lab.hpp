@@ -48,7 +48,7 @@ struct host {
     /// If true, the file with the member list is deleted.
     bool forgets_list = false;
     delta_options delta = {};
-    /// The factor of the key space; 0 for a node without one.
+    /// The factor of the keyspace; 0 for a node without one.
     std::uint32_t factor = 0;
     /// If false, the node does not know the type of hits().
     bool can_count = true;
@@ -123,7 +123,7 @@ struct lab {
         return added;
     }
 
-    /// Founds a list on node 1, and lets further nodes join through it.
+    /// Bootstraps a list on node 1, and lets further nodes join through it.
     void bootstrap(std::initializer_list<equipment> others) {
         const host& first = add(equipment::disk);
         BOOST_REQUIRE(finish(first, first.members->bootstrap()).is_ok());

@@ -231,7 +231,7 @@ BOOST_AUTO_TEST_CASE(a_node_whose_founding_was_overtaken_becomes_a_voter) {
     const host& first = here.add(disk);
     const host& second = here.add(disk);
     BOOST_TEST(here.finish(first, first.members->bootstrap()).is_ok());
-    // A founding creates the Raft group first, and then commits the list.
+    // A bootstrapping creates the Raft group first, and then commits the list.
     std::optional<result<std::uint64_t>> fenced;
     second.machine->here().spawn(found_until_group_exists(second.members, &fenced));
     here.all.run_for(1s);

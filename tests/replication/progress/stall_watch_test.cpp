@@ -19,7 +19,7 @@ using namespace std::chrono_literals;
 
 struct loading_node : part_lab {
     static void answer(peer_link& peer) {
-        peer.has_reported = true;
+        peer.has_acked = true;
         peer.has_more = false;
         peer.phase = codec::node_phase::open;
         peer.probes.receive_answer(peer.probes.take_probe());
@@ -58,7 +58,7 @@ BOOST_AUTO_TEST_CASE(wire_unfinished_peer_blocks_start) {
         BOOST_TEST((here.start.stalls().stalled() == stalled_peers{{9, fault}}));
     };
     check("has sent no report", [](peer_link&) {});
-    check("does not answer which batches it has", [](peer_link& peer) { peer.has_reported = true; });
+    check("does not answer which batches it has", [](peer_link& peer) { peer.has_acked = true; });
     check("does not send the batches that it has reported", [](peer_link& peer) {
         loading_node::answer(peer);
         peer.has.advance({9, 1}, 1);

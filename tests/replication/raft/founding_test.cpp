@@ -1,4 +1,4 @@
-// A Raft group is founded once: by an operator, or by the nodes 1 to N.
+// A Raft group is bootstrapped once: by an operator, or by the nodes 1 to N.
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/node_status.hpp>
 
@@ -20,7 +20,7 @@ namespace {
 
 using node_ids = std::vector<node_id>;
 
-/// The founders begin one second after the lab is constructed.
+/// The initial members begin one second after the lab is constructed.
 [[nodiscard]] lab_options expecting(std::size_t initial_members, lab_options options = {}) {
     options.is_bootstrapped = false;
     options.bootstrap_expect = initial_members;
@@ -57,7 +57,7 @@ void empty_disks(service_lab& here, const node_ids& nodes) {
     } catch (const std::system_error& e) {
         co_return std::string(e.what());
     }
-    co_return std::string("founded");
+    co_return std::string("bootstrapped");
 }
 
 /// Nodes 1 and 2 have made their promises. Node 3 is still writing its own.
@@ -103,7 +103,7 @@ BOOST_AUTO_TEST_CASE(if_all_nodes_found_a_group_at_once_one_succeeds) {
             return std::ranges::count_if(said,
                                          [&](const auto& each) { return mentions(each.value_or(""), text); });
         };
-        BOOST_TEST(count("founded") == 1);
+        BOOST_TEST(count("bootstrapped") == 1);
         BOOST_TEST(count("exists already") == 2);
     }
 }
@@ -249,7 +249,7 @@ BOOST_AUTO_TEST_CASE(an_operator_and_the_founders_never_found_two_groups) {
     for (net::nanoseconds delay = 950ms; delay < 1200ms; delay += 20ms) {
         service_lab here(expecting(3, {.latency = 10ms}));
         here.all.run_for(delay);
-        outcomes.insert(here.await(2, try_to_found(here.group(2))) == "founded");
+        outcomes.insert(here.await(2, try_to_found(here.group(2))) == "bootstrapped");
         BOOST_TEST(here.has_converged());
         here.write(1, "tea");
         BOOST_TEST(here.has_converged());

@@ -32,11 +32,11 @@ namespace {
 
 } // namespace
 
-// --- Founding.
+// --- Bootstrapping.
 
 BOOST_AUTO_TEST_CASE(a_group_can_be_founded_while_the_service_starts_but_only_once) {
     service_lab here({.nodes = 2, .is_bootstrapped = false});
-    BOOST_TEST(mentions(here.propose(1, "tea").reason, "not founded yet"));
+    BOOST_TEST(mentions(here.propose(1, "tea").reason, "not bootstrapped yet"));
     here.kill(1);
     here.all.start(here.machine(1));
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return here.at(1).running != nullptr; }, 1s));
@@ -55,7 +55,7 @@ BOOST_AUTO_TEST_CASE(groups_that_were_founded_twice_never_mix) {
         BOOST_TEST(here.propose(id, std::to_string(id)).is_ok());
     }
     BOOST_TEST((here.failure_of(1, here.group(1).add_member(2)).code() == errc::unavailable));
-    BOOST_TEST(here.at(2).has_said("was founded twice"));
+    BOOST_TEST(here.at(2).has_said("was bootstrapped twice"));
     BOOST_TEST(here.state(2).all() == texts{"2"});
     BOOST_TEST(here.propose(1, "tea").is_ok());
 }

@@ -78,7 +78,7 @@ public:
 struct lab_options {
     std::uint64_t nodes = 3;
     bool has_disks = true;
-    /// If true, the first group is founded on node 1, with all nodes as voters.
+    /// If true, the first group is bootstrapped on node 1, with all nodes as voters.
     bool is_bootstrapped = true;
     std::size_t groups = 1;
     /// If not 0, groups save a snapshot after this many entries, and keep only the 5 entries that precede it.
@@ -147,7 +147,7 @@ public:
 
     [[nodiscard]] group_status status(node_id id) { return group(id).status(); }
 
-    /// Founds a group on node 1, and adds all other nodes.
+    /// Bootstraps a group on node 1, and adds all other nodes.
     void bootstrap(std::size_t which = 0);
 
     void kill(node_id id) { all.kill(machine(id)); }

@@ -1,4 +1,5 @@
-// A peer sends repair messages that are well-formed, but make no sense. The receiver may close the link, but must go on.
+// A peer sends repair messages that are well-formed, but make no sense. The receiver may close the link, but must go
+// on.
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 

@@ -390,7 +390,8 @@ BOOST_AUTO_TEST_CASE(the_steps_for_large_payloads_grow_with_the_backlog) {
     std::vector<std::size_t> most(12);
     journal_lab here;
     here.start([&](journal& log) { return append_backlog(log, &text, &most); });
-    // A large record is written in steps of 1/16 of the bytes queued after it, but of at least 512 KiB. It ends after a whole piece.
+    // A large record is written in steps of 1/16 of the bytes queued after it, but of at least 512 KiB. It ends after a
+    // whole piece.
     BOOST_TEST(most.front() == 1'100'000U);
     BOOST_TEST(most.back() == 600'000U);
 }

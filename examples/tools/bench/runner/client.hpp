@@ -2,7 +2,6 @@
 #pragma once
 
 #include <phoenix/net/event.hpp>
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 
 #include <tools/bench/runner/plan.hpp>

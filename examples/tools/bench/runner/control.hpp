@@ -12,7 +12,6 @@
 #pragma once
 
 #include <phoenix/net/line_reader.hpp>
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/socket_options.hpp>
 #include <phoenix/net/stream.hpp>

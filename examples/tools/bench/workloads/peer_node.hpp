@@ -2,7 +2,6 @@
 #pragma once
 
 #include <phoenix/crdt/lww_register.hpp>
-#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <tools/bench/workloads/workload.hpp>

@@ -35,7 +35,8 @@ struct cache_context {
     cache_context(net::loop& owner, const cache_options& settings)
         : loop(owner), options(settings), store(settings, owner.random()) {}
 
-    /// Reads the clock. The loop's cached time would not show a stall within the current turn, which may outlast a lease.
+    /// Reads the clock. The loop's cached time would not show a stall within the current turn, which may outlast a
+    /// lease.
     [[nodiscard]] net::monotonic_time now() const noexcept { return loop.backend().now(); }
 
     /// Returns the end of a period that another node has granted, in answer to a request sent at `sent`.

@@ -60,7 +60,8 @@ public:
 
     // --- Leases. Their numbers ascend.
 
-    /// Records a lease. It replaces the holder's previous one, unless that is revoked. Returns false if there is no room.
+    /// Records a lease. It replaces the holder's previous one, unless that is revoked. Returns false if there is no
+    /// room.
     [[nodiscard]] bool add_lease(std::string_view key, link_id holder, net::monotonic_time end);
     /// Marks the key's leases as revoked, and returns those that were not revoked before.
     [[nodiscard]] std::vector<revoked_lease> revoke(std::string_view key);

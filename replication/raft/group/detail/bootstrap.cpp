@@ -54,7 +54,7 @@ net::task<> bootstrap::run() {
         if (holders_.empty() && group_.uptime() - patience > context_.options.bootstrap_delay &&
             std::exchange(logged, obstacle) != obstacle) {
             context_.loop.log(net::log_level::warning, raft_component, "raft_bootstrap_delayed",
-                              fmt::format("group {} cannot be founded yet: {}", group_.name(), obstacle),
+                              fmt::format("group {} cannot be bootstrapped yet: {}", group_.name(), obstacle),
                               {{"node", context_.self.node}, {"group", group_.name()}, {"reason", obstacle}});
         }
         const net::nanoseconds pause = holders_.empty() ? survey_interval : patience;
@@ -70,7 +70,7 @@ net::task<std::string> bootstrap::advance() {
         co_return std::string();
     }
     if (group_.claims > 0 || peers.find(&codec::raft_survey::is_bootstrapping) != 0) {
-        co_return "an operator is founding the group";
+        co_return "an operator is bootstrapping the group";
     }
     for (const auto& [node, answer] : peers.answers()) {
         if (group_.promised.has(context_.self) && answer.cluster_id == group_.promised.cluster_id) {
@@ -111,7 +111,8 @@ std::string bootstrap::suspicion(const survey& peers) const {
         return fmt::format("node {} has the group. If a majority of its voters is lost, recover it there",
                            *holders_.begin());
     }
-    // A single founder has no witness of an earlier founding, so it needs the same evidence as group::bootstrap().
+    // A single initial member has no witness of an earlier bootstrapping, so it needs the same evidence as
+    // group::bootstrap().
     const bool is_single = context_.options.bootstrap_expect == 1;
     std::string absent = is_single ? context_.cluster.absent_peers() : absent_initial_members(context_);
     if (absent.empty() && (is_single || context_.cluster.is_agreed())) {
@@ -119,7 +120,8 @@ std::string bootstrap::suspicion(const survey& peers) const {
     }
     const bool has_begun = group_.promised.cluster_id != 0 || peers.find(&codec::raft_survey::promised) != 0;
     if (absent.empty() && !has_begun && group_.uptime() - unlinked_at_ < context_.options.bootstrap_delay) {
-        return "the founders have just linked, and give the members of an existing group time to dial them";
+        return "the initial members have just linked, and give the members of an existing group time to dial "
+               "them";
     }
     return absent;
 }
@@ -137,9 +139,10 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
         const auto answer = answers.find(each.id.node);
         if (each.id != context_.self &&
             (answer == answers.end() || answer->second.proposed != first.cluster_id)) {
-            return fmt::format("node {} is not linked to all founders, has another maximum of voters, or has "
-                               "not opened the group",
-                               each.id.node);
+            return fmt::format(
+                "node {} is not linked to all initial members, has another maximum of voters, or has "
+                "not opened the group",
+                each.id.node);
         }
     }
     if (group_.promised.has_quorum([&](const member_id& id) { return !first.has(id); })) {
@@ -150,7 +153,8 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
         return id == context_.self ? context_.has_damaged_files : answers.at(id.node).has_damaged_files;
     };
     if (first.has_quorum(is_damaged)) {
-        return "the group's data may be in the founders' files damaged-*. Restore a backup, or remove these "
+        return "the group's data may be in the initial members' files damaged-*. Restore a backup, or remove "
+               "these "
                "files and start the nodes again";
     }
     return {};
@@ -179,10 +183,10 @@ void bootstrap::start_group() {
     if (log_ != nullptr) {
         log_->append_checkpoint(group_.id());
     }
-    context_.loop.log(
-        net::log_level::info, raft_component, "raft_bootstrapped",
-        fmt::format("group {} was founded by the nodes 1 to {}", group_.name(), group_.promised.all().size()),
-        {{"node", context_.self.node}, {"group", group_.name()}});
+    context_.loop.log(net::log_level::info, raft_component, "raft_bootstrapped",
+                      fmt::format("group {} was bootstrapped by the nodes 1 to {}", group_.name(),
+                                  group_.promised.all().size()),
+                      {{"node", context_.self.node}, {"group", group_.name()}});
 }
 
 } // namespace phoenix::replication::raft

@@ -82,7 +82,7 @@ void check_entries(const append_request& request, const state_machine& machine, 
 
         const bool is_of_later_release = each.kind > entry_kind_max && each.kind <= kind_max;
         if (each.kind == entry_kind::configuration) {
-            expect_between("a founding id", cluster_id, cluster_id,
+            expect_between("a cluster id", cluster_id, cluster_id,
                            configuration::decode(each.data).cluster_id);
         } else if (!is_of_later_release) {
             check_layout(each.kind, each.data.bytes(), index);

@@ -52,13 +52,15 @@ void group_driver::receive(const message& received, std::uint64_t cluster_id) {
         group_.context().loop.log(
             net::log_level::error, raft_component, "raft_bootstrapped_twice",
             fmt::format(
-                "group {} was founded twice, or recovered: node {} belongs to a different group of the same "
+                "group {} was bootstrapped twice, or recovered: node {} belongs to a different group of the "
+                "same "
                 "name. Keep one group, and empty the Raft directories of the other group's nodes. This "
                 "deletes their data of all groups, so first check that each has a majority without them",
                 group_.name(), received.from.node),
             {{"group", group_.name()}, {"peer", received.from.node}});
     } else if (foundings_ == 0 || own != 0) {
-        // A founder votes only once it has started the group. The candidate may have a group whose promise was replaced.
+        // An initial member votes only once it has started the group. The candidate may have a group whose promise was
+        // replaced.
         const bool takes_part = group_.has_data() || group_.promised.cluster_id == 0 ||
                                 std::holds_alternative<append_request>(received.body);
         if (takes_part && screen(received, cluster_id)) {
@@ -99,7 +101,8 @@ void group_driver::look_for_leader(net::monotonic_time now) {
     } else if (now < leader_search_due_) {
         leader_search_due_ = std::min(leader_search_due_, next);
     } else {
-        // Vote requests would not do: learners send none, and the leader may have joined after this member's last entry.
+        // Vote requests would not do: learners send none, and the leader may have joined after this member's last
+        // entry.
         leader_search_due_ = next;
         const codec::raft_survey question{
             .group = group_.id(), .disk = context.self.disk, .cluster_id = log.members().cluster_id};
@@ -114,7 +117,7 @@ bool group_driver::screen(const message& received, std::uint64_t cluster_id) {
     const consensus& core = group_.core();
     const auto* const request = std::get_if<append_request>(&received.body);
     if (cluster_id == 0 && (request != nullptr || std::holds_alternative<vote_request>(received.body))) {
-        throw_error(errc::protocol_violation, "expected a founding id from a leader or a candidate, found 0");
+        throw_error(errc::protocol_violation, "expected a cluster id from a leader or a candidate, found 0");
     }
     if (request != nullptr && !request->entries.empty()) {
         const codec::raft_hello* const greeting = context.links.greeting_of(received.from.node);
@@ -239,11 +242,11 @@ void group_driver::send(std::vector<message>& messages) {
     group_.context().links.send(group_.id(), group_.core().log().members().cluster_id, messages);
 }
 
-// --- Founding.
+// --- Bootstrapping.
 
 void group_driver::found(std::shared_ptr<bootstrap_request> request) {
     ++foundings_;
-    ++group_.claims; // the founding goes on even if its caller is cancelled
+    ++group_.claims; // the bootstrap goes on even if its caller is cancelled
     work_.spawn(run_bootstrap(std::move(request)));
 }
 

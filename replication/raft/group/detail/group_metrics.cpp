@@ -32,7 +32,7 @@ void group_metrics::add(const hosted_group& group) {
         ++leaderless_;
         is_unwell = true;
     } else {
-        // The group was not founded, this node was not added to it, or the service does not run.
+        // The group was not bootstrapped, this node was not added to it, or the service does not run.
         ++inactive_;
     }
     std::size_t& left = first_left_ > 0 || !is_unwell ? first_left_ : unwell_left_;

@@ -523,7 +523,7 @@ std::string hosted_group::diagnose() const {
     }
     const configuration& members = core_->log().members();
     if (members.voters.empty()) {
-        return "the group was not founded yet, or this node was not added to it" +
+        return "the group was not bootstrapped yet, or this node was not added to it" +
                (bootstrap_obstacle.empty() ? std::string() : ": " + bootstrap_obstacle);
     }
     if (!members.has(core_->self())) {

@@ -97,7 +97,7 @@ public:
     /// Ends this process's session, and hands over if this member is the leader.
     void prepare_stop();
 
-    // --- Founding, and the members.
+    // --- Bootstrapping, and the members.
 
     /// True if this node belongs to the group, or has heard from one of its members. Precondition: start() was called.
     [[nodiscard]] bool has_data() const noexcept {
@@ -110,7 +110,7 @@ public:
     std::size_t claims = 0;
     /// The configuration that this node has promised (bootstrap.hpp); empty if there is none.
     configuration promised;
-    /// The reason why this founder does not have the group yet.
+    /// The reason why this initial member does not have the group yet.
     std::string bootstrap_obstacle;
     /// See group::follow_members().
     std::size_t voters_wanted = 0;

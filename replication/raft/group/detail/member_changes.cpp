@@ -152,7 +152,7 @@ public:
             }
             set_claimed(absent.empty() && (rival == 0 || rival > self));
             if (rival != 0 || !absent.empty()) {
-                obstacle_ = absent.empty() ? fmt::format("node {} is founding it, too", rival) : absent;
+                obstacle_ = absent.empty() ? fmt::format("node {} is bootstrapping it, too", rival) : absent;
                 co_await net::sleep_for(survey_interval);
             }
         }
@@ -180,7 +180,7 @@ private:
     [[nodiscard]] std::string absent_nodes() const {
         const service_context& context = group_.context();
         std::string absent = context.cluster.absent_peers();
-        // Once there is an agreed list, it tells whether the founders still belong to the cluster.
+        // Once there is an agreed list, it tells whether the initial members still belong to the cluster.
         if (absent.empty() && !context.cluster.is_agreed()) {
             absent = absent_initial_members(context);
         }
@@ -341,7 +341,8 @@ net::task<> bootstrap_group(hosted_group* group, std::string backup, bool may_ex
         if (e.code() != net::errc::timed_out) {
             throw;
         }
-        throw_error(errc::unavailable, fmt::format("founding group {}: {}", group->name(), claim.obstacle()));
+        throw_error(errc::unavailable,
+                    fmt::format("bootstrapping group {}: {}", group->name(), claim.obstacle()));
     }
     if (holder == 0) {
         co_await bootstrap_without_asking(group, std::move(backup));
@@ -363,7 +364,7 @@ net::task<> bootstrap_without_asking(hosted_group* group, std::string backup) {
         }
         return request->is_done ? "" : "the group is not on disk yet";
     };
- co_await group->wait_while(saving, "bootstrapping", net::nanoseconds::max());
+    co_await group->wait_while(saving, "bootstrapping", net::nanoseconds::max());
 }
 
 net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {

@@ -1,4 +1,4 @@
-// The administration of a group: its founding, its members and its leader. See group.hpp for the contracts.
+// The administration of a group: its bootstrapping, its members and its leader. See group.hpp for the contracts.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>

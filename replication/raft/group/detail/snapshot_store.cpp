@@ -280,7 +280,7 @@ net::task<> snapshot_store::install(partial_snapshot* arrived, member_id from, s
     work_.spawn(run_restore(std::move(permit), std::move(records), {}));
 }
 
-// --- Founding.
+// --- Bootstrapping.
 
 net::task<> snapshot_store::copy_backup(std::string backup, const snapshot_point* as) {
     file_records original = co_await file_records::open(std::move(backup));
@@ -292,13 +292,14 @@ net::task<> snapshot_store::found(std::string backup) {
     service_context& context = group_.context();
     net::semaphore::permit permit = co_await busy_.acquire();
     if (group_.has_data()) {
-        throw_error(errc::invalid_request, "founding group " + group_.name() + ": it exists already");
+        throw_error(errc::invalid_request, "bootstrapping group " + group_.name() + ": it exists already");
     }
     if (context.has_damaged_files && backup.empty()) {
-        throw_error(errc::invalid_request,
-                    fmt::format("founding group {}: its data may be in the files {}/damaged-*. Restore a "
-                                "backup, or remove these files and start this node again",
-                                group_.name(), context.options.directory));
+        throw_error(
+            errc::invalid_request,
+            fmt::format("bootstrapping group {}: its data may be in the files {}/damaged-*. Restore a "
+                        "backup, or remove these files and start this node again",
+                        group_.name(), context.options.directory));
     }
     saved_state first;
     if (!backup.empty()) {
@@ -311,7 +312,7 @@ net::task<> snapshot_store::found(std::string backup) {
         co_await copy_backup(backup, &first.snapshot);
     }
     if (!group_.is_running()) {
-        throw_error(errc::unavailable, "founding group " + group_.name() + ": this node is stopping");
+        throw_error(errc::unavailable, "bootstrapping group " + group_.name() + ": this node is stopping");
     }
     first.vote.term = first.snapshot.term;
     group_.start(group_.host(), std::move(first));

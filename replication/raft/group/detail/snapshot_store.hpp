@@ -42,7 +42,7 @@ public:
     /// once the snapshot is durable; the state is restored afterwards. Throws the errors of net::file.
     [[nodiscard]] net::task<> install(partial_snapshot* arrived, member_id from, std::uint64_t session);
 
-    /// Founds the group with this node as its only member. `backup` is the path of the initial state, or empty.
+    /// Bootstraps the group with this node as its only member. `backup` is the path of the initial state, or empty.
     [[nodiscard]] net::task<> found(std::string backup);
 
 private:

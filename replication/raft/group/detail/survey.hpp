@@ -32,8 +32,8 @@ public:
     survey& operator=(const survey&) = delete;
     ~survey();
 
-    /// Waits until all linked nodes with a Raft service have answered, or one of them has the group. The cluster_view is
-    /// usable afterwards. Meanwhile, `*obstacle` names a node whose answer is overdue.
+    /// Waits until all linked nodes with a Raft service have answered, or one of them has the group. The cluster_view
+    /// is usable afterwards. Meanwhile, `*obstacle` names a node whose answer is overdue.
     [[nodiscard]] net::task<> complete(std::string* obstacle);
 
     void receive(node_id node, const codec::raft_survey& answer);
