@@ -75,7 +75,7 @@ private:
     std::map<std::uint64_t, sent_state> sent_;
     std::uint64_t changes_seen_ = 0;
     /// The first node of the next page; empty if there is none.
-    std::optional<std::uint64_t> next_ = 0;
+    std::optional<node_id> next_ = 0;
     /// True if the relay must go through all nodes once more after the last page.
     bool is_to_repeat_ = false;
     bool has_sent_all_ = false;
