@@ -2,9 +2,35 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <optional>
+
 namespace phoenix::codec {
 
 namespace {
+
+struct codec_error_row {
+    errc code;
+    const char* message;
+    std::optional<std::errc> condition = {};
+};
+
+constexpr codec_error_row codec_errors[] = {
+    {errc::malformed_frame,
+     "malformed frame: it was damaged in transit, or the peer uses another protocol or version",
+     std::errc::bad_message},
+    {errc::bad_checksum, "bad checksum: the frame was damaged in transit", std::errc::bad_message},
+    {errc::unsupported_compression, "unsupported compression", std::errc::not_supported},
+    {errc::malformed_message, "malformed message", std::errc::bad_message},
+    {errc::limit_exceeded, "limit exceeded: raise it on the receiver, or send less at a time",
+     std::errc::message_size},
+    {errc::stream_lost, "the stream cannot be read after an earlier error: close the connection"},
+    {errc::invalid_options, "invalid options", std::errc::invalid_argument},
+    {errc::bad_compression,
+     "the frame cannot be decompressed: check the sender's format and the size of its window",
+     std::errc::bad_message},
+    {errc::malformed_state, "malformed compressed state: use an intact copy", std::errc::bad_message},
+};
 
 class codec_category final : public std::error_category {
 public:
@@ -13,47 +39,13 @@ public:
     [[nodiscard]] const char* name() const noexcept override { return "phoenix.codec"; }
 
     [[nodiscard]] std::string message(int value) const override {
-        switch (static_cast<errc>(value)) {
-        case errc::malformed_frame:
-            return "malformed frame: it was damaged in transit, or the peer uses another protocol or version";
-        case errc::bad_checksum:
-            return "bad checksum: the frame was damaged in transit";
-        case errc::unsupported_compression:
-            return "unsupported compression";
-        case errc::malformed_message:
-            return "malformed message";
-        case errc::limit_exceeded:
-            return "limit exceeded: raise it on the receiver, or send less at a time";
-        case errc::stream_lost:
-            return "the stream cannot be read after an earlier error: close the connection";
-        case errc::invalid_options:
-            return "invalid options";
-        case errc::bad_compression:
-            return "the frame cannot be decompressed: check the sender's format and the size of its window";
-        case errc::malformed_state:
-            return "malformed compressed state: use an intact copy";
-        }
-        return fmt::format("unknown error {}", value);
+        const auto* const row = std::ranges::find(codec_errors, errc{value}, &codec_error_row::code);
+        return row != std::end(codec_errors) ? row->message : fmt::format("unknown error {}", value);
     }
 
     [[nodiscard]] bool equivalent(int value, const std::error_condition& condition) const noexcept override {
-        switch (static_cast<errc>(value)) {
-        case errc::malformed_frame:
-        case errc::bad_checksum:
-        case errc::bad_compression:
-        case errc::malformed_message:
-        case errc::malformed_state:
-            return condition == std::errc::bad_message;
-        case errc::unsupported_compression:
-            return condition == std::errc::not_supported;
-        case errc::limit_exceeded:
-            return condition == std::errc::message_size;
-        case errc::invalid_options:
-            return condition == std::errc::invalid_argument;
-        case errc::stream_lost:
-            break;
-        }
-        return false;
+        const auto* const row = std::ranges::find(codec_errors, errc{value}, &codec_error_row::code);
+        return row != std::end(codec_errors) && row->condition && condition == *row->condition;
     }
 };
 

@@ -2,49 +2,43 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <optional>
+
 namespace phoenix::crdt {
 
 namespace {
+
+struct crdt_error_row {
+    errc code;
+    const char* message;
+    std::optional<std::errc> condition = {};
+};
+
+constexpr crdt_error_row crdt_errors[] = {
+    {errc::malformed_bytes, "malformed bytes", std::errc::bad_message},
+    {errc::limit_exceeded, "limit exceeded"},
+    {errc::negative_amount, "negative amount: use the opposite operation", std::errc::invalid_argument},
+    {errc::counter_overflow, "counter overflow", std::errc::result_out_of_range},
+    {errc::insufficient_rights,
+     "insufficient rights: use a smaller amount, or transfer rights from another replica"},
+    {errc::clock_too_far_ahead, "timestamp too far in the future: check the sender's clock",
+     std::errc::result_out_of_range},
+    {errc::invalid_operation, "invalid operation", std::errc::invalid_argument},
+};
 
 class crdt_category final : public std::error_category {
 public:
     [[nodiscard]] const char* name() const noexcept override { return "phoenix.crdt"; }
 
     [[nodiscard]] std::string message(int value) const override {
-        switch (static_cast<errc>(value)) {
-        case errc::malformed_bytes:
-            return "malformed bytes";
-        case errc::limit_exceeded:
-            return "limit exceeded";
-        case errc::negative_amount:
-            return "negative amount: use the opposite operation";
-        case errc::counter_overflow:
-            return "counter overflow";
-        case errc::insufficient_rights:
-            return "insufficient rights: use a smaller amount, or transfer rights from another replica";
-        case errc::clock_too_far_ahead:
-            return "timestamp too far in the future: check the sender's clock";
-        case errc::invalid_operation:
-            return "invalid operation";
-        }
-        return fmt::format("unknown error {}", value);
+        const auto* const row = std::ranges::find(crdt_errors, errc{value}, &crdt_error_row::code);
+        return row != std::end(crdt_errors) ? row->message : fmt::format("unknown error {}", value);
     }
 
     [[nodiscard]] bool equivalent(int value, const std::error_condition& condition) const noexcept override {
-        switch (static_cast<errc>(value)) {
-        case errc::malformed_bytes:
-            return condition == std::errc::bad_message;
-        case errc::negative_amount:
-        case errc::invalid_operation:
-            return condition == std::errc::invalid_argument;
-        case errc::counter_overflow:
-        case errc::clock_too_far_ahead:
-            return condition == std::errc::result_out_of_range;
-        case errc::limit_exceeded:
-        case errc::insufficient_rights:
-            break;
-        }
-        return false;
+        const auto* const row = std::ranges::find(crdt_errors, errc{value}, &crdt_error_row::code);
+        return row != std::end(crdt_errors) && row->condition && condition == *row->condition;
     }
 };
 

@@ -151,9 +151,6 @@ const std::error_category& category() noexcept {
 }
 
 retry retry_advice(std::error_code code) noexcept {
-    if (!code) {
-        return retry::never;
-    }
     const row* found = nullptr;
     if (code.category() == category()) {
         found = find(code.value());

@@ -119,7 +119,6 @@ private:
 
     void close(handle& target) noexcept override { delete &static_cast<reactor_handle&>(target); }
 
-    [[nodiscard]] bool receive(recv_op& operation);
     [[nodiscard]] bool send(send_op& operation);
     [[nodiscard]] bool connect(connect_op& operation);
     [[nodiscard]] bool accept(accept_op& operation);
@@ -145,7 +144,9 @@ bool asio_driver::submit(op& operation) noexcept {
     try {
         switch (operation.kind) {
         case op_kind::recv:
-            return receive(static_cast<recv_op&>(operation));
+            start(operation);
+            socket_of(operation).receive(operation, static_cast<recv_op&>(operation).buffer);
+            return false;
         case op_kind::send:
             return send(static_cast<send_op&>(operation));
         case op_kind::connect:
@@ -158,9 +159,8 @@ bool asio_driver::submit(op& operation) noexcept {
         case op_kind::resolve:
             return submit_to_resolver(static_cast<resolve_op&>(operation));
         default:
-            break;
+            return done_inline(operation, -EOPNOTSUPP);
         }
-        return done_inline(operation, -EOPNOTSUPP);
     } catch (...) {
         // Asio could not allocate memory for a handler.
         if (operation.state == op_state::in_flight) {
@@ -168,12 +168,6 @@ bool asio_driver::submit(op& operation) noexcept {
         }
         return done_inline(operation, -ENOMEM);
     }
-}
-
-bool asio_driver::receive(recv_op& operation) {
-    start(operation);
-    socket_of(operation).receive(operation, operation.buffer);
-    return false;
 }
 
 bool asio_driver::send(send_op& operation) {

@@ -4,6 +4,7 @@
 
 #include <cerrno>
 #include <cstring>
+#include <memory>
 #include <new>
 #include <stdexcept>
 
@@ -28,11 +29,6 @@ int result_of(Call&& call) noexcept {
             return -errno;
         }
     }
-}
-
-int open_file(const open_file_op& opening) noexcept {
-    return result_of(
-        [&] { return ::open(opening.path, native_flags(opening.options), opening.options.permissions); });
 }
 
 int write_at(const write_at_op& writing) noexcept {
@@ -77,11 +73,7 @@ int list_directory(list_directory_op& listing) noexcept try {
         return -errno;
     }
 
-    const struct closer {
-        ~closer() { ::closedir(opened); }
-
-        DIR* opened;
-    } closes{directory};
+    const std::unique_ptr<DIR, int (*)(DIR*)> closing(directory, &::closedir);
 
     for (;;) {
         errno = 0;
@@ -119,8 +111,11 @@ int native_flags(const file_options& options) noexcept {
 int run_blocking(file_op& operation) noexcept {
     const int descriptor = operation.descriptor;
     switch (operation.kind) {
-    case op_kind::open_file:
-        return open_file(static_cast<const open_file_op&>(operation));
+    case op_kind::open_file: {
+        const auto& opening = static_cast<const open_file_op&>(operation);
+        return result_of(
+            [&] { return ::open(opening.path, native_flags(opening.options), opening.options.permissions); });
+    }
     case op_kind::read_at: {
         const auto& reading = static_cast<const read_at_op&>(operation);
         return result_of([&] {

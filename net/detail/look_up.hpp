@@ -1,9 +1,11 @@
-// Looks up host names with getaddrinfo.
+// Looks up host names with getaddrinfo, and SRV records with the resolver of the C library.
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/service.hpp>
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -18,5 +20,10 @@ void check_host_name(const std::string& host);
 
 /// Throws if `result`, the result of a resolve_op, is an error code.
 void check_lookup_result(const std::string& host, int result);
+
+/// Appends the SRV records of `name` to `found`. Returns 0 or an error code of getaddrinfo. The call blocks. `server`
+/// is an IPv4 address that replaces the name servers of /etc/resolv.conf.
+[[nodiscard]] int look_up_service(const char* name, std::vector<service_record>& found,
+                                  const std::optional<endpoint>& server = std::nullopt);
 
 } // namespace phoenix::net::detail

@@ -1,7 +1,6 @@
 #include <phoenix/net/detail/resolver.hpp>
 
 #include <phoenix/net/detail/look_up.hpp>
-#include <phoenix/net/detail/look_up_service.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/without_signals.hpp>
 

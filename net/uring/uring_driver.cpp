@@ -1,21 +1,25 @@
 #include <phoenix/net/uring/uring_driver.hpp>
 
 #include <phoenix/net/core/frame_pool.hpp>
+#include <phoenix/net/detail/file_calls.hpp>
 #include <phoenix/net/detail/kernel_driver.hpp>
 #include <phoenix/net/detail/socket.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_op.hpp>
-#include <phoenix/net/uring/file_entry.hpp>
 #include <phoenix/net/uring/ring.hpp>
+
+#include <liburing.h>
 
 #include <cerrno>
 #include <ctime>
 #include <utility>
 #include <vector>
 
+#include <fcntl.h>
 #include <poll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
+#include <sys/types.h>
 #include <unistd.h>
 
 namespace phoenix::net {
@@ -37,6 +41,74 @@ public:
 
 int descriptor_of(const op& operation) noexcept {
     return static_cast<const uring_handle&>(*operation.target).descriptor;
+}
+
+/// True if the driver submits operations of this kind to io_uring.
+[[nodiscard]] bool ring_takes(op_kind kind) noexcept {
+    switch (kind) {
+    case op_kind::open_file:
+    case op_kind::read_at:
+    case op_kind::write_at:
+    case op_kind::sync_data:
+    case op_kind::preallocate:
+    case op_kind::rename:
+    case op_kind::remove_file:
+    case op_kind::create_directory:
+        return true;
+    default:
+        // io_uring can resize files only since Linux 6.9, and cannot list directories. `sync_directory` needs two
+        // system calls, but a submission queue entry performs only one.
+        return false;
+    }
+}
+
+/// Fills the entry, except its user data. Precondition: ring_takes(operation.kind).
+void prepare_file_entry(io_uring_sqe& entry, const file_op& operation) noexcept {
+    const int descriptor = operation.descriptor;
+    switch (operation.kind) {
+    case op_kind::open_file: {
+        const auto& opening = static_cast<const open_file_op&>(operation);
+        ::io_uring_prep_openat(&entry, AT_FDCWD, opening.path, detail::native_flags(opening.options),
+                               opening.options.permissions);
+        break;
+    }
+    case op_kind::read_at: {
+        const auto& reading = static_cast<const read_at_op&>(operation);
+        ::io_uring_prep_read(&entry, descriptor, reading.buffer.data(),
+                             static_cast<unsigned>(reading.buffer.size()), reading.offset);
+        break;
+    }
+    case op_kind::write_at: {
+        const auto& writing = static_cast<const write_at_op&>(operation);
+        ::io_uring_prep_write(&entry, descriptor, writing.data.data(),
+                              static_cast<unsigned>(writing.data.size()), writing.offset);
+        entry.rw_flags = writing.is_durable ? RWF_DSYNC : 0;
+        break;
+    }
+    case op_kind::sync_data:
+        ::io_uring_prep_fsync(&entry, descriptor, IORING_FSYNC_DATASYNC);
+        break;
+    case op_kind::preallocate: {
+        const auto& taking = static_cast<const preallocate_op&>(operation);
+        ::io_uring_prep_fallocate(&entry, descriptor, 0, static_cast<off_t>(taking.offset),
+                                  static_cast<off_t>(taking.bytes));
+        break;
+    }
+    case op_kind::rename: {
+        const auto& renaming = static_cast<const rename_op&>(operation);
+        ::io_uring_prep_renameat(&entry, AT_FDCWD, renaming.from, AT_FDCWD, renaming.to, 0);
+        break;
+    }
+    case op_kind::remove_file:
+        ::io_uring_prep_unlinkat(&entry, AT_FDCWD, static_cast<const path_op&>(operation).path, 0);
+        break;
+    case op_kind::create_directory:
+        ::io_uring_prep_mkdirat(&entry, AT_FDCWD, static_cast<const path_op&>(operation).path,
+                                detail::directory_permissions);
+        break;
+    default:
+        PHOENIX_ASSERT(false, "the ring has no such operation", operation.kind);
+    }
 }
 
 class uring_driver final : public detail::kernel_driver {
@@ -126,11 +198,9 @@ private:
     [[nodiscard]] bool submit_file(file_op& operation) noexcept;
     [[nodiscard]] io_uring_sqe& next_entry() noexcept;
     void submit_closes() noexcept;
-    void file_ended() noexcept;
     void close_without_ring() noexcept;
     void submit_cancel(op& operation) noexcept;
     void submit_late_cancels() noexcept;
-    void enable_once();
     void wait_without_ring(monotonic_time deadline) noexcept;
     void arm_wake() noexcept;
     static void check_entered(int result) noexcept;
@@ -260,7 +330,7 @@ bool uring_driver::submit(op& operation) noexcept {
 }
 
 bool uring_driver::submit_file(file_op& operation) noexcept {
-    if (!detail::ring_takes(operation.kind)) {
+    if (!ring_takes(operation.kind)) {
         return submit_to_threads(operation);
     }
     if (operation.target != nullptr) {
@@ -271,7 +341,7 @@ bool uring_driver::submit_file(file_op& operation) noexcept {
         submit_closes();
     }
     io_uring_sqe& entry = next_entry();
-    detail::prepare(entry, operation);
+    prepare_file_entry(entry, operation);
     ::io_uring_sqe_set_data(&entry, &operation);
     operation.state = op_state::in_flight;
     ++files_in_kernel_;
@@ -340,15 +410,6 @@ void uring_driver::submit_closes() noexcept {
     }
 }
 
-void uring_driver::enable_once() {
-    if (!ring_.is_enabled()) {
-        ring_.enable();
-    }
-    if (!wake_is_armed_) {
-        arm_wake();
-    }
-}
-
 void uring_driver::arm_wake() noexcept {
     io_uring_sqe& entry = next_entry();
     ::io_uring_prep_poll_multishot(&entry, wake_.get(), POLLIN);
@@ -361,7 +422,12 @@ void uring_driver::turn(monotonic_time deadline) {
         wait_without_ring(deadline);
         return;
     }
-    enable_once();
+    if (!ring_.is_enabled()) {
+        ring_.enable();
+    }
+    if (!wake_is_armed_) {
+        arm_wake();
+    }
     if (!late_cancels_.empty()) [[unlikely]] {
         submit_late_cancels();
     }
@@ -494,24 +560,18 @@ void uring_driver::handle_completion(const io_uring_cqe& entry) noexcept {
         complete(operation, entry.res);
         break;
     case op_kind::open_file:
-        file_ended();
         if (entry.res >= 0) {
             static_cast<open_file_op&>(operation).opened = &attach(entry.res);
         }
-        complete(operation, entry.res);
-        break;
+        [[fallthrough]];
     default:
         if (is_file_kind(operation.kind)) {
-            file_ended();
+            PHOENIX_ASSERT(files_in_kernel_ > 0, "each operation on a file ends once", files_in_kernel_);
+            --files_in_kernel_;
         }
         complete(operation, entry.res);
         break;
     }
-}
-
-void uring_driver::file_ended() noexcept {
-    PHOENIX_ASSERT(files_in_kernel_ > 0, "each operation on a file ends once", files_in_kernel_);
-    --files_in_kernel_;
 }
 
 void uring_driver::received(recv_stream_op& operation, int result, std::uint32_t flags) noexcept {

@@ -318,35 +318,32 @@ causal_status causal_service::status() const {
 
 void causal_service::write_metrics(telemetry::metric_writer& out) const {
     const causal_status now = status();
-    const auto add = [](telemetry::family_writer& to, const char* label, const char* value, auto number) {
-        to.add({{label, value}}, number);
-    };
     const causal_counters& counted = now.counters;
     auto operations =
         out.counter("phoenix_causal_operations_total", "Operations, by the event that was counted.");
-    add(operations, "event", "published", counted.published);
-    add(operations, "event", "delivered", counted.delivered);
-    add(operations, "event", "duplicate", counted.duplicate);
-    add(operations, "event", "overflowed", counted.overflowed);
-    add(operations, "event", "dropped", counted.dropped);
-    add(operations, "event", "evicted", counted.evicted);
-    add(operations, "event", "late", counted.late);
+    operations.add({{"event", "published"}}, counted.published);
+    operations.add({{"event", "delivered"}}, counted.delivered);
+    operations.add({{"event", "duplicate"}}, counted.duplicate);
+    operations.add({{"event", "overflowed"}}, counted.overflowed);
+    operations.add({{"event", "dropped"}}, counted.dropped);
+    operations.add({{"event", "evicted"}}, counted.evicted);
+    operations.add({{"event", "late"}}, counted.late);
     auto states = out.counter("phoenix_causal_states_total", "State transfers of causal delivery.");
-    add(states, "event", "sent", counted.states_sent);
-    add(states, "event", "merged", counted.states_merged);
-    add(states, "event", "failed", counted.states_failed);
+    states.add({{"event", "sent"}}, counted.states_sent);
+    states.add({{"event", "merged"}}, counted.states_merged);
+    states.add({{"event", "failed"}}, counted.states_failed);
     out.counter("phoenix_causal_fetches_total", "Requests for missing operations.").add(counted.fetches);
     out.counter("phoenix_causal_handler_failures_total", "Exceptions of the program's handler.")
         .add(counted.handler_failures);
 
     auto buffered = out.gauge("phoenix_causal_buffered_operations", "Operations in a buffer.");
-    add(buffered, "buffer", "queue", now.queue.operations);
-    add(buffered, "buffer", "pending", now.pending.operations);
-    add(buffered, "buffer", "log", now.log.operations);
+    buffered.add({{"buffer", "queue"}}, now.queue.operations);
+    buffered.add({{"buffer", "pending"}}, now.pending.operations);
+    buffered.add({{"buffer", "log"}}, now.log.operations);
     auto bytes = out.gauge("phoenix_causal_buffered_bytes", "Size of the operations in a buffer.");
-    add(bytes, "buffer", "queue", now.queue.bytes);
-    add(bytes, "buffer", "pending", now.pending.bytes);
-    add(bytes, "buffer", "log", now.log.bytes);
+    bytes.add({{"buffer", "queue"}}, now.queue.bytes);
+    bytes.add({{"buffer", "pending"}}, now.pending.bytes);
+    bytes.add({{"buffer", "log"}}, now.log.bytes);
     out.gauge("phoenix_causal_loading", "1 until this node has the operations of its peers.")
         .add(now.is_loading);
     out.gauge("phoenix_causal_stability_blocker_id", "A member that stability waits for, or 0.")

@@ -18,7 +18,7 @@ copy_repair::copy_repair(client_copy& copy, std::span<const std::byte> key, repa
 }
 
 void copy_repair::skip(const codec::copy_entry& entry) {
-    skipped_.insert(index_.name_of(entry.type, entry.key));
+    skipped_.insert(index_.key_hash_of(entry.type, entry.key));
 }
 
 std::optional<codec::frame> copy_repair::work() {
@@ -59,9 +59,10 @@ void copy_repair::receive(const codec::received_frame& frame) {
         is_done_ = !is_comparable_ || digest.root == ours.root;
         search_.emplace(index_);
     } else if (frame.kind() == codec::frame_kind::merkle_reply) {
-        for (const std::uint64_t name : search_->take(codec::decode<codec::merkle_reply>(frame, frames_))) {
-            if (!skipped_.contains(field_element(name))) {
-                differing_.push_back(name);
+        for (const std::uint64_t key_hash :
+             search_->take(codec::decode<codec::merkle_reply>(frame, frames_))) {
+            if (!skipped_.contains(field_element(key_hash))) {
+                differing_.push_back(key_hash);
             }
         }
     } else {
@@ -84,15 +85,15 @@ void copy_repair::receive_copies(const codec::object_copies& answer) {
     }
 }
 
-void copy_repair::replace(field_element name, const codec::object_copy& theirs,
+void copy_repair::replace(field_element key_hash, const codec::object_copy& theirs,
                           std::vector<std::byte> state) {
-    if (skipped_.contains(name) || index_.state_of(name).value() == theirs.hash) {
+    if (skipped_.contains(key_hash) || index_.value_hash_of(key_hash).value() == theirs.hash) {
         return;
     }
     if (theirs.hash != 0) {
         copy_.repair(
             {codec::copy_action::replace, theirs.type, std::string(key_text(theirs.key)), std::move(state)});
-    } else if (const std::optional<std::size_t> index = index_.find(name)) {
+    } else if (const std::optional<std::size_t> index = index_.find(key_hash)) {
         const stored_object& ours = copy_.objects().at(*index);
         copy_.repair({codec::copy_action::erase, ours.type().id(), std::string(ours.key())});
     }

@@ -18,8 +18,8 @@ using codec::clock_standing;
 
 constexpr net::nanoseconds clock_probe_interval = std::chrono::seconds(5);
 constexpr net::nanoseconds clock_verdict_interval = std::chrono::seconds(1);
-/// News is collected for this long before it is judged or relayed.
-constexpr net::nanoseconds clock_news_delay = std::chrono::milliseconds(20);
+/// Changes are collected for this long before they are judged or relayed.
+constexpr net::nanoseconds clock_change_delay = std::chrono::milliseconds(20);
 constexpr net::nanoseconds clock_reading_lifetime = std::chrono::seconds(12);
 constexpr net::nanoseconds clock_dispute_time = std::chrono::seconds(15);
 static_assert(clock_dispute_time > clock_reading_lifetime, "a single frame must not win a dispute");
@@ -98,7 +98,7 @@ void clock_exchange::watch_wall_clock(net::monotonic_time now) {
         // If the machine was suspended, the readings are older than they seem.
         for (auto& [id, link] : links_) {
             link.readings.clear();
-            link.question = 0;
+            link.probe = 0;
         }
     }
     announce(now, cluster_->members().self());
@@ -204,7 +204,7 @@ void clock_exchange::judge(net::monotonic_time now) {
     for (const auto& [node, vote] : votes) {
         const auto [known, is_new] = announced_.try_emplace(node, vote.standing);
         if (std::exchange(known->second, vote.standing) != vote.standing || is_new) {
-            announce(net::later(now, clock_news_delay), node_id(node));
+            announce(net::later(now, clock_change_delay), node_id(node));
         }
     }
     const clock_poll poll = make_poll(now, votes);
@@ -338,14 +338,14 @@ void clock_exchange::receive(net::monotonic_time now, link_id link, const codec:
     send_due_ = now;
     if (message.asks != 0) {
         from.peer_probe = message.asks;
-        if (message.answers == 0 && from.question == 0) {
+        if (message.answers == 0 && from.probe == 0) {
             from.due = now;
         }
     }
-    if (message.answers == 0 || message.answers != from.question) {
+    if (message.answers == 0 || message.answers != from.probe) {
         return;
     }
-    from.question = 0;
+    from.probe = 0;
     const auto error = std::chrono::ceil<microseconds>((now - from.asked_at) / 2);
     if (error > clock_tolerance) {
         from.due = now;
@@ -354,7 +354,7 @@ void clock_exchange::receive(net::monotonic_time now, link_id link, const codec:
     from.readings = std::move(message.rows);
     from.read_at = now - error;
     from.error = error;
-    judge_due_ = std::min(judge_due_, net::later(now, clock_news_delay));
+    judge_due_ = std::min(judge_due_, net::later(now, clock_change_delay));
     if (!std::exchange(from.has_answered, true)) {
         // The frames that follow have stamps, which are checked against the time.
         judge(now);
@@ -395,9 +395,9 @@ clock_exchange::readings_for(net::monotonic_time now, const link_state& link, co
 }
 
 void clock_exchange::send_due_frames(net::monotonic_time now, protocol_output& out) {
-    // An unanswered question is replaced only when its answer would come too late.
+    // An unanswered probe is replaced only when its answer would come too late.
     const auto next_probe = [](const link_state& link) {
-        return link.question != 0 ? net::later(link.asked_at, clock_probe_interval) : link.due;
+        return link.probe != 0 ? net::later(link.asked_at, clock_probe_interval) : link.due;
     };
     std::optional<vote_map> votes;
     net::monotonic_time next = net::no_deadline;
@@ -410,7 +410,7 @@ void clock_exchange::send_due_frames(net::monotonic_time now, protocol_output& o
             message.rows = readings_for(now, link, *votes);
         }
         if (next_probe(link) <= now) {
-            message.asks = link.question = ++probes_;
+            message.asks = link.probe = ++probes_;
             link.asked_at = now;
             link.due = net::later(now, clock_probe_interval);
         }
@@ -423,7 +423,7 @@ void clock_exchange::send_due_frames(net::monotonic_time now, protocol_output& o
 }
 
 void clock_exchange::tick(net::monotonic_time now, protocol_output& out) {
-    if (now - watched_at_ >= clock_news_delay) {
+    if (now - watched_at_ >= clock_change_delay) {
         watch_wall_clock(now);
     }
     if (judge_due_ <= now) {

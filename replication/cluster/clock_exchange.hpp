@@ -112,11 +112,11 @@ private:
     struct link_state {
         crdt::replica_id peer;
         bool has_answered = false;
-        /// The unanswered question of this node, and that of the peer; 0 for none.
-        std::uint64_t question = 0;
+        /// The unanswered probe of this node, and that of the peer; 0 for none.
+        std::uint64_t probe = 0;
         std::uint64_t peer_probe = 0;
         net::monotonic_time asked_at = {};
-        /// The time of the next question. Asking makes the peer ask in turn, so it also announces news.
+        /// The time of the next probe. Asking makes the peer ask in turn, so it also announces changes.
         net::monotonic_time due = {};
         /// The peer's last answer, which was sent within `error` of `read_at`.
         std::vector<codec::clock_reading> readings = {};

@@ -1,4 +1,3 @@
-// The part of list_exchange that spreads lists, and opens and closes links.
 #include <phoenix/replication/cluster/list_exchange.hpp>
 
 #include <phoenix/config.hpp>
@@ -319,6 +318,8 @@ void list_exchange::check() const noexcept {
                        link.is_admitted, current_.number);
     }
 }
+
+// --- Requests.
 
 codec::list_row list_exchange::own_row(const codec::raft_member_list& in) const {
     return joining_row(

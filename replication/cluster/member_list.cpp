@@ -12,7 +12,7 @@ namespace phoenix::replication {
 
 namespace {
 
-[[nodiscard]] constexpr bool is_forgotten(const codec::member& row) noexcept {
+[[nodiscard]] constexpr bool is_removed_row(const codec::member& row) noexcept {
     return row.listing % 2 != 0;
 }
 
@@ -102,7 +102,7 @@ bool member_list::remove_member(node_id node, bool is_for_good) {
         return false;
     }
     codec::member& row = found->second;
-    if (is_forgotten(row) && (row.is_dismissed || !is_for_good)) {
+    if (is_removed_row(row) && (row.is_dismissed || !is_for_good)) {
         return false;
     }
     row.listing |= 1;
@@ -126,7 +126,7 @@ void member_list::restore(node_id node) {
         ++arrivals_;
         changes_.note(node);
     }
-    if (number_ == 0 && found != rows_.end() && is_forgotten(found->second)) {
+    if (number_ == 0 && found != rows_.end() && is_removed_row(found->second)) {
         ++found->second.listing;
         found->second.is_dismissed = false;
         ++arrivals_;
@@ -164,7 +164,7 @@ bool member_list::is_listed(node_id node) const noexcept {
         return std::ranges::binary_search(configured_, node);
     }
     const auto found = rows_.find(node);
-    return found == rows_.end() || !is_forgotten(found->second);
+    return found == rows_.end() || !is_removed_row(found->second);
 }
 
 bool member_list::is_awaited(node_id node) const {
@@ -228,7 +228,7 @@ node_id member_list::find_absent() const noexcept {
         return excluded().front();
     }
     const auto found = std::ranges::find_if(
-        rows_, [](const auto& each) { return is_forgotten(each.second) && !each.second.is_dismissed; });
+        rows_, [](const auto& each) { return is_removed_row(each.second) && !each.second.is_dismissed; });
     return (configured_.empty() || number_ != 0) && found != rows_.end() ? found->first : node_id();
 }
 
@@ -285,7 +285,7 @@ bool member_list::has_all_for(node_id from, node_id to) const noexcept {
 
 void member_list::check() const noexcept {
     const auto own = rows_.find(self_);
-    PHOENIX_ASSERT(number_ != 0 || own == rows_.end() || !is_forgotten(own->second),
+    PHOENIX_ASSERT(number_ != 0 || own == rows_.end() || !is_removed_row(own->second),
                    "only an agreed list can lack the local node", self_, own->second.listing);
     PHOENIX_ASSERT(number_ == 0 || !configured_.empty(), "an agreed list has a member", number_);
 }

@@ -2,109 +2,73 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <optional>
+
 namespace phoenix::replication {
 
 namespace {
+
+struct replication_error_row {
+    errc code;
+    const char* message;
+    std::optional<std::errc> condition = {};
+};
+
+constexpr replication_error_row replication_errors[] = {
+    {errc::invalid_options, "invalid options", std::errc::invalid_argument},
+    {errc::unknown_type, "unknown type", std::errc::protocol_error},
+    {errc::unknown_method, "unknown method"},
+    {errc::overloaded, "too many unanswered calls"},
+    {errc::handler_failed, "the handler failed"},
+    {errc::protocol_violation, "protocol violation", std::errc::protocol_error},
+    {errc::limit_exceeded, "limit exceeded"},
+    {errc::refused, "refused"},
+    {errc::cryptography_failed, "cryptography failed"},
+    {errc::fenced, "fenced: a later process runs with this node's id"},
+    {errc::stopping, "the node is stopping"},
+    {errc::unsupported_type, "unsupported type"},
+    {errc::closed, "the session was closed"},
+    {errc::not_durable, "it is unknown whether the change is durable"},
+    {errc::unreadable_data, "data on disk is damaged"},
+    {errc::unsupported_format, "unsupported file format"},
+    {errc::storage_full, "the disk is full", std::errc::no_space_on_device},
+    {errc::storage_in_use, "another process uses the folder", std::errc::device_or_resource_busy},
+    {errc::unavailable, "the group is unavailable"},
+    {errc::invalid_request, "invalid request"},
+    {errc::compacted, "the entries are no longer in the log"},
+    {errc::reloading, "the node is about to load again"},
+    {errc::level_not_met, "the consistency level was not met"},
+    {errc::conflict, "conflict with a concurrent change"},
+    {errc::schema_mismatch, "the schemas of the members differ"},
+    {errc::outcome_expired, "the outcome is no longer known"},
+    {errc::not_leader, "this node is not the leader"},
+    {errc::queued, "the operation is queued"},
+    {errc::not_linked, "the peer is not linked"},
+    {errc::not_ready, "the node is not ready"},
+    {errc::busy, "an earlier operation has not ended"},
+    {errc::stale, "the node is out of date"},
+    {errc::incomplete, "the data is incomplete"},
+    {errc::interrupted, "the operation was interrupted"},
+    {errc::members_absent, "absent members pin too much memory"},
+    {errc::provisional_time, "the cluster time is provisional"},
+    {errc::invalid_token, "invalid token", std::errc::invalid_argument},
+};
 
 class replication_category final : public std::error_category {
 public:
     [[nodiscard]] const char* name() const noexcept override { return "phoenix.replication"; }
 
     [[nodiscard]] std::string message(int value) const override {
-        switch (static_cast<errc>(value)) {
-        case errc::invalid_options:
-            return "invalid options";
-        case errc::unknown_type:
-            return "unknown type";
-        case errc::unknown_method:
-            return "unknown method";
-        case errc::overloaded:
-            return "too many unanswered calls";
-        case errc::handler_failed:
-            return "the handler failed";
-        case errc::protocol_violation:
-            return "protocol violation";
-        case errc::limit_exceeded:
-            return "limit exceeded";
-        case errc::refused:
-            return "refused";
-        case errc::cryptography_failed:
-            return "cryptography failed";
-        case errc::fenced:
-            return "fenced: a later process runs with this node's id";
-        case errc::stopping:
-            return "the node is stopping";
-        case errc::unsupported_type:
-            return "unsupported type";
-        case errc::closed:
-            return "the session was closed";
-        case errc::not_durable:
-            return "it is unknown whether the change is durable";
-        case errc::unreadable_data:
-            return "data on disk is damaged";
-        case errc::unsupported_format:
-            return "unsupported file format";
-        case errc::storage_full:
-            return "the disk is full";
-        case errc::storage_in_use:
-            return "another process uses the folder";
-        case errc::unavailable:
-            return "the group is unavailable";
-        case errc::invalid_request:
-            return "invalid request";
-        case errc::compacted:
-            return "the entries are no longer in the log";
-        case errc::reloading:
-            return "the node is about to load again";
-        case errc::level_not_met:
-            return "the consistency level was not met";
-        case errc::conflict:
-            return "conflict with a concurrent change";
-        case errc::schema_mismatch:
-            return "the schemas of the members differ";
-        case errc::outcome_expired:
-            return "the outcome is no longer known";
-        case errc::not_leader:
-            return "this node is not the leader";
-        case errc::queued:
-            return "the operation is queued";
-        case errc::not_linked:
-            return "the peer is not linked";
-        case errc::not_ready:
-            return "the node is not ready";
-        case errc::busy:
-            return "an earlier operation has not ended";
-        case errc::stale:
-            return "the node is out of date";
-        case errc::incomplete:
-            return "the data is incomplete";
-        case errc::interrupted:
-            return "the operation was interrupted";
-        case errc::members_absent:
-            return "absent members pin too much memory";
-        case errc::provisional_time:
-            return "the cluster time is provisional";
-        case errc::invalid_token:
-            return "invalid token";
-        }
-        return fmt::format("unknown error {}", value);
+        const auto* const row =
+            std::ranges::find(replication_errors, errc{value}, &replication_error_row::code);
+        return row != std::end(replication_errors) ? row->message : fmt::format("unknown error {}", value);
     }
 
     [[nodiscard]] bool equivalent(int value, const std::error_condition& condition) const noexcept override {
-        switch (static_cast<errc>(value)) {
-        case errc::invalid_options:
-        case errc::invalid_token:
-            return condition == std::errc::invalid_argument;
-        case errc::unknown_type:
-        case errc::protocol_violation:
-            return condition == std::errc::protocol_error;
-        case errc::storage_full:
-            return condition == std::errc::no_space_on_device;
-        case errc::storage_in_use:
-            return condition == std::errc::device_or_resource_busy;
-        default:
-            return false;
-        }
+        const auto* const row =
+            std::ranges::find(replication_errors, errc{value}, &replication_error_row::code);
+        return row != std::end(replication_errors) && row->condition && condition == *row->condition;
     }
 };
 

@@ -1,16 +1,9 @@
 #include <phoenix/replication/core/identity.hpp>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 namespace phoenix::replication {
-
-namespace {
-
-[[nodiscard]] char hex_digit_of(std::uint64_t number) noexcept {
-    return "0123456789abcdef"[number % 16];
-}
-
-} // namespace
 
 std::string to_string(const crdt::replica_id& replica) {
     return fmt::format("{}/{}", replica.node, replica.incarnation);
@@ -34,20 +27,11 @@ crdt::version_vector from_wire(const std::vector<codec::vector_entry>& entries) 
 }
 
 std::string describe_nodes(std::span<const node_id> ids) {
-    std::string text = ids.size() == 1 ? "node" : "nodes";
-    for (std::size_t index = 0; index < ids.size(); ++index) {
-        text += index == 0 ? " " : ", ";
-        text += std::to_string(ids[index]);
-    }
-    return text;
+    return ids.empty() ? "nodes" : fmt::format("node{} {}", ids.size() == 1 ? "" : "s", fmt::join(ids, ", "));
 }
 
 std::string type_to_string(std::uint64_t id) {
-    std::string text = "0x";
-    for (int shift = 60; shift >= 0; shift -= 4) {
-        text += hex_digit_of(id >> shift);
-    }
-    return text;
+    return fmt::format("0x{:016x}", id);
 }
 
 std::string quote_key(std::string_view key) {
@@ -58,7 +42,7 @@ std::string quote_key(std::string_view key) {
         if (code >= ' ' && code <= '~' && each != '"' && each != '\\') {
             text += each;
         } else {
-            text += {'\\', 'x', hex_digit_of(code >> 4U), hex_digit_of(code)};
+            text += fmt::format("\\x{:02x}", code);
         }
     }
     return text + (key.size() > shown_max ? "\"..." : "\"");

@@ -157,48 +157,6 @@ void write_buffers(metric_writer& out, const node_status& status) {
     }
 }
 
-} // namespace
-
-void write_node_metrics(metric_writer& out, const node_status& status) {
-    write_identity(out, status);
-    write_membership(out, status);
-    write_delta(out, status);
-    write_repair(out, status.convergence);
-    write_gc(out, status.gc);
-    if (status.durability) {
-        write_durability(out, *status.durability);
-    }
-    write_buffers(out, status);
-}
-
-void write_consistency_metrics(telemetry::metric_writer& out, const wait_totals& writes,
-                               const wait_totals& reads, const wait_totals& tokens,
-                               std::uint64_t tokens_issued) {
-    auto waits = out.counter("phoenix_consistency_waits_total", "Finished waits for a level or a token.");
-    auto time = out.counter("phoenix_consistency_wait_seconds_total", "Time that these waits took.");
-    const auto add = [&](const char* kind, const wait_totals& counted) {
-        waits.add({{"kind", kind}, {"outcome", "met"}}, counted.met);
-        waits.add({{"kind", kind}, {"outcome", "timed_out"}}, counted.timed_out);
-        time.add({{"kind", kind}}, counted.time);
-    };
-    add("write", writes);
-    add("read", reads);
-    add("token", tokens);
-    out.counter("phoenix_tokens_issued_total", "Causal tokens that this node has issued.").add(tokens_issued);
-}
-
-void write_loop_metrics(metric_writer& out, const net::loop_statistics& counted) {
-    out.counter("phoenix_loop_turns_total", "Iterations of the event loop.").add(counted.turns);
-    out.counter("phoenix_loop_operations_total", "Operations on sockets and files.").add(counted.operations);
-    out.counter("phoenix_loop_inline_completions_total", "Awaits that continued without suspending.")
-        .add(counted.inline_completions);
-    out.counter("phoenix_loop_posts_total", "Calls that were posted to the loop.").add(counted.posts);
-}
-
-namespace {
-
-using telemetry::metric_writer;
-
 void write_lag(metric_writer& out, const std::string& peer, const lag_status& lag) {
     const telemetry::label_set labels{{"peer", peer}};
     out.gauge("phoenix_peer_backlog_batches", "Batches that the peer has not acknowledged.")
@@ -274,6 +232,42 @@ template <class Row>
 }
 
 } // namespace
+
+void write_node_metrics(metric_writer& out, const node_status& status) {
+    write_identity(out, status);
+    write_membership(out, status);
+    write_delta(out, status);
+    write_repair(out, status.convergence);
+    write_gc(out, status.gc);
+    if (status.durability) {
+        write_durability(out, *status.durability);
+    }
+    write_buffers(out, status);
+}
+
+void write_consistency_metrics(telemetry::metric_writer& out, const wait_totals& writes,
+                               const wait_totals& reads, const wait_totals& tokens,
+                               std::uint64_t tokens_issued) {
+    auto waits = out.counter("phoenix_consistency_waits_total", "Finished waits for a level or a token.");
+    auto time = out.counter("phoenix_consistency_wait_seconds_total", "Time that these waits took.");
+    const auto add = [&](const char* kind, const wait_totals& counted) {
+        waits.add({{"kind", kind}, {"outcome", "met"}}, counted.met);
+        waits.add({{"kind", kind}, {"outcome", "timed_out"}}, counted.timed_out);
+        time.add({{"kind", kind}}, counted.time);
+    };
+    add("write", writes);
+    add("read", reads);
+    add("token", tokens);
+    out.counter("phoenix_tokens_issued_total", "Causal tokens that this node has issued.").add(tokens_issued);
+}
+
+void write_loop_metrics(metric_writer& out, const net::loop_statistics& counted) {
+    out.counter("phoenix_loop_turns_total", "Iterations of the event loop.").add(counted.turns);
+    out.counter("phoenix_loop_operations_total", "Operations on sockets and files.").add(counted.operations);
+    out.counter("phoenix_loop_inline_completions_total", "Awaits that continued without suspending.")
+        .add(counted.inline_completions);
+    out.counter("phoenix_loop_posts_total", "Calls that were posted to the loop.").add(counted.posts);
+}
 
 void write_peer_metrics(metric_writer& out, const node_status& status) {
     auto linked = out.gauge("phoenix_peer_linked", "1 if there is a link to the peer.");

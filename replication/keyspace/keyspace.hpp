@@ -8,8 +8,8 @@
 //   if (found) { std::cout << found.value.contains("tea"); }
 //
 // A write may be carried out by another node, so it consists of a named operation and an argument.
-// A request is carried out by this node if it holds the key's group, and otherwise by a linked holder. Levels count the
-// replicas of that group: docs/guides/keyspaces.md. Use a keyspace only on the loop's thread, and end all of its
+// A request is carried out by this node if it holds the key's group, and otherwise by a linked replica. Levels count
+// the replicas of that group: docs/guides/keyspaces.md. Use a keyspace only on the loop's thread, and end all of its
 // tasks before its node is destroyed.
 #pragma once
 
@@ -66,7 +66,7 @@ public:
 
     /// Defines an operation for all keyspaces of the node: `edit(editor, argument)` changes an object of type T. For
     /// types that order writes by time, `edit` may take a crdt::timestamp as its third parameter. Define the operation
-    /// under the same name on all members before one of them uses it. `edit` runs once for each write, on one holder.
+    /// under the same name on all members before one of them uses it. `edit` runs once for each write, on one replica.
     /// If it throws, its changes stay, and the outcome is `unknown`. Throws errc::invalid_options if the name is in
     /// use.
     template <crdt::delta_crdt T, crdt::byte_value Argument, class Edit>
@@ -102,7 +102,7 @@ public:
         return operate(what.id_, std::move(key), crdt::encode(argument), wanted, timeout);
     }
 
-    /// Like update(), but removes the content of the object, as far as the holder that carries it out has received it.
+    /// Like update(), but removes the content of the object, as far as the replica that carries it out has received it.
     /// Throws errc::unknown_type if T is not registered.
     template <crdt::removable T>
     [[nodiscard]] net::task<result<acknowledgements>> remove(std::string key, consistency_level wanted,
@@ -110,7 +110,7 @@ public:
         return remove_object(types().at<T>(), std::move(key), wanted, timeout);
     }
 
-    /// Returns a copy of an object, from a holder that has caught up with as many replicas as the level requires. The
+    /// Returns a copy of an object, from a replica that has caught up with as many replicas as the level requires. The
     /// read is rejected if this takes longer than `timeout`, or if the object must come from another node and does not
     /// fit into a frame. The value is bottom then, and if the object does not exist. The errors are those of update().
     /// The task also throws errc::unknown_type if T is not registered.

@@ -15,10 +15,10 @@ namespace phoenix::replication::placement {
 
 /// A node's relation to a shard.
 enum class group_role : std::uint8_t {
-    none,    ///< the node is not a holder, and has no copy
-    loading, ///< the node is a holder, but has not caught up yet
-    holding, ///< the node is a holder, and has caught up
-    leaving, ///< the node is no longer a holder, and keeps its copy until the replicas have acknowledged it
+    none,    ///< the node is not a replica, and has no copy
+    loading, ///< the node is a replica, but has not caught up yet
+    holding, ///< the node is a replica, and has caught up
+    leaving, ///< the node is no longer a replica, and keeps its copy until the replicas have acknowledged it
 };
 
 struct group_status {

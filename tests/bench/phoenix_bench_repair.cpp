@@ -98,8 +98,8 @@ std::vector<bench::set_id> ids_of(const side& from) {
     std::vector<bench::set_id> ids;
     const crdt::keyed_hash hash({});
     for (std::size_t index = 0; index < from.objects.indices(); ++index) {
-        const std::array<std::uint64_t, 2> parts{from.index.name(index).value(),
-                                                 from.index.state(index).value()};
+        const std::array<std::uint64_t, 2> parts{from.index.key_hash(index).value(),
+                                                 from.index.value_hash(index).value()};
         const crdt::hash128 first = hash(std::as_bytes(std::span(parts)));
         ids.push_back({first.high, first.low, parts[0], parts[1]});
     }
@@ -150,7 +150,7 @@ void measure(side& ours, side& theirs, std::size_t keys, std::size_t differing) 
     to.line("CPU of both sides, the tree alone", "us", by_tree.cpu_us, rival.data(), by_ranges.cpu_us);
 
     for (std::size_t index = 0; index < ours.objects.indices(); ++index) {
-        if (ours.index.state(index) != theirs.index.state_of(ours.index.name(index))) {
+        if (ours.index.value_hash(index) != theirs.index.value_hash_of(ours.index.key_hash(index))) {
             copy(ours, theirs, index);
         }
     }

@@ -104,7 +104,7 @@ using named_number = std::pair<std::string_view, std::uint64_t>;
 } // namespace
 
 raft_request raft_frontend::new_request(const reply_writer& reply) const {
-    return {reply.protocol(), static_cast<std::int64_t>(self_.cluster_time() / 1000)};
+    return {reply.protocol(), static_cast<std::int64_t>(node_.cluster_time() / 1000)};
 }
 
 net::task<> raft_frontend::answer(client_state& client, std::span<const std::string_view> request,
@@ -115,7 +115,7 @@ net::task<> raft_frontend::answer(client_state& client, std::span<const std::str
         if (what.name == "phoenix.raft" && !is_revision_request(request)) {
             co_await administer(request, reply);
         } else if (what.name == "phoenix.members") {
-            co_await answer_members(members_, self_, group_, request, reply);
+            co_await answer_members(members_, node_, group_, request, reply);
         } else if (what.name == "watch") {
             co_await watch(client, request, reply);
         } else if (what.name == "exec" || what.has(command_flag::write)) {

@@ -23,9 +23,9 @@ class raft_frontend {
 public:
     /// `backups` is the directory for backups, or empty if there is none. `members` may be null. All other arguments
     /// must outlive this object.
-    raft_frontend(const replication::node& self, raft::group agreed, raft_keys& keys, std::string backups,
+    raft_frontend(const replication::node& node, raft::group agreed, raft_keys& keys, std::string backups,
                   replication::member_service* members)
-        : self_(self), group_(agreed), keys_(keys), backups_(std::move(backups)), members_(members) {}
+        : node_(node), group_(agreed), keys_(keys), backups_(std::move(backups)), members_(members) {}
 
     /// Writes the reply. `request` must stay valid until the task ends.
     [[nodiscard]] net::task<> answer(client_state& client, std::span<const std::string_view> request,
@@ -50,7 +50,7 @@ private:
     void reply_status(reply_writer& reply) const;
     [[nodiscard]] raft_request new_request(const reply_writer& reply) const;
 
-    const replication::node& self_;
+    const replication::node& node_;
     raft::group group_;
     raft_keys& keys_;
     const std::string backups_;

@@ -2,7 +2,7 @@
 //
 //   client_ports ports(options);
 //   co_await net::until_free([&] { ports.open(here, options); });
-//   co_await serve_clients(ports.plain(), run, self, {}, nullptr, ports.secure());
+//   co_await serve_clients(ports.plain(), run, node, {}, nullptr, ports.secure());
 #pragma once
 
 #include <phoenix/net/endpoint.hpp>

@@ -83,7 +83,7 @@ constexpr std::size_t surplus_max = admission::lingering_max + 16;
 /// State shared by all connections of all ports.
 struct service {
     executor& run;
-    replication::node& self;
+    replication::node& node;
     /// Null if this server does not support keys that begin with "raft:".
     raft_frontend* agreed;
     const server_options& options;
@@ -133,13 +133,13 @@ net::task<bool> count_copies(net::task<replication::result<replication::acknowle
 }
 
 /// Waits until `wanted` other members can be reached, and sets `reachable` to their number.
-net::task<bool> count_reachable(const replication::node& self, std::size_t wanted, net::nanoseconds timeout,
+net::task<bool> count_reachable(const replication::node& node, std::size_t wanted, net::nanoseconds timeout,
                                 std::size_t& reachable) {
     net::loop& here = co_await net::this_loop();
     const net::monotonic_time due = net::later(here.now(), timeout);
     for (;;) {
         reachable = 0;
-        for (const replication::member_lag& each : self.lag().members) {
+        for (const replication::member_lag& each : node.lag().members) {
             reachable += each.reached != replication::member_route::unreachable ? 1 : 0;
         }
         if (reachable >= wanted || here.now() >= due) {
@@ -149,10 +149,10 @@ net::task<bool> count_reachable(const replication::node& self, std::size_t wante
     }
 }
 
-net::task<bool> is_reached_within(replication::node& self, const replication::causal_token& token,
+net::task<bool> is_reached_within(replication::node& node, const replication::causal_token& token,
                                   net::nanoseconds timeout) {
     try {
-        co_await self.reach(token, timeout);
+        co_await node.reach(token, timeout);
         co_return true;
     } catch (const std::system_error& e) {
         if (e.code() != net::errc::timed_out) {
@@ -168,7 +168,7 @@ public:
     connection(service& all, net::loop& here, client_stream& peer, const net::endpoint& address,
                std::uint64_t generation)
         : reply_backlog(all.backlogs, all.options.backlog_bytes_max), all_(all), loop_(here), peer_(peer),
-          requests_(all.options.requests, &all.self.buffers()), reply_(2, all.options.backlog_bytes_max) {
+          requests_(all.options.requests, &all.node.buffers()), reply_(2, all.options.backlog_bytes_max) {
         reply_.share_large_values();
         state_.large = &requests_.large();
         // The client of a Unix socket has no address. Redis shows the path of the socket instead.
@@ -477,7 +477,7 @@ net::task<> connection::agree() {
 
 net::task<> connection::answer_sync(node_id peer) {
     const replication::result<replication::transfer_status> result =
-        co_await all_.self.request_full_sync(peer);
+        co_await all_.node.request_full_sync(peer);
     if (result) {
         reply_.integer(static_cast<std::int64_t>(result.value.objects));
     } else {
@@ -523,7 +523,7 @@ net::task<> connection::watch_presence() {
 }
 
 net::task<bool> connection::wait_for_copies(const outcome& asked) {
-    replication::node& self = all_.self;
+    replication::node& node = all_.node;
     const bool is_durable = asked.what == outcome::kind::wait_durable;
     const replication::consistency_level joined = replication::consistency_level::others(asked.nodes);
     const replication::consistency_level wanted = is_durable ? joined.durable() : joined;
@@ -532,17 +532,17 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
     std::size_t copies = 0;
     const timed_wait wait = [&](net::nanoseconds timeout) {
         if (counts_peers) {
-            return count_reachable(self, asked.nodes, timeout, copies);
+            return count_reachable(node, asked.nodes, timeout, copies);
         }
-        return count_copies(state_.needs_barrier ? self.write_barrier(wanted, timeout)
-                                                 : self.until_acknowledged(asked.mark, wanted, timeout),
+        return count_copies(state_.needs_barrier ? node.write_barrier(wanted, timeout)
+                                                 : node.until_acknowledged(asked.mark, wanted, timeout),
                             copies);
     };
     const net::monotonic_time due = net::later(loop_.now(), asked.at_most);
     // This first attempt also asks the peers to sync their disks, which then work at the same time as this peer's.
     const bool is_met = co_await wait(0ns);
     std::int64_t here = 0;
-    if (is_durable && self.brief_status().durability) {
+    if (is_durable && node.brief_status().durability) {
         const net::nanoseconds timeout = asked.needs_local ? asked.at_most : net::nanoseconds(0);
         here = co_await commit_within(timeout);
     }
@@ -558,7 +558,7 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
     }
     if (!counts_peers && !state_.needs_barrier) {
         copies =
-            self.acknowledged(asked.mark, wanted).value.others; // more may have arrived during the commit
+            node.acknowledged(asked.mark, wanted).value.others; // more may have arrived during the commit
     }
     reply_.integer(static_cast<std::int64_t>(copies));
     co_return true;
@@ -567,16 +567,16 @@ net::task<bool> connection::wait_for_copies(const outcome& asked) {
 net::task<bool> connection::reach(net::nanoseconds at_most) {
     const replication::causal_token token = std::exchange(state_.awaited, {});
     const timed_wait wait = [&](net::nanoseconds timeout) {
-        return is_reached_within(all_.self, token, timeout);
+        return is_reached_within(all_.node, token, timeout);
     };
     try {
-        if (!all_.self.has_reached(token)) {
+        if (!all_.node.has_reached(token)) {
             const bool is_there = co_await wait_while_connected(wait, net::later(loop_.now(), at_most));
             if (!is_there) {
                 co_return false;
             }
             // After a timeout, this throws an error that names the missing writes.
-            co_await all_.self.reach(token, 0ns);
+            co_await all_.node.reach(token, 0ns);
         }
         reply_.ok();
     } catch (const std::system_error& e) {
@@ -609,7 +609,7 @@ net::task<bool> connection::wait_while_connected(const timed_wait& wait, net::mo
 
 net::task<std::int64_t> connection::commit_within(net::nanoseconds at_most) {
     try {
-        co_await net::with_deadline(watching_presence(all_.self.until_durable()), at_most);
+        co_await net::with_deadline(watching_presence(all_.node.until_durable()), at_most);
         co_return 1;
     } catch (const std::system_error& e) {
         if (e.code() != net::errc::timed_out && e.code() != replication::errc::not_durable) {
@@ -623,7 +623,7 @@ net::task<bool> connection::commit() {
     state_.needs_commit = false;
     std::string failure;
     try {
-        co_await watching_presence(all_.self.until_durable());
+        co_await watching_presence(all_.node.until_durable());
     } catch (const std::system_error& e) {
         if (e.code() != replication::errc::not_durable) {
             throw;
@@ -647,7 +647,7 @@ net::task<bool> connection::flush() {
         if (!is_durable) {
             co_return false;
         }
-    } else if (state_.needs_commit && all_.self.is_disk_behind()) [[unlikely]] {
+    } else if (state_.needs_commit && all_.node.is_disk_behind()) [[unlikely]] {
         state_.needs_commit = false;
         co_await commit_within(behind_pause_max);
     }
@@ -832,16 +832,16 @@ net::listener_options client_listener_options(std::chrono::seconds keepalive) {
     return made;
 }
 
-net::task<> serve_clients(std::span<net::listener> doors, executor& run, replication::node& self,
+net::task<> serve_clients(std::span<net::listener> doors, executor& run, replication::node& node,
                           server_options options, raft_frontend* agreed, tls_doors secure) {
     net::loop& here = co_await net::this_loop();
     service all{run,
-                self,
+                node,
                 agreed,
                 options,
                 here.now() + options.opening_max,
                 net::turn_budget(here, long_request_bytes_a_turn)};
-    const replication::telemetry::registration metrics = self.metrics().add_collector(
+    const replication::telemetry::registration metrics = node.metrics().add_collector(
         [&all](replication::telemetry::metric_writer& out) { all.write_metrics(out); });
     if (secure.context == nullptr) {
         co_await net::with_scope(&serve_doors, doors, secure, &all);

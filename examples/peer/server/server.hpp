@@ -1,6 +1,6 @@
 // Serves Redis clients, each in a coroutine of its own.
 //
-//   co_await serve_clients(doors, run, self, {});     // until it is stopped, or all listeners are closed
+//   co_await serve_clients(doors, run, node, {});     // until it is stopped, or all listeners are closed
 //
 // A client may send many requests before it reads a reply. Its replies are queued, up to the limits in server_options.
 #pragma once
@@ -67,7 +67,7 @@ struct tls_doors {
 /// Serves clients until the task is stopped or all `doors` are closed. All arguments must outlive the task. If `agreed`
 /// is null, requests on keys that begin with "raft:" are refused.
 [[nodiscard]] net::task<> serve_clients(std::span<net::listener> doors, executor& run,
-                                        replication::node& self, server_options options,
+                                        replication::node& node, server_options options,
                                         raft_frontend* agreed = nullptr, tls_doors secure = {});
 
 } // namespace resp

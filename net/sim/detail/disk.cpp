@@ -126,7 +126,7 @@ int disk::open(std::string_view path, const file_options& options, descriptor& o
     }
     opened = {.what = there,
               .is_writable = is_writable,
-              .failures_told = there.file != nullptr ? there.file->failed_syncs() : 0};
+              .failures_reported = there.file != nullptr ? there.file->failed_syncs() : 0};
     return 0;
 }
 
@@ -203,7 +203,7 @@ int disk::sync(descriptor& which, change_number until) {
     } else {
         file.sync(until);
     }
-    return std::exchange(which.failures_told, file.failed_syncs()) != file.failed_syncs() ? -EIO : 0;
+    return std::exchange(which.failures_reported, file.failed_syncs()) != file.failed_syncs() ? -EIO : 0;
 }
 
 int disk::size(const descriptor& of, std::uint64_t& bytes) const {

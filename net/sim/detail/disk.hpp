@@ -54,7 +54,7 @@ public:
         bool is_writable = false;
         /// Value of disk_file::failed_syncs() when this descriptor was opened or last synchronized. If
         /// failed_syncs() has grown since then, the next synchronization returns EIO.
-        std::uint64_t failures_told = 0;
+        std::uint64_t failures_reported = 0;
     };
 
     [[nodiscard]] int open(std::string_view path, const file_options& options, descriptor& opened);

@@ -90,8 +90,7 @@ int disk_names::locate(std::string_view path, position& found) {
             found.name = name;
             return 0;
         }
-        const int result = step(name, found.way);
-        if (result < 0) {
+        if (const int result = step(name, found.way); result < 0) {
             return result;
         }
     }

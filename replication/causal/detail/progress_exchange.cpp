@@ -84,12 +84,12 @@ void progress_exchange::tick(net::monotonic_time now, const crdt::version_vector
             shared_.wake_at(sent.earliest);
             continue;
         }
-        send_news(id, link, out);
+        send_reports(id, link, out);
         sent.changes = changes_;
     }
 }
 
-void progress_exchange::send_news(link_id id, const causal_link& link, protocol_output& out) {
+void progress_exchange::send_reports(link_id id, const causal_link& link, protocol_output& out) {
     sent_reports& sent = links_[id];
     const auto send = [&](const progress& report) {
         const std::pair version(report.replica, report.serial);

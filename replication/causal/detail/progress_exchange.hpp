@@ -33,13 +33,13 @@ private:
     };
 
     void update_own(const crdt::version_vector& delivered, bool is_open);
-    void send_news(link_id id, const causal_link& link, protocol_output& out);
+    void send_reports(link_id id, const causal_link& link, protocol_output& out);
 
     shared_state& shared_;
     stability_tracker& stability_;
     progress own_;
     std::map<link_id, sent_reports> links_;
-    /// Increases whenever there may be news for a peer.
+    /// Increases whenever a peer may need a new report.
     std::uint64_t changes_ = 1;
 };
 

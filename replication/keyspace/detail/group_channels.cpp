@@ -84,7 +84,7 @@ const crdt::version_vector* vector_probe::find(group_domain& domain, link_id lin
         asked_[link] = {*peer.channel, reports.ask(link)};
         return nullptr;
     }
-    question& asked = found->second;
+    sent_probe& asked = found->second;
     const peer_link& reported = reports.link(link);
     if (!asked.answer && reported.has_acked && reported.probes.is_answered(asked.number)) {
         asked.answer = reported.has;

@@ -19,7 +19,7 @@ struct group_peer {
     node_id node = 0;
     /// The last announcement in each direction.
     codec::placement_copy theirs = {};
-    codec::placement_copy told = {};
+    codec::placement_copy announced = {};
     /// This node's offer; 0 if it wants no channel.
     std::uint64_t offer = 0;
     /// The address of outgoing envelopes; empty if there is no channel.
@@ -27,7 +27,7 @@ struct group_peer {
 
     [[nodiscard]] bool has_data() const noexcept { return theirs.stage >= codec::copy_stage::loading; }
 
-    [[nodiscard]] bool is_loaded_holder() const noexcept {
+    [[nodiscard]] bool is_loaded_replica() const noexcept {
         return theirs.stage == codec::copy_stage::loaded && theirs.is_holder;
     }
 };
@@ -58,13 +58,13 @@ public:
     }
 
 private:
-    struct question {
+    struct sent_probe {
         codec::channel_address channel;
         std::uint64_t number = 0;
         std::optional<crdt::version_vector> answer = {};
     };
 
-    std::map<link_id, question> asked_;
+    std::map<link_id, sent_probe> asked_;
 };
 
 } // namespace phoenix::replication::placement::detail

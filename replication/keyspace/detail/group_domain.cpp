@@ -8,7 +8,7 @@ namespace phoenix::replication::placement::detail {
 
 namespace {
 
-/// A new holder should get each object once, rather than the history of its changes. So the log keeps only enough
+/// A new replica should get each object once, rather than the history of its changes. So the log keeps only enough
 /// acknowledged batches for a peer that was a moment behind when its channel opened.
 constexpr std::size_t group_log_bytes_kept = 8UL * 1024;
 

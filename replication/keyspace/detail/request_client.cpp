@@ -63,7 +63,7 @@ request_client::call(space_machine& space, codec::placement_request& request, ne
 
 std::optional<link_id> request_client::choose(const space_machine& space, std::uint32_t group,
                                               std::size_t attempts) const {
-    // All nodes prefer the same holder, so that successive writes of a key usually see each other.
+    // All nodes prefer the same replica, so that successive writes of a key usually see each other.
     std::vector<std::tuple<bool, bool, std::uint64_t, link_id>> ranked;
     for (const auto& [link, peer] : space.group(group).peers()) {
         if (peer.theirs.serves && shared_.calls->has_room(link, shared_.method())) {

@@ -117,7 +117,7 @@ codec::placement_reply request_server::count(net::monotonic_time now, open_reque
         delta.request_acks();
     }
     const auto has_acknowledged = [&](link_id link, const group_peer& peer) {
-        if (!needs_peers || !peer.is_loaded_holder() || !peer.channel) {
+        if (!needs_peers || !peer.is_loaded_replica() || !peer.channel) {
             return false;
         }
         return is_read ? open.probe.has_caught_up(domain, link, peer)

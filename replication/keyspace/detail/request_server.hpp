@@ -1,6 +1,6 @@
 // Carries out the reads and writes of one shard, and answers each once it has met its level or its time is up.
 //
-// A node counts towards a level if it is a holder according to this node's member list. It must also have announced
+// A node counts towards a level if it is a replica according to this node's member list. It must also have announced
 // that it has loaded its copy and will keep it. Not thread-safe.
 #pragma once
 
@@ -31,9 +31,9 @@ private:
         bool has_begun = false;
         /// False if a write may have changed nothing. It then relies on an earlier write, which any node may have made.
         bool has_own_delta = false;
-        /// The batches that a holder needs to acknowledge a write; empty until the write is in a batch.
+        /// The batches that a replica needs to acknowledge a write; empty until the write is in a batch.
         std::optional<crdt::version_vector> batches = {};
-        /// The questions of a read.
+        /// The probes of a read.
         vector_probe probe = {};
     };
 

@@ -30,24 +30,24 @@ void shard_replica::reassign(net::monotonic_time now, bool was_alone) {
     const service_state& shared = space_.shared;
     const std::vector<node_id> before =
         std::exchange(replicas_, replicas_of(space_.id, number_, space_.candidates, space_.options.factor));
-    const bool was_holder =
-        std::exchange(is_holder_, shared.has_started && !shared.is_retiring &&
-                                      std::ranges::binary_search(replicas_, shared.self.node));
+    const bool was_replica =
+        std::exchange(is_replica_, shared.has_started && !shared.is_retiring &&
+                                       std::ranges::binary_search(replicas_, shared.self.node));
     if (domain_ != nullptr) {
         domain_->apply_members();
     }
-    if (is_holder_) {
+    if (is_replica_) {
         handover_.reset();
     }
-    // Writes may have met their level without this copy while it was not a holder, or while its node was unknown.
-    const bool is_stale = !was_holder || was_alone || (stage_ != copy_stage::loaded && replicas_ != before);
-    if (is_holder_ && domain_ != nullptr && is_stale) {
+    // Writes may have met their level without this copy while it was not a replica, or while its node was unknown.
+    const bool is_stale = !was_replica || was_alone || (stage_ != copy_stage::loaded && replicas_ != before);
+    if (is_replica_ && domain_ != nullptr && is_stale) {
         begin_loading(now, std::min(stage_, copy_stage::loading));
     }
 }
 
 void shard_replica::link_up(link_id link) {
-    peers_[link] = {.node = space_.shared.links.at(link).replica.node, .told = {.group = number_}};
+    peers_[link] = {.node = space_.shared.links.at(link).replica.node, .announced = {.group = number_}};
 }
 
 void shard_replica::link_down(net::monotonic_time now, link_id link) noexcept {
@@ -89,10 +89,10 @@ void shard_replica::receive(net::monotonic_time now, link_id link,
 
 net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use, announcements& outgoing) {
     const copy_stage before = stage_;
-    if (is_holder_ && domain_ == nullptr) {
+    if (is_replica_ && domain_ == nullptr) {
         create_copy(now);
     }
-    if (!is_holder_ || stage() != copy_stage::empty) {
+    if (!is_replica_ || stage() != copy_stage::empty) {
         release_source();
     } else {
         advance_empty(now);
@@ -101,8 +101,8 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
     if (domain_ != nullptr) {
         renew_if_disputed(now);
         update_channels(now);
-        is_dispensable_ = !is_holder_ && is_handed_over(now) && !is_in_use;
-        if (is_holder_) {
+        is_dispensable_ = !is_replica_ && is_handed_over(now) && !is_in_use;
+        if (is_replica_) {
             advance_loading(now);
         } else if (is_dispensable_ && copies_ < copies_max) {
             drop_copy();
@@ -116,8 +116,8 @@ net::monotonic_time shard_replica::tick(net::monotonic_time now, bool is_in_use,
     if (stage_ != before) {
         return now;
     }
-    return is_holder_ && stage_ != copy_stage::loaded && load_deadline_ > now ? std::min(due, load_deadline_)
-                                                                              : due;
+    return is_replica_ && stage_ != copy_stage::loaded && load_deadline_ > now ? std::min(due, load_deadline_)
+                                                                               : due;
 }
 
 void shard_replica::create_copy(net::monotonic_time now) {
@@ -192,7 +192,7 @@ void shard_replica::advance_empty(net::monotonic_time now) {
 }
 
 std::optional<link_id> shard_replica::choose_source() const {
-    // A former holder is preferred: it has no requests to serve, and each moving group has a different one.
+    // A former replica is preferred: it has no requests to serve, and each moving group has a different one.
     std::optional<std::tuple<copy_stage, bool, std::uint64_t, link_id>> best;
     for (const auto& [link, peer] : peers_) {
         const std::tuple rank(peer.theirs.stage, !peer.theirs.is_holder,
@@ -230,7 +230,7 @@ void shard_replica::advance_loading(net::monotonic_time now) {
     for (const auto& [link, peer] : peers_) {
         has_all = (!peer.has_data() || load_probe_.has_caught_up(*domain_, link, peer)) && has_all;
         // Levels do not wait for former replicas, so their copies may lack an acknowledged write.
-        if (peer.is_loaded_holder()) {
+        if (peer.is_loaded_replica()) {
             loaded.insert(peer.node);
         }
     }
@@ -264,7 +264,7 @@ bool shard_replica::is_handed_over(net::monotonic_time now) {
     std::set<node_id> confirmed;
     for (const auto& [link, peer] : peers_) {
         // The answer to the probe shows that the peer's last announcement is later than the start of the handover.
-        if (peer.is_loaded_holder() && handover_->probe.find(*domain_, link, peer) != nullptr &&
+        if (peer.is_loaded_replica() && handover_->probe.find(*domain_, link, peer) != nullptr &&
             handover_->owed.leq(delta.acks().link(link).has)) {
             confirmed.insert(peer.node);
         }
@@ -285,7 +285,7 @@ bool shard_replica::wants_channel(link_id link, const group_peer& peer) const no
         return source_ == link;
     }
     return peer.theirs.stage != copy_stage::absent &&
-           (is_holder_ || peer.theirs.is_holder || space_.shared.is_retiring);
+           (is_replica_ || peer.theirs.is_holder || space_.shared.is_retiring);
 }
 
 void shard_replica::update_channels(net::monotonic_time now) {
@@ -327,13 +327,13 @@ net::monotonic_time shard_replica::serve_domain(net::monotonic_time now) {
 void shard_replica::announce(announcements& outgoing) {
     codec::placement_copy own{.group = number_};
     if (stage() != copy_stage::absent) {
-        own = {number_, stage_, is_holder_, serves(), domain_->objects().self().incarnation};
+        own = {number_, stage_, is_replica_, serves(), domain_->objects().self().incarnation};
     }
     for (auto& [link, peer] : peers_) {
         own.offer = peer.offer;
-        if (own != peer.told) {
+        if (own != peer.announced) {
             outgoing[link].push_back(own);
-            peer.told = own;
+            peer.announced = own;
         }
     }
 }
@@ -348,13 +348,13 @@ void shard_replica::log(net::log_level level, std::string_view key, const std::s
 
 bool shard_replica::serves() const noexcept {
     return stage() == copy_stage::loaded && !space_.shared.is_retiring &&
-           (is_holder_ ||
-            std::ranges::none_of(peers_, [](const auto& each) { return each.second.is_loaded_holder(); }));
+           (is_replica_ ||
+            std::ranges::none_of(peers_, [](const auto& each) { return each.second.is_loaded_replica(); }));
 }
 
 group_status shard_replica::status() const {
     group_status now{.replicas = replicas_, .objects = domain_ != nullptr ? domain_->objects().size() : 0};
-    if (is_holder_) {
+    if (is_replica_) {
         now.role = counts_here() ? group_role::holding : group_role::loading;
     } else if (domain_ != nullptr) {
         now.role = group_role::leaving;
@@ -367,7 +367,7 @@ void shard_replica::check() const noexcept {
                    "only an absent copy has no domain", number_, stage_);
     PHOENIX_ASSERT(!source_ || stage_ == copy_stage::empty, "only an empty copy has a source", number_,
                    stage_);
-    PHOENIX_ASSERT(!handover_ || (!is_holder_ && domain_ != nullptr), "only a former holder hands over",
+    PHOENIX_ASSERT(!handover_ || (!is_replica_ && domain_ != nullptr), "only a former replica hands over",
                    number_, stage_);
     PHOENIX_ASSERT(stage_ != copy_stage::empty || domain_->delta().links().size() <= 1,
                    "an empty copy is filled by a single peer", number_, domain_->delta().links().size());

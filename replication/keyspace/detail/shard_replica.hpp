@@ -1,6 +1,6 @@
 // One shard on one node: creates the node's copy, loads it, hands it over and drops it.
 //
-//   absent -> empty -> loading -> loaded            while this node is a holder
+//   absent -> empty -> loading -> loaded            while this node is a replica
 //   any stage -> absent                             once it is not, and the replicas have everything
 //
 // An empty copy has a channel to a single source, so the group is sent only once. A loading copy catches up with all
@@ -33,8 +33,8 @@ public:
 
     // --- Input. The group needs a tick after each call.
 
-    /// Chooses the replicas among space_state::candidates. If `was_alone`, the copy has loaded without knowing any other
-    /// node.
+    /// Chooses the replicas among space_state::candidates. If `was_alone`, the copy has loaded without knowing any
+    /// other node.
     void reassign(net::monotonic_time now, bool was_alone);
     void link_up(link_id link);
     void link_down(net::monotonic_time now, link_id link) noexcept;
@@ -60,10 +60,10 @@ public:
 
     /// True if this node's copy counts towards a level.
     [[nodiscard]] bool counts_here() const noexcept {
-        return is_holder_ && stage() == codec::copy_stage::loaded;
+        return is_replica_ && stage() == codec::copy_stage::loaded;
     }
 
-    /// True if this node accepts requests. A former holder does so until a holder has loaded.
+    /// True if this node accepts requests. A former replica does so until a replica has loaded.
     [[nodiscard]] bool serves() const noexcept;
 
     /// True if the copy is empty, and has no source yet.
@@ -74,9 +74,9 @@ public:
     /// True while a peer with a channel lacks batches that this node had when it gave up the group.
     [[nodiscard]] bool is_handing_over() const noexcept;
 
-    /// True if this node is a holder, or has a copy that the replicas have not taken over.
+    /// True if this node is a replica, or has a copy that the replicas have not taken over.
     [[nodiscard]] bool is_needed() const noexcept {
-        return is_holder_ || (stage() != codec::copy_stage::absent && !is_dispensable_);
+        return is_replica_ || (stage() != codec::copy_stage::absent && !is_dispensable_);
     }
 
     [[nodiscard]] group_status status() const;
@@ -116,7 +116,7 @@ private:
     const std::uint32_t number_;
     std::vector<node_id> replicas_;
     /// True if this node is among `replicas_`, has started, and is not retiring.
-    bool is_holder_ = false;
+    bool is_replica_ = false;
     group_peers peers_;
     /// Null if and only if `stage_` is `absent`.
     std::unique_ptr<group_domain> domain_;
@@ -128,7 +128,7 @@ private:
     std::optional<link_id> source_;
     net::monotonic_time load_deadline_ = net::no_deadline;
     vector_probe load_probe_;
-    /// Set only while this node is not a holder.
+    /// Set only while this node is not a replica.
     std::optional<handover> handover_;
     /// True if the copy could have been dropped in the last tick.
     bool is_dispensable_ = false;

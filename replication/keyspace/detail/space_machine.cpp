@@ -43,7 +43,7 @@ void space_machine::reassign(net::monotonic_time now, bool was_alone) {
 }
 
 std::vector<node_id> space_machine::find_candidates() const {
-    // A leaving node with copies is left out only while it is linked. So a new holder knows these copies, and loads
+    // A leaving node with copies is left out only while it is linked. So a new replica knows these copies, and loads
     // them.
     std::map<std::uint64_t, bool> is_leaving;
     for (const auto& [node, until] : departed_) {
@@ -81,7 +81,7 @@ void space_machine::link_down(net::monotonic_time now, link_id link) noexcept {
         departed_[shared().links.at(link).replica.node] = net::later(now, shared().options.load_timeout);
     }
     links_.erase(link);
-    delta_.erase(link);
+    outgoing_.erase(link);
     for (slot& each : slots_) {
         each.group.link_down(now, link);
     }
@@ -190,7 +190,7 @@ void space_machine::tick(net::monotonic_time now, protocol_output& out) {
             schedule(group, at_once);
         }
     }
-    if (has_changed || !delta_.empty()) {
+    if (has_changed || !outgoing_.empty()) {
         send_announcements(out);
     }
     PHOENIX_ASSERT(space_.moves <= shared().options.moves_max, "the number of moves is bounded",
@@ -201,7 +201,7 @@ void space_machine::tick_group(net::monotonic_time now, std::uint32_t group) {
     slot& due = slots_[group];
     try {
         const net::monotonic_time requests_due = due.requests.serve(now);
-        schedule(group, std::min(requests_due, due.group.tick(now, !due.requests.empty(), delta_)));
+        schedule(group, std::min(requests_due, due.group.tick(now, !due.requests.empty(), outgoing_)));
     } catch (const std::exception& e) {
         schedule(group, net::later(now, std::chrono::seconds(1)));
         space_.shared.out.log(net::log_level::error, "group_failed",
@@ -213,7 +213,7 @@ void space_machine::tick_group(net::monotonic_time now, std::uint32_t group) {
 
 void space_machine::send_announcements(protocol_output& out) {
     for (auto& [link, peer] : links_) {
-        std::span<const codec::placement_copy> rest = delta_[link];
+        std::span<const codec::placement_copy> rest = outgoing_[link];
         while (!rest.empty() || peer.announced_view != space_.view ||
                peer.announced_leaving != shared().is_leaving) {
             const auto page = rest.first(std::min(rest.size(), codec::placement_copies::page_size));
@@ -228,7 +228,7 @@ void space_machine::send_announcements(protocol_output& out) {
                                                                  peer.announced_leaving}));
         }
     }
-    delta_.clear();
+    outgoing_.clear();
 }
 
 net::monotonic_time space_machine::next_tick() const noexcept {
@@ -267,7 +267,7 @@ void space_machine::expect_node() const {
 }
 
 std::string space_machine::describe_unserved(std::uint32_t number) const {
-    return fmt::format("no holder of group {} was linked, loaded and ready for a request in time{}", number,
+    return fmt::format("no replica of group {} was linked, loaded and ready for a request in time{}", number,
                        describe_replicas(number));
 }
 

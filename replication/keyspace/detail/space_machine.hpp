@@ -101,7 +101,7 @@ private:
     /// Leaving members whose link has closed after they had freed all copies, and the time until which they do not
     /// count as candidates. Such a node closes its links a moment before this node adopts the list without it.
     std::map<node_id, net::monotonic_time> departed_;
-    announcements delta_;
+    announcements outgoing_;
     /// True if a link, a view or the member list has changed since the last tick.
     bool is_census_due_ = false;
 };

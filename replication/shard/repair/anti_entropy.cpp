@@ -263,7 +263,7 @@ bool anti_entropy::is_corrupt(std::size_t index) {
     if (!index_.is_known(index)) {
         return false;
     }
-    const bool had_content = index_.state(index) != field_element();
+    const bool had_content = index_.value_hash(index) != field_element();
     if (!index_.is_corrupt(index)) {
         return false;
     }
@@ -306,33 +306,33 @@ net::monotonic_time anti_entropy::scrub(net::monotonic_time now) {
 }
 
 void anti_entropy::replace_damaged_copies(protocol_output& out) {
-    std::set<field_element> names;
+    std::set<field_element> key_hashes;
     for (const auto& [id, link] : links_) {
-        for (const auto& [name, copies] : link.contradictions()) {
-            if (index_.state_of(name) == copies.ours) {
-                names.insert(name);
+        for (const auto& [key_hash, copies] : link.contradictions()) {
+            if (index_.value_hash_of(key_hash) == copies.ours) {
+                key_hashes.insert(key_hash);
             }
         }
     }
-    for (const field_element name : names) {
-        const field_element ours = index_.state_of(name);
+    for (const field_element key_hash : key_hashes) {
+        const field_element ours = index_.value_hash_of(key_hash);
         std::vector<std::optional<field_element>> copies{ours};
         for (const auto& [id, link] : links_) {
-            copies.push_back(link.state_of(name));
+            copies.push_back(link.value_hash_of(key_hash));
         }
         const std::optional<field_element> correct = majority_copy(copies);
         if (!correct || *correct != ours) {
             out.log(net::log_level::warning, "copies_contradict",
-                    "this node's copy of an object contradicts those of peers" + describe(name) +
+                    "this node's copy of an object contradicts those of peers" + describe(key_hash) +
                         (correct ? ": it is replaced, since most nodes have a different copy"
                                  : ": it is kept, since no copy has a majority"));
         }
         for (auto& [id, link] : links_) {
-            const std::optional<field_element> theirs = link.state_of(name);
+            const std::optional<field_element> theirs = link.value_hash_of(key_hash);
             if (correct == ours && theirs && *theirs != ours) {
-                link.offer_replacement(name, ours);
+                link.offer_replacement(key_hash, ours);
             } else if (correct && *correct != ours && theirs == correct) {
-                link.fetch_replacement(name, *correct);
+                link.fetch_replacement(key_hash, *correct);
                 break;
             }
         }
@@ -416,8 +416,8 @@ void anti_entropy::serve_links(net::monotonic_time now, protocol_output& out) {
     }
 }
 
-std::string anti_entropy::describe(field_element name) const {
-    const std::optional<std::size_t> index = index_.find(name);
+std::string anti_entropy::describe(field_element key_hash) const {
+    const std::optional<std::size_t> index = index_.find(key_hash);
     return index ? fmt::format(" (key '{}')", objects_.at(*index).key()) : std::string();
 }
 

@@ -126,7 +126,7 @@ private:
     /// Finds the damaged copies among contradictory ones by majority vote (anti_entropy.cpp), and starts replacing
     /// them.
     void replace_damaged_copies(protocol_output& out);
-    [[nodiscard]] std::string describe(field_element name) const;
+    [[nodiscard]] std::string describe(field_element key_hash) const;
     /// Returns an index of only the types that a client reads. Returns null if it reads all, or if there are too many
     /// such indexes; in that case, the client finds that the scopes differ.
     [[nodiscard]] std::shared_ptr<state_index> partial_index_for(const link_peer& peer);

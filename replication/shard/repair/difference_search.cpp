@@ -29,7 +29,7 @@ constexpr std::size_t short_hash_bytes = 3;
 constexpr double listed_objects_max = 32;
 /// Maximum average number of differences for one sketch. A higher average would overflow many sketches.
 constexpr double sketched_differences_max = 13;
-/// A subtree with a prefix of this length has at most two names, so its list never overflows.
+/// A subtree with a prefix of this length has at most two key hashes, so its list never overflows.
 constexpr unsigned deepest_bits = 60;
 constexpr std::size_t search_steps_max = std::size_t{1} << 22;
 
@@ -110,9 +110,9 @@ void difference_search::append(const step& next, codec::merkle_request& request)
         std::ranges::transform(std::span(ours.sums()).first(2 * next.capacity + 1),
                                std::back_inserter(request.power_sums), &field_element::value);
     } else {
-        for (const auto& [name, state] : index_.list(next.range)) {
-            request.names.push_back(name.value());
-            request.states.push_back(state.value());
+        for (const auto& [key_hash, value_hash] : index_.list(next.range)) {
+            request.names.push_back(key_hash.value());
+            request.states.push_back(value_hash.value());
         }
     }
 }

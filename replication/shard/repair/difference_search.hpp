@@ -3,11 +3,11 @@
 //   difference_search search(index);
 //   while (const auto request = search.ask(peer_limits)) {
 //       ... send the request, and wait for the reply ...
-//       for (const std::uint64_t name : search.take(reply)) { ... }
+//       for (const std::uint64_t key_hash : search.take(reply)) { ... }
 //   }
 //
 // The search requests the hashes of a subtree's children, and continues with those that differ. For a small subtree, it
-// sends a list of its objects instead, and the peer names those that differ. state_index.hpp explains names.
+// sends a list of its objects instead, and the peer names those that differ. state_index.hpp explains key hashes.
 //
 // If the index has sketches (key_sketch.hpp), they end the descent early. The first request is a sketch of all objects,
 // which resolves up to 20 differences. Later, the share of equal children shows how many differences the others have.
@@ -42,8 +42,8 @@ public:
     /// Returns the next request; nothing if the search is over. Precondition: the previous request was answered.
     [[nodiscard]] std::optional<codec::merkle_request> ask(const codec::limits& bounds);
 
-    /// Returns the names of the differing objects in a reply. Throws errc::protocol_violation if the reply does not
-    /// fit the last request, and errc::limit_exceeded if too many ranges differ.
+    /// Returns the key hashes of the differing objects in a reply. Throws errc::protocol_violation if the reply does
+    /// not fit the last request, and errc::limit_exceeded if too many ranges differ.
     std::vector<std::uint64_t> take(const codec::merkle_reply& reply);
 
     [[nodiscard]] bool is_waiting() const noexcept { return !asked_.empty(); }

@@ -46,10 +46,10 @@ bool difference_server::compare_sketches(const key_range& range) {
     if (!differing) {
         return false;
     }
-    for (const auto& [name, state] : *differing) {
-        // Only the sketch of a faulty peer has other names.
-        if (range.contains(tree_key(name))) {
-            found_.push_back({name, state + index_.state_of(name)});
+    for (const auto& [key_hash, value_hash] : *differing) {
+        // Only the sketch of a faulty peer has other key hashes.
+        if (range.contains(tree_key(key_hash))) {
+            found_.push_back({key_hash, value_hash + index_.value_hash_of(key_hash)});
         }
     }
     return true;
@@ -64,21 +64,21 @@ bool difference_server::compare_lists(const key_range& range) {
     if (index_.tree().size(range) > compared_objects_max(theirs.size())) {
         return false;
     }
-    for (const auto& [name, state] : index_.list(range)) {
-        const auto [their, is_missing] = theirs.try_emplace(name);
-        if (!is_missing && their->second == state) {
+    for (const auto& [key_hash, value_hash] : index_.list(range)) {
+        const auto [their, is_missing] = theirs.try_emplace(key_hash);
+        if (!is_missing && their->second == value_hash) {
             theirs.erase(their);
         }
     }
-    for (const auto& [name, state] : theirs) {
-        found_.push_back({name, state});
+    for (const auto& [key_hash, value_hash] : theirs) {
+        found_.push_back({key_hash, value_hash});
     }
     return true;
 }
 
 codec::merkle_reply difference_server::finish() {
     for (const difference& each : found_) {
-        reply_.names.push_back(each.name.value());
+        reply_.names.push_back(each.key_hash.value());
     }
     is_busy_ = false;
     return std::move(reply_);

@@ -36,7 +36,7 @@ public:
     /// Compares the next few ranges. Returns true when the reply is complete.
     [[nodiscard]] bool work();
 
-    /// The differences that were found, sorted by name.
+    /// The differences that were found, sorted by key hash.
     [[nodiscard]] std::vector<difference>& found() noexcept { return found_; }
 
     /// Returns the reply. It contains the differences in found(); the caller may remove some beforehand.
@@ -51,7 +51,7 @@ private:
     codec::merkle_request request_;
     codec::merkle_reply reply_;
     bool is_busy_ = false;
-    /// How many ranges, and how many of their power sums or names, have been read so far.
+    /// How many ranges, and how many of their power sums or key hashes, have been read so far.
     std::size_t done_ = 0;
     std::size_t read_ = 0;
     std::vector<difference> found_;

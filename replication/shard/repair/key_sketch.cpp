@@ -9,13 +9,14 @@ namespace phoenix::replication {
 
 namespace {
 
-/// Returns the states of the objects with these names. Each object contributes a term `state / (1 - name * z)`. The
-/// terms add up to a power series in z whose coefficients are the power sums. `recurrence` is the product of their
-/// denominators. So the series times `recurrence` is a polynomial. Evaluating that polynomial gives the states.
-std::vector<key_sketch::difference> find_states(std::span<const field_element> sums,
-                                                std::span<const field_element> recurrence,
-                                                std::span<const field_element> names) {
-    polynomial numerator(names.size());
+/// Returns the value hashes of the objects with these key hashes. Each object contributes a term
+/// `value_hash / (1 - key_hash * z)`. The terms add up to a power series in z whose coefficients are the power sums.
+/// `recurrence` is the product of their denominators. So the series times `recurrence` is a polynomial. Evaluating that
+/// polynomial gives the value hashes.
+std::vector<key_sketch::difference> find_value_hashes(std::span<const field_element> sums,
+                                                      std::span<const field_element> recurrence,
+                                                      std::span<const field_element> key_hashes) {
+    polynomial numerator(key_hashes.size());
     for (std::size_t power = 0; power < numerator.size(); ++power) {
         product_sum sum;
         for (std::size_t i = 0; i <= power; ++i) {
@@ -24,28 +25,29 @@ std::vector<key_sketch::difference> find_states(std::span<const field_element> s
         numerator[power] = sum.result();
     }
     std::vector<key_sketch::difference> found;
-    for (const field_element name : names) {
-        const field_element z = name.inverse();
+    for (const field_element key_hash : key_hashes) {
+        const field_element z = key_hash.inverse();
         field_element others(1);
-        for (const field_element other : names) {
-            if (other != name) {
+        for (const field_element other : key_hashes) {
+            if (other != key_hash) {
                 others = others * (field_element(1) - other * z);
             }
         }
-        found.push_back({name, evaluate(numerator, z) * others.inverse()});
+        found.push_back({key_hash, evaluate(numerator, z) * others.inverse()});
     }
     return found;
 }
 
 } // namespace
 
-void key_sketch::add(field_element name, field_element state) noexcept {
-    PHOENIX_ASSERT(name != field_element(), "a name is not 0");
+void key_sketch::add(field_element key_hash, field_element value_hash) noexcept {
+    PHOENIX_ASSERT(key_hash != field_element(), "a key hash is not 0");
     // Four independent chains of multiplications are faster than one.
     constexpr std::size_t chains = 4;
-    const field_element square = name * name;
+    const field_element square = key_hash * key_hash;
     const field_element step = square * square;
-    std::array<field_element, chains> next{state, state * name, state * square, state * name * square};
+    std::array<field_element, chains> next{value_hash, value_hash * key_hash, value_hash * square,
+                                           value_hash * key_hash * square};
     std::size_t power = 0;
     for (; power + chains <= sum_count; power += chains) {
         for (std::size_t chain = 0; chain < chains; ++chain) {
@@ -77,9 +79,10 @@ std::optional<std::vector<key_sketch::difference>> key_sketch::decode(std::size_
     if (recurrence.size() > (sums - 1) / 2 + 1 || recurrence.back() == field_element()) {
         return std::nullopt;
     }
-    // The recurrence is a product of factors 1 - name * z. Reversing its coefficients turns each factor into z - name.
-    const auto names = find_roots({recurrence.rbegin(), recurrence.rend()});
-    return names ? std::optional(find_states(sums_, recurrence, *names)) : std::nullopt;
+    // The recurrence is a product of factors 1 - key_hash * z. Reversing its coefficients turns each factor into z -
+    // key_hash.
+    const auto key_hashes = find_roots({recurrence.rbegin(), recurrence.rend()});
+    return key_hashes ? std::optional(find_value_hashes(sums_, recurrence, *key_hashes)) : std::nullopt;
 }
 
 } // namespace phoenix::replication

@@ -1,16 +1,17 @@
 // Finds the objects that differ between two stores. Needs only a few hundred bytes, instead of a list of all objects.
 //
 //   key_sketch ours;                                 // likewise `theirs` on another node
-//   ours.add(name, state);                           // the hash of each object's key, and that of its state
+//   ours.add(key_hash, value_hash);                  // for each object
 //   ours -= theirs;
 //   if (const auto differing = ours.decode()) {      // up to 20 differences
-//       for (const auto& each : *differing) { ... each.name ... }
+//       for (const auto& each : *differing) { ... each.key_hash ... }
 //   }
 //
-// A sketch consists of the power sums `S_k = sum(state * name^k)`, for `k` from 0 to 40, modulo 2^61 - 1. Equal objects
-// cancel out when one sketch is subtracted from another. Prony's method finds the names of the differing objects: the
-// remaining sums satisfy a linear recurrence, and the names are the roots of its polynomial. The last sum shows whether
-// there are too many differences. This check misses an overflow with a probability of about 2^-61.
+// A sketch consists of the power sums `S_k = sum(value_hash * key_hash^k)`, for `k` from 0 to 40, modulo 2^61 - 1.
+// Equal objects cancel out when one sketch is subtracted from another. Prony's method finds the key hashes of the
+// differing objects: the remaining sums satisfy a linear recurrence, and the key hashes are the roots of its
+// polynomial. The last sum shows whether there are too many differences. This check misses an overflow with a
+// probability of about 2^-61.
 //
 // Sources: Y. Dodis, R. Ostrovsky, L. Reyzin, A. Smith, Fuzzy Extractors (2008), for power sums as set sketches; M. O.
 // Rabin, Probabilistic Algorithms in Finite Fields (1980), for finding the roots.
@@ -33,9 +34,10 @@ public:
     using power_sums = std::array<field_element, sum_count>;
 
     struct difference {
-        field_element name;
-        /// The state in this sketch minus the state in the sketch that was subtracted. A missing object has state 0.
-        field_element state;
+        field_element key_hash;
+        /// The value hash in this sketch minus the value hash in the sketch that was subtracted. A missing object has
+        /// value hash 0.
+        field_element value_hash;
 
         friend bool operator==(const difference&, const difference&) = default;
     };
@@ -44,14 +46,14 @@ public:
 
     explicit key_sketch(const power_sums& sums) noexcept : sums_(sums) {}
 
-    /// Adds `state` to the state of an object. Precondition: `name` is not 0.
-    void add(field_element name, field_element state) noexcept;
+    /// Adds `value_hash` to the value hash of an object. Precondition: `key_hash` is not 0.
+    void add(field_element key_hash, field_element value_hash) noexcept;
 
     key_sketch& operator+=(const key_sketch& other) noexcept;
     key_sketch& operator-=(const key_sketch& other) noexcept;
 
-    /// Returns the objects whose state is not 0, sorted by name. Uses only the first `sums` power sums. Returns
-    /// nothing if there are more than `(sums - 1) / 2` such objects.
+    /// Returns the objects whose value hash is not 0, sorted by key hash. Uses only the first `sums` power sums.
+    /// Returns nothing if there are more than `(sums - 1) / 2` such objects.
     [[nodiscard]] std::optional<std::vector<difference>> decode(std::size_t sums = sum_count) const;
 
     [[nodiscard]] const power_sums& sums() const noexcept { return sums_; }

@@ -45,7 +45,7 @@ std::optional<codec::object_request> object_fetcher::ask(const codec::limits& bo
     const std::size_t digest_bytes_max = bounds.frame_bytes_max / 2;
     std::size_t digest_bytes = 0;
     for (std::size_t at = 0; at < asked_; ++at) {
-        request.names.push_back(wanted_[at].name);
+        request.names.push_back(wanted_[at].key_hash);
         request.digests.push_back(parts_.empty() ? digest_of(wanted_[at]) : std::vector<std::byte>());
         digest_bytes += request.digests.back().size();
         if (digest_bytes > digest_bytes_max) {
@@ -60,12 +60,12 @@ std::optional<codec::object_request> object_fetcher::ask(const codec::limits& bo
 std::vector<std::byte> object_fetcher::digest_of(const wanted_object& wanted) {
     // Small objects are requested whole, since their digests would not be much smaller.
     constexpr std::size_t bytes_min = 1024;
-    const std::optional<std::size_t> index = index_.find(field_element(wanted.name));
+    const std::optional<std::size_t> index = index_.find(field_element(wanted.key_hash));
     crdt::byte_writer digest;
     if (index && wanted.why != purpose::replace && index_.bytes(*index) >= bytes_min &&
         !index_.is_corrupt(*index)) {
         // Each digest uses a new seed, so a hash collision cannot hide a difference for long.
-        const std::uint64_t seed = wanted.name ^ (objects_.self().incarnation + requests_);
+        const std::uint64_t seed = wanted.key_hash ^ (objects_.self().incarnation + requests_);
         (void)objects_.at(*index).write_digest(seed, digest);
     }
     return digest.take();
@@ -114,7 +114,7 @@ std::optional<std::vector<std::byte>> object_fetcher::take_part(const codec::obj
 difference object_fetcher::join_checked(const codec::object_copy& copy) {
     const std::string_view key = key_text(copy.key);
     try {
-        if (copy.type != 0 && index_.name_of(copy.type, key) != field_element(wanted_.front().name)) {
+        if (copy.type != 0 && index_.key_hash_of(copy.type, key) != field_element(wanted_.front().key_hash)) {
             throw_error(errc::protocol_violation, "expected the object that was requested, found another");
         }
         return join(copy);
@@ -127,9 +127,9 @@ difference object_fetcher::join_checked(const codec::object_copy& copy) {
 difference object_fetcher::join(const codec::object_copy& copy) {
     wanted_object wanted = wanted_.front();
     wanted_.pop_front();
-    wanted_names_.erase(wanted.name);
-    const difference result{field_element(wanted.name), field_element(copy.hash)};
-    const std::optional<std::size_t> known = index_.find(field_element(wanted.name));
+    wanted_keys_.erase(wanted.key_hash);
+    const difference result{field_element(wanted.key_hash), field_element(copy.hash)};
+    const std::optional<std::size_t> known = index_.find(field_element(wanted.key_hash));
     const stored_object* object = known ? &objects_.at(*known) : nullptr;
     if (copy.type != 0) {
         const std::string_view key = key_text(copy.key);
@@ -153,7 +153,7 @@ difference object_fetcher::join(const codec::object_copy& copy) {
         }
     }
     if (wanted.why == purpose::exchange && object != nullptr && index_.hash(*object).value() != copy.hash) {
-        offers_.push_back(wanted.name);
+        offers_.push_back(wanted.key_hash);
     }
     return result;
 }

@@ -1,7 +1,7 @@
-// Requests objects from a peer by name (state_index.hpp), and joins (merges) them into the store.
+// Requests objects from a peer by key hash (state_index.hpp), and joins (merges) them into the store.
 //
 //   object_fetcher fetcher(objects, index);
-//   fetcher.add(name, object_fetcher::purpose::exchange);
+//   fetcher.add(key_hash, object_fetcher::purpose::exchange);
 //   while (const auto request = fetcher.ask(peer_limits, settled)) {
 //       ... send the request, and wait for the answer ...
 //       fetcher.take(answer, own_limits);
@@ -40,10 +40,10 @@ public:
     /// Queues an object. The argument `correct` is the hash of an undamaged copy, and is needed only for
     /// purpose::replace. Does nothing if the object is already queued. Also does nothing if the queue is full; the next
     /// comparison then finds the object again.
-    void add(std::uint64_t name, purpose why, std::uint64_t correct = 0) {
+    void add(std::uint64_t key_hash, purpose why, std::uint64_t correct = 0) {
         constexpr std::size_t wanted_max = std::size_t{1} << 20;
-        if (wanted_.size() < wanted_max && wanted_names_.insert(name).second) {
-            wanted_.push_back({name, why, correct});
+        if (wanted_.size() < wanted_max && wanted_keys_.insert(key_hash).second) {
+            wanted_.push_back({key_hash, why, correct});
         }
     }
 
@@ -53,12 +53,12 @@ public:
     [[nodiscard]] std::optional<codec::object_request> ask(const codec::limits& bounds,
                                                            std::uint64_t settled);
 
-    /// Joins the objects in an answer. Returns the name of each object, and the hash of the peer's copy. Throws
+    /// Joins the objects in an answer. Returns the key hash of each object, and the hash of the peer's copy. Throws
     /// errc::protocol_violation if the answer does not belong to the last request, and crdt::decode_error if an object
     /// is malformed. Joins made before the error are not undone.
     std::vector<difference> take(const codec::object_copies& answer, const codec::limits& accepted);
 
-    /// Returns the names of the fetched objects that the peer lacks in whole or in part.
+    /// Returns the key hashes of the fetched objects that the peer lacks in whole or in part.
     [[nodiscard]] std::vector<std::uint64_t> take_offers() noexcept;
 
     /// True until all objects have arrived.
@@ -69,7 +69,7 @@ public:
 
 private:
     struct wanted_object {
-        std::uint64_t name;
+        std::uint64_t key_hash;
         purpose why;
         std::uint64_t correct;
     };
@@ -88,7 +88,7 @@ private:
     state_index& index_;
     /// The queue of objects to fetch. The first `asked_` objects are in the unanswered request.
     std::deque<wanted_object> wanted_;
-    std::unordered_set<std::uint64_t> wanted_names_;
+    std::unordered_set<std::uint64_t> wanted_keys_;
     std::size_t asked_ = 0;
     std::uint64_t requests_ = 0;
     /// The peer's copies contain this node's changes up to this change number. An object with a later change must not

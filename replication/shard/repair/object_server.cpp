@@ -18,8 +18,8 @@ constexpr std::size_t bytes_a_copy = 24;
 
 } // namespace
 
-const stored_object* object_server::find(std::uint64_t name, std::uint64_t settled) {
-    const std::optional<std::size_t> index = index_.find(field_element(name));
+const stored_object* object_server::find(std::uint64_t key_hash, std::uint64_t settled) {
+    const std::optional<std::size_t> index = index_.find(field_element(key_hash));
     if (!index) {
         return nullptr;
     }
@@ -40,7 +40,7 @@ std::vector<std::byte> object_server::copy_of(const stored_object& object,
 
 codec::frame object_server::answer(const codec::object_request& request, const codec::limits& bounds,
                                    std::uint64_t settled) {
-    if (request.offset != 0 && large_.state != nullptr && large_.name == request.names.front()) {
+    if (request.offset != 0 && large_.state != nullptr && large_.key_hash == request.names.front()) {
         return answer_part(request, bounds);
     }
     drop_kept_state();
@@ -89,7 +89,7 @@ codec::frame object_server::answer_part(const codec::object_request& request, co
     answer.copies.push_back({large_.type, key_bytes_of(large_.key), part, large_.hash});
     codec::frame made = codec::encode(answer, bounds);
     if (offset + part.size() == whole.size()) {
-        sent_.insert(field_element(large_.name));
+        sent_.insert(field_element(large_.key_hash));
         large_ = {};
     }
     return made;

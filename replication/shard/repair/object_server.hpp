@@ -30,7 +30,7 @@ public:
     [[nodiscard]] codec::frame answer(const codec::object_request& request, const codec::limits& bounds,
                                       std::uint64_t settled);
 
-    /// Returns the names of the objects that were sent completely since the last call.
+    /// Returns the key hashes of the objects that were sent completely since the last call.
     [[nodiscard]] std::set<field_element> take_sent() noexcept { return std::exchange(sent_, {}); }
 
     /// Returns the state of which parts remain to be requested; null if there is none.
@@ -43,7 +43,7 @@ public:
 private:
     /// The encoded state of a large object, kept while the peer requests its parts. The object may change meanwhile.
     struct large_object {
-        std::uint64_t name = 0;
+        std::uint64_t key_hash = 0;
         std::uint64_t type = 0;
         std::string key = {};
         std::shared_ptr<const std::vector<std::byte>> state = {};
@@ -52,7 +52,7 @@ private:
 
     /// Returns null if this node does not have the object, if its copy is corrupt or has changed after `settled`, or if
     /// some members do not know the latest version of its type.
-    [[nodiscard]] const stored_object* find(std::uint64_t name, std::uint64_t settled);
+    [[nodiscard]] const stored_object* find(std::uint64_t key_hash, std::uint64_t settled);
     /// Returns the part of an object that the peer lacks. `digest` describes the peer's copy. Returns the whole object
     /// if the digest is empty.
     [[nodiscard]] std::vector<std::byte> copy_of(const stored_object& object,

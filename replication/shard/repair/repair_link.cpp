@@ -110,13 +110,13 @@ void repair_link::set_state(agreement state) {
     seen_.differing_objects = state == agreement::different ? found_ : 0;
 }
 
-std::optional<field_element> repair_link::state_of(field_element name) const {
+std::optional<field_element> repair_link::value_hash_of(field_element key_hash) const {
     const bool has_all = differing_.size() < recorded_max && unknown_.size() < recorded_max;
-    if (!compared_ || !compared_->contains(tree_key(name)) || is_busy() || !has_all ||
-        unknown_.contains(name)) {
+    if (!compared_ || !compared_->contains(tree_key(key_hash)) || is_busy() || !has_all ||
+        unknown_.contains(key_hash)) {
         return std::nullopt;
     }
-    if (const auto found = differing_.find(name); found != differing_.end()) {
+    if (const auto found = differing_.find(key_hash); found != differing_.end()) {
         return found->second.theirs;
     }
     if (has_left_out_) {
@@ -124,9 +124,10 @@ std::optional<field_element> repair_link::state_of(field_element name) const {
     }
     // The comparison found this object equal on both nodes. If the local copy has not changed since then, the index
     // still has the state that was compared.
-    const std::optional<std::size_t> index = context_.index.find(name);
-    return index && context_.index.changed(*index) <= covered_ ? std::optional(context_.index.state(*index))
-                                                               : std::nullopt;
+    const std::optional<std::size_t> index = context_.index.find(key_hash);
+    return index && context_.index.changed(*index) <= covered_
+               ? std::optional(context_.index.value_hash(*index))
+               : std::nullopt;
 }
 
 repair_link::differences repair_link::contradictions() const {
@@ -134,10 +135,10 @@ repair_link::differences repair_link::contradictions() const {
     if (is_busy()) {
         return found;
     }
-    for (const auto& [name, copies] : differing_) {
-        const auto before = earlier_.find(name);
+    for (const auto& [key_hash, copies] : differing_) {
+        const auto before = earlier_.find(key_hash);
         if (before != earlier_.end() && before->second == copies) {
-            found.emplace(name, copies);
+            found.emplace(key_hash, copies);
         }
     }
     return found;
@@ -147,8 +148,8 @@ std::uint64_t repair_link::last_settled() const noexcept {
     return context_.others.last_change_at(peer());
 }
 
-bool repair_link::is_settled(field_element name) const {
-    const std::optional<std::size_t> index = context_.index.find(name);
+bool repair_link::is_settled(field_element key_hash) const {
+    const std::optional<std::size_t> index = context_.index.find(key_hash);
     if (!index) {
         // This node lacks the object, so only the peer can tell whether a change to it is still in flight.
         return true;
@@ -159,14 +160,14 @@ bool repair_link::is_settled(field_element name) const {
 
 void repair_link::record(const difference& found) {
     if (differing_.size() < recorded_max) {
-        differing_.insert_or_assign(found.name,
-                                    two_copies{context_.index.state_of(found.name), found.theirs});
+        differing_.insert_or_assign(found.key_hash,
+                                    two_copies{context_.index.value_hash_of(found.key_hash), found.theirs});
     }
 }
 
-void repair_link::record_unknown(field_element name) {
+void repair_link::record_unknown(field_element key_hash) {
     if (unknown_.size() < recorded_max) {
-        unknown_.insert(name);
+        unknown_.insert(key_hash);
     }
 }
 
@@ -183,13 +184,13 @@ net::monotonic_time repair_link::serve(net::monotonic_time now, protocol_output&
     }
     continue_search(out);
     if (!replacements_.empty()) {
-        std::vector<std::uint64_t> names;
+        std::vector<std::uint64_t> key_hashes;
         std::vector<std::uint64_t> correct;
-        for (const auto& [name, state] : std::exchange(replacements_, {})) {
-            names.push_back(name);
-            correct.push_back(state);
+        for (const auto& [key_hash, value_hash] : std::exchange(replacements_, {})) {
+            key_hashes.push_back(key_hash);
+            correct.push_back(value_hash);
         }
-        offer(names, correct, out);
+        offer(key_hashes, correct, out);
     }
     if (next_request_ > now) {
         due = std::min(due, next_request_);
@@ -203,11 +204,11 @@ void repair_link::finish_answer(protocol_output& out) {
     std::vector<difference>& found = answers_.found();
     const std::size_t all = found.size();
     std::erase_if(found, [&](const difference& each) {
-        const bool is_real = is_settled(each.name);
+        const bool is_real = is_settled(each.key_hash);
         if (is_real) {
             record(each);
         } else {
-            record_unknown(each.name);
+            record_unknown(each.key_hash);
         }
         return !is_real;
     });
@@ -246,12 +247,12 @@ void repair_link::handle(net::monotonic_time now, const codec::frame& frame, pro
         if (search_) {
             const auto answer = codec::decode<codec::merkle_reply>(payload, context_.frames);
             has_left_out_ = has_left_out_ || answer.left_out > 0;
-            for (const std::uint64_t name : search_->take(answer)) {
-                if (is_settled(field_element(name))) {
-                    fetcher_.add(name, object_fetcher::purpose::exchange);
+            for (const std::uint64_t key_hash : search_->take(answer)) {
+                if (is_settled(field_element(key_hash))) {
+                    fetcher_.add(key_hash, object_fetcher::purpose::exchange);
                     ++found_;
                 } else {
-                    record_unknown(field_element(name));
+                    record_unknown(field_element(key_hash));
                 }
             }
         }
@@ -293,10 +294,10 @@ void repair_link::take_copies(net::monotonic_time now, const codec::frame& frame
     for (const difference& each : joined) {
         if (each.theirs != field_element()) {
             record(each);
-            joined_.insert(each.name);
+            joined_.insert(each.key_hash);
         } else {
             // The peer may have left out its copy because of changes in flight.
-            record_unknown(each.name);
+            record_unknown(each.key_hash);
         }
     }
     const std::chrono::duration<double> pause(static_cast<double>(frame.payload().size()) /
@@ -306,7 +307,7 @@ void repair_link::take_copies(net::monotonic_time now, const codec::frame& frame
     offer(fetcher_.take_offers(), {}, out);
 }
 
-void repair_link::offer(std::span<const std::uint64_t> names, std::span<const std::uint64_t> correct,
+void repair_link::offer(std::span<const std::uint64_t> key_hashes, std::span<const std::uint64_t> correct,
                         protocol_output& out) {
     const std::size_t most = bounds_.frame_bytes_max / 32;
     const auto part_of = [most](std::span<const std::uint64_t> all, std::size_t from) {
@@ -314,9 +315,9 @@ void repair_link::offer(std::span<const std::uint64_t> names, std::span<const st
         return std::vector<std::uint64_t>(
             part.begin(), part.begin() + static_cast<std::ptrdiff_t>(std::min(most, part.size())));
     };
-    for (std::size_t from = 0; from < names.size(); from += most) {
-        out.send(id_,
-                 codec::encode(codec::object_offer{part_of(names, from), part_of(correct, from)}, bounds_));
+    for (std::size_t from = 0; from < key_hashes.size(); from += most) {
+        out.send(id_, codec::encode(codec::object_offer{part_of(key_hashes, from), part_of(correct, from)},
+                                    bounds_));
     }
 }
 

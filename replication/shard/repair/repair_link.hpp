@@ -1,7 +1,7 @@
 // Compares this node's objects with those of one peer, and repairs differences.
 //
-// state_index.hpp explains names and states. Frames are queued until serve(), which needs an up-to-date index. Not
-// thread-safe.
+// state_index.hpp explains key hashes and value hashes. Frames are queued until serve(), which needs an up-to-date
+// index. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -41,7 +41,7 @@ struct repair_context {
 
 class repair_link {
 public:
-    /// The differing states of an object.
+    /// The differing value hashes of an object.
     struct two_copies {
         field_element ours;
         field_element theirs;
@@ -72,21 +72,21 @@ public:
     /// the peer violated the protocol.
     net::monotonic_time serve(net::monotonic_time now, protocol_output& out);
 
-    /// Returns the peer's state of an object in the present round; nothing if it is unknown.
-    [[nodiscard]] std::optional<field_element> state_of(field_element name) const;
+    /// Returns the peer's value hash of an object in the present round; nothing if it is unknown.
+    [[nodiscard]] std::optional<field_element> value_hash_of(field_element key_hash) const;
 
     /// Returns the objects that a repair did not change: each node joined the other's copy in the previous round, yet
-    /// both copies still have the same differing states as before.
+    /// both copies still have the same differing value hashes as before.
     [[nodiscard]] differences contradictions() const;
 
-    /// Tells the peer that its copy is damaged. `correct` is the state that this node and most others have.
-    void offer_replacement(field_element name, field_element correct) {
-        replacements_.emplace(name.value(), correct.value());
+    /// Tells the peer that its copy is damaged. `correct` is the value hash that this node and most others have.
+    void offer_replacement(field_element key_hash, field_element correct) {
+        replacements_.emplace(key_hash.value(), correct.value());
     }
 
     /// Replaces this node's copy, which is damaged, by the peer's copy.
-    void fetch_replacement(field_element name, field_element correct) {
-        fetcher_.add(name.value(), object_fetcher::purpose::replace, correct.value());
+    void fetch_replacement(field_element key_hash, field_element correct) {
+        fetcher_.add(key_hash.value(), object_fetcher::purpose::replace, correct.value());
     }
 
     /// True while this node searches for differences, or requests objects from the peer.
@@ -104,17 +104,17 @@ private:
     void take_probe(codec::merkle_request request);
     void take_copies(net::monotonic_time now, const codec::frame& frame, protocol_output& out);
     void record(const difference& found);
-    void record_unknown(field_element name);
+    void record_unknown(field_element key_hash);
     /// Returns the objects to compare in this round: all of them, unless many changes are in flight.
     [[nodiscard]] key_range next_part();
     void end_comparison(const key_range& part);
     /// Returns the highest change number (object_store::changes) up to which the peer has all of this node's changes.
     [[nodiscard]] std::uint64_t last_settled() const noexcept;
     /// False if changes of the object are still in flight between this node and the peer.
-    [[nodiscard]] bool is_settled(field_element name) const;
+    [[nodiscard]] bool is_settled(field_element key_hash) const;
     void finish_answer(protocol_output& out);
     /// Offers objects to the peer, in frames that stay within its limits. See codec::object_offer for `correct`.
-    void offer(std::span<const std::uint64_t> names, std::span<const std::uint64_t> correct,
+    void offer(std::span<const std::uint64_t> key_hashes, std::span<const std::uint64_t> correct,
                protocol_output& out);
     void continue_search(protocol_output& out);
     void set_state(agreement state);
@@ -137,7 +137,7 @@ private:
     object_server server_;
     /// No request is sent before this time, to stay within repair_options::bytes_per_second_max.
     net::monotonic_time next_request_{};
-    /// The objects of which the peer has a damaged copy: their names and their correct states.
+    /// The objects of which the peer has a damaged copy: their key hashes and their correct value hashes.
     std::map<std::uint64_t, std::uint64_t> replacements_;
     /// The digest of the present round covers this node's changes up to this number (object_store::changes).
     std::uint64_t covered_ = 0;

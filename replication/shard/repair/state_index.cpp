@@ -32,8 +32,8 @@ constexpr std::size_t tree_bytes_min = 4096;
     return made == field_element() ? field_element(1) : made;
 }
 
-[[nodiscard]] std::uint32_t end_of(field_element name) noexcept {
-    return static_cast<std::uint32_t>(name.value());
+[[nodiscard]] std::uint32_t end_of(field_element key_hash) noexcept {
+    return static_cast<std::uint32_t>(key_hash.value());
 }
 
 } // namespace
@@ -159,11 +159,11 @@ bool state_index::hash_changed(budget& left, std::uint64_t changes) {
     return true;
 }
 
-field_element state_index::find_name(const stored_object& object) {
-    return name_of(object.type().id(), object.key());
+field_element state_index::find_key_hash(const stored_object& object) {
+    return key_hash_of(object.type().id(), object.key());
 }
 
-field_element state_index::name_of(std::uint64_t type, std::string_view key) {
+field_element state_index::key_hash_of(std::uint64_t type, std::string_view key) {
     content_.clear();
     content_.write_fixed64(type);
     content_.write_string(key);
@@ -171,29 +171,30 @@ field_element state_index::name_of(std::uint64_t type, std::string_view key) {
 }
 
 field_element state_index::hash(const stored_object& object) {
-    const field_element name = is_known(object.index()) ? rows_[object.index()].name : find_name(object);
+    const field_element key_hash =
+        is_known(object.index()) ? rows_[object.index()].key_hash : find_key_hash(object);
     if (!write_content(object)) {
         return {};
     }
     if (content_.is_flat()) {
-        return to_element(to_value(name, hash_(content_.bytes())));
+        return to_element(to_value(key_hash, hash_(content_.bytes())));
     }
     partial_hash whole = begin_partial(object);
     whole.advance(whole.content.size());
-    return to_element(to_value(name, whole.hash.finish()));
+    return to_element(to_value(key_hash, whole.hash.finish()));
 }
 
 bool state_index::write_content(const stored_object& object) {
     return covers(object.type()) && object.write_content(content_);
 }
 
-digest256 state_index::to_value(field_element name, const digest256& content) {
+digest256 state_index::to_value(field_element key_hash, const digest256& content) {
     content_.clear();
-    content_.write_fixed64(name.value());
+    content_.write_fixed64(key_hash.value());
     content_.write_raw(std::span(content).first(hash_.size()));
     digest256 value = hash_(content_.bytes());
-    const std::uint64_t state = to_element(value).value();
-    std::memcpy(value.data(), &state, sizeof(state));
+    const std::uint64_t value_hash = to_element(value).value();
+    std::memcpy(value.data(), &value_hash, sizeof(value_hash));
     return value;
 }
 
@@ -221,7 +222,7 @@ bool state_index::hash_partial(budget& left) {
     }
     partial_hash whole = *std::exchange(partial_, std::nullopt);
     set_hashed(whole.index, whole.changed,
-               {to_value(rows_[whole.index].name, whole.hash.finish()), whole.done});
+               {to_value(rows_[whole.index].key_hash, whole.hash.finish()), whole.done});
     return true;
 }
 
@@ -230,7 +231,7 @@ void state_index::hash_object(std::size_t index, budget& left) {
     const bool is_new = !is_known(index);
     row& known = is_new ? rows_.insert(index) : rows_.at(index);
     if (is_new) {
-        known.name = find_name(object);
+        known.key_hash = find_key_hash(object);
         link(index);
         if (objects_.find_object(object.type(), object.key()) != &object) {
             abandon(index);
@@ -243,7 +244,7 @@ void state_index::hash_object(std::size_t index, budget& left) {
         set_hashed(index, object.changed(), {});
     } else if (const std::size_t bytes = content_.size(); content_.is_flat()) {
         left.spend(bytes);
-        set_hashed(index, object.changed(), {to_value(known.name, hash_(content_.bytes())), bytes});
+        set_hashed(index, object.changed(), {to_value(known.key_hash, hash_(content_.bytes())), bytes});
     } else {
         partial_ = begin_partial(object);
         hash_partial(left);
@@ -261,16 +262,16 @@ void state_index::set_hashed(std::size_t index, std::uint64_t changed, const has
 
 void state_index::set_value(std::size_t index, const digest256& value) {
     row& known = rows_.at(index);
-    const field_element state(first_word(value));
-    if (state != field_element()) {
-        tree_.insert(tree_key(known.name), value);
-    } else if (known.state != field_element()) {
-        tree_.erase(tree_key(known.name));
+    const field_element value_hash(first_word(value));
+    if (value_hash != field_element()) {
+        tree_.insert(tree_key(known.key_hash), value);
+    } else if (known.value_hash != field_element()) {
+        tree_.erase(tree_key(known.key_hash));
     }
     if (index < linked_) {
-        add_state(known.name, state - known.state);
+        add_to_sketch(known.key_hash, value_hash - known.value_hash);
     }
-    known.state = state;
+    known.value_hash = value_hash;
 }
 
 bool state_index::is_corrupt(std::size_t index) {
@@ -279,11 +280,11 @@ bool state_index::is_corrupt(std::size_t index) {
     }
     const stored_object& object = objects_.at(index);
     row& known = rows_.at(index);
-    if (!known.is_corrupt && find_name(object) != known.name) {
+    if (!known.is_corrupt && find_key_hash(object) != known.key_hash) {
         abandon(index);
     }
     const bool is_changed =
-        !known.is_corrupt && object.changed() == known.changed && hash(object) != known.state;
+        !known.is_corrupt && object.changed() == known.changed && hash(object) != known.value_hash;
     // If the scope has changed, the index covers other types, so a different hash does not mean damage.
     if (is_changed && find_scope() == scope_) {
         known.is_corrupt = true;
@@ -297,25 +298,26 @@ void state_index::abandon(std::size_t index) {
     unlink(index);
     row& known = rows_.at(index);
     known.is_corrupt = true;
-    // Frees the name for the repaired object. Squaring gives an arbitrary name that is very unlikely to be in use.
-    known.name = known.name * known.name;
+    // Frees the key hash for the repaired object. Squaring gives an arbitrary key hash that is very unlikely to be in
+    // use.
+    known.key_hash = known.key_hash * known.key_hash;
     link(index);
 }
 
-void state_index::add_state(field_element name, field_element state) noexcept {
+void state_index::add_to_sketch(field_element key_hash, field_element value_hash) noexcept {
     if (has_sketches_) {
-        group_of(name).sketch.add(name, state);
+        group_of(key_hash).sketch.add(key_hash, value_hash);
     }
 }
 
 void state_index::link(std::size_t index) {
-    if (const field_element name = rows_[index].name; index < linked_) {
-        group_of(name).members.push_back({end_of(name), static_cast<std::uint32_t>(index)});
+    if (const field_element key_hash = rows_[index].key_hash; index < linked_) {
+        group_of(key_hash).members.push_back({end_of(key_hash), static_cast<std::uint32_t>(index)});
     }
 }
 
 void state_index::unlink(std::size_t index) noexcept {
-    std::vector<member>& all = group_of(rows_[index].name).members;
+    std::vector<member>& all = group_of(rows_[index].key_hash).members;
     if (const auto found = std::ranges::find(all, index, &member::index); found != all.end()) {
         *found = all.back();
         all.pop_back();
@@ -339,7 +341,7 @@ bool state_index::link_objects(budget& left) {
         constexpr std::size_t bytes_an_object = 64;
         left.spend(is_known(index) ? bytes_an_object : 1);
         if (is_known(index)) {
-            add_state(rows_[index].name, rows_[index].state);
+            add_to_sketch(rows_[index].key_hash, rows_[index].value_hash);
             link(index);
         }
     }
@@ -363,16 +365,16 @@ key_sketch state_index::sketch(const key_range& of) const {
             all += each.sketch;
         }
     } else {
-        for (const auto& [name, state] : list(of)) {
-            all.add(name, state);
+        for (const auto& [key_hash, value_hash] : list(of)) {
+            all.add(key_hash, value_hash);
         }
     }
     return all;
 }
 
-std::optional<std::size_t> state_index::find(field_element name) const noexcept {
-    for (const member& each : groups_[key_range::of(tree_key(name), group_bits_).prefix].members) {
-        if (each.name_end == end_of(name) && rows_[each.index].name == name) {
+std::optional<std::size_t> state_index::find(field_element key_hash) const noexcept {
+    for (const member& each : groups_[key_range::of(tree_key(key_hash), group_bits_).prefix].members) {
+        if (each.key_hash_end == end_of(key_hash) && rows_[each.index].key_hash == key_hash) {
             return each.index;
         }
     }

@@ -11,10 +11,10 @@
 // the record of seen writes, so nodes can compact at different times. It also omits a type as long as members use
 // different versions of that type, since the older version cannot hold all the content.
 //
-// Each object has a name, which is a hash of its type and key, and a state, which is a hash of its content. A Merkle
-// tree maps names to states. Objects are also divided into groups by the first bits of their names, with a sketch for
-// each group. Sketches are linear, so the sketch of a larger range is the sum of its groups' sketches. Use only on the
-// store's thread.
+// Each object has a key hash, which covers its type and key, and a value hash, which covers its content. A Merkle
+// tree maps key hashes to value hashes. Objects are also divided into groups by the first bits of their key hashes,
+// with a sketch for each group. Sketches are linear, so the sketch of a larger range is the sum of its groups'
+// sketches. Use only on the store's thread.
 #pragma once
 
 #include <phoenix/replication/shard/repair/field_element.hpp>
@@ -39,16 +39,16 @@ namespace phoenix::replication {
 /// An object that differs between this node and a peer.
 struct difference {
     /// The hash of the object's type and key.
-    field_element name;
+    field_element key_hash;
     /// The hash of the content of the peer's copy; 0 if that copy is missing or has no content.
     field_element theirs;
 
     friend bool operator==(const difference&, const difference&) = default;
 };
 
-/// Returns the key of an object in the Merkle tree, which begins with the bits of its name.
-[[nodiscard]] constexpr std::uint64_t tree_key(field_element name) noexcept {
-    return name.value() << (64 - field_element::bits);
+/// Returns the key of an object in the Merkle tree, which begins with the bits of its key hash.
+[[nodiscard]] constexpr std::uint64_t tree_key(field_element key_hash) noexcept {
+    return key_hash.value() << (64 - field_element::bits);
 }
 
 class state_index final : private erasure_observer {
@@ -96,7 +96,7 @@ public:
 
     [[nodiscard]] totals summary() const { return {scope_, tree_.size(), tree_.root()}; }
 
-    /// The objects with content, by tree_key(). Each value begins with the object's state.
+    /// The objects with content, by tree_key(). Each value begins with the object's value hash.
     [[nodiscard]] const merkle_tree& tree() const noexcept { return tree_; }
 
     [[nodiscard]] bool has_sketches() const noexcept { return has_sketches_; }
@@ -104,22 +104,25 @@ public:
     /// Precondition: has_sketches().
     [[nodiscard]] key_sketch sketch(const key_range& of) const;
 
-    /// Returns the names and states of the objects in a range, sorted by name. Omits objects without content.
+    /// Returns the key hashes and value hashes of the objects in a range, sorted by key hash. Omits objects without
+    /// content.
     [[nodiscard]] std::vector<std::pair<field_element, field_element>> list(const key_range& of) const;
 
-    /// Returns the index (shard/store/object_table.hpp) of an object, even an empty one; nothing if the name is
+    /// Returns the index (shard/store/object_table.hpp) of an object, even an empty one; nothing if the key hash is
     /// unknown.
-    [[nodiscard]] std::optional<std::size_t> find(field_element name) const noexcept;
+    [[nodiscard]] std::optional<std::size_t> find(field_element key_hash) const noexcept;
 
-    [[nodiscard]] field_element name(std::size_t index) const noexcept { return rows_[index].name; }
+    [[nodiscard]] field_element key_hash(std::size_t index) const noexcept { return rows_[index].key_hash; }
 
     /// Returns 0 if the object has no content.
-    [[nodiscard]] field_element state(std::size_t index) const noexcept { return rows_[index].state; }
+    [[nodiscard]] field_element value_hash(std::size_t index) const noexcept {
+        return rows_[index].value_hash;
+    }
 
     /// Returns 0 if there is no such object, or if it has no content.
-    [[nodiscard]] field_element state_of(field_element name) const noexcept {
-        const std::optional<std::size_t> index = find(name);
-        return index ? state(*index) : field_element();
+    [[nodiscard]] field_element value_hash_of(field_element key_hash) const noexcept {
+        const std::optional<std::size_t> index = find(key_hash);
+        return index ? value_hash(*index) : field_element();
     }
 
     /// Returns the value that stored_object::changed() had when the object was hashed.
@@ -130,11 +133,11 @@ public:
 
     /// False for free indices, and for objects that were created since the last update().
     [[nodiscard]] bool is_known(std::size_t index) const noexcept {
-        return rows_[index].name != field_element();
+        return rows_[index].key_hash != field_element();
     }
 
-    /// Returns the name that an object has, or would have.
-    [[nodiscard]] field_element name_of(std::uint64_t type, std::string_view key);
+    /// Returns the key hash that an object has, or would have.
+    [[nodiscard]] field_element key_hash_of(std::uint64_t type, std::string_view key);
 
     /// Hashes the present content of an object, without changing the index. Returns 0 if the object has no content.
     [[nodiscard]] field_element hash(const stored_object& object);
@@ -155,8 +158,8 @@ public:
 
 private:
     struct row {
-        field_element name;
-        field_element state;
+        field_element key_hash;
+        field_element value_hash;
         std::uint64_t changed = 0;
         /// Size of the content, or 2^32 - 1 if it is larger.
         std::uint32_t bytes = 0;
@@ -165,9 +168,9 @@ private:
         bool is_deferred = false;
     };
 
-    /// An object in a group. `name_end` holds the last bits of the object's name, so find() can skip most rows.
+    /// An object in a group. `key_hash_end` holds the last bits of the object's key hash, so find() can skip most rows.
     struct member {
-        std::uint32_t name_end;
+        std::uint32_t key_hash_end;
         std::uint32_t index;
     };
 
@@ -229,21 +232,21 @@ private:
     /// Writes the object's content to `content_`. Returns false if the object has none, or if its type is not covered.
     [[nodiscard]] bool write_content(const stored_object& object);
     [[nodiscard]] partial_hash begin_partial(const stored_object& object);
-    /// Returns the state of an object, given its name and the hash of its content.
-    [[nodiscard]] digest256 to_value(field_element name, const digest256& content);
+    /// Returns the value hash of an object, given its key hash and the hash of its content.
+    [[nodiscard]] digest256 to_value(field_element key_hash, const digest256& content);
     void set_hashed(std::size_t index, std::uint64_t changed, const hashed_content& found);
-    [[nodiscard]] field_element find_name(const stored_object& object);
+    [[nodiscard]] field_element find_key_hash(const stored_object& object);
     /// Does not throw if the value is zero.
     void set_value(std::size_t index, const digest256& value);
-    void add_state(field_element name, field_element state) noexcept;
+    void add_to_sketch(field_element key_hash, field_element value_hash) noexcept;
     /// link() adds an object to its group, and unlink() removes it. Objects from index `linked_` on are in no group.
     void link(std::size_t index);
     void unlink(std::size_t index) noexcept;
     /// Adds objects to their groups. Returns false if the budget runs out before all are added.
     bool link_objects(budget& left);
 
-    [[nodiscard]] group& group_of(field_element name) noexcept {
-        return groups_[key_range::of(tree_key(name), group_bits_).prefix];
+    [[nodiscard]] group& group_of(field_element key_hash) noexcept {
+        return groups_[key_range::of(tree_key(key_hash), group_bits_).prefix];
     }
 
     [[nodiscard]] bool covers(const object_type& type) const noexcept;

@@ -39,7 +39,7 @@ differences any_objects(std::size_t count, std::mt19937_64& random) {
 key_sketch sketch_of(const differences& objects) {
     key_sketch made;
     for (const key_sketch::difference& each : objects) {
-        made.add(each.name, each.state);
+        made.add(each.key_hash, each.value_hash);
     }
     return made;
 }

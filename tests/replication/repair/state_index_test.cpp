@@ -80,11 +80,11 @@ BOOST_AUTO_TEST_CASE(the_hash_of_an_object_depends_on_its_key_and_on_the_key_of_
     objects.edit<text_set>("b", [](auto&& set) { set.add("tea"); });
     state_index all(objects, key);
     BOOST_TEST(all.update());
-    BOOST_TEST((all.name(0) != all.name(1)));
-    BOOST_TEST((all.state(0) != all.state(1)));
+    BOOST_TEST((all.key_hash(0) != all.key_hash(1)));
+    BOOST_TEST((all.value_hash(0) != all.value_hash(1)));
     state_index other_key(objects, {});
     BOOST_TEST(other_key.update());
-    BOOST_TEST((all.state(0) != other_key.state(0)));
+    BOOST_TEST((all.value_hash(0) != other_key.value_hash(0)));
     BOOST_TEST(all.summary().scope != other_key.summary().scope);
 }
 
@@ -164,17 +164,18 @@ BOOST_AUTO_TEST_CASE(sketches_find_the_objects_in_which_two_stores_differ) {
     const auto all = differences_in({});
     BOOST_TEST_REQUIRE(all.size() == 2U);
     for (const key_sketch::difference& each : all) {
-        const std::size_t index = ours.find(each.name).value();
+        const std::size_t index = ours.find(each.key_hash).value();
         const bool is_missing = mine.at(index).key() == "missing";
         BOOST_TEST((is_missing || mine.at(index).key() == "17"));
-        BOOST_TEST(others.find(each.name).has_value() == !is_missing);
+        BOOST_TEST(others.find(each.key_hash).has_value() == !is_missing);
         // A range covers all names with one prefix, of any length. Its sketch shows only differences in that range.
         for (unsigned bits = 1; bits <= field_element::bits; bits += 4) {
-            const auto near = differences_in(key_range::of(tree_key(each.name), bits));
+            const auto near = differences_in(key_range::of(tree_key(each.key_hash), bits));
             BOOST_TEST(std::ranges::count(near, each) == 1);
-            BOOST_TEST(differences_in({bits, key_range::of(tree_key(each.name), bits).prefix ^ 1}).size() +
-                           near.size() <=
-                       2U);
+            BOOST_TEST(
+                differences_in({bits, key_range::of(tree_key(each.key_hash), bits).prefix ^ 1}).size() +
+                    near.size() <=
+                2U);
         }
     }
 }
@@ -200,7 +201,7 @@ BOOST_AUTO_TEST_CASE(the_tree_alone_holds_the_sha256_of_each_object) {
     BOOST_TEST(all.update());
     crdt::byte_writer content;
     objects.at(0).write_content(content);
-    const std::uint64_t name = all.name(0).value();
+    const std::uint64_t name = all.key_hash(0).value();
     const digest256 expected =
         sha256({key, std::as_bytes(std::span(&name, 1)), sha256({key, content.bytes()})});
     const digest256 found = all.tree().entries().at(0).value;

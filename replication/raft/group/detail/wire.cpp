@@ -119,31 +119,6 @@ struct step_writer {
     }
 };
 
-[[nodiscard]] append_request append_request_of(const raft_step& from, std::vector<entry> entries) {
-    append_request made;
-    made.session = from.session;
-    made.round = from.round;
-    made.previous = log_index(from.index);
-    made.previous_term = term(from.index_term);
-    made.fingerprint = from.fingerprint;
-    made.committed = log_index(from.committed);
-    made.entries = std::move(entries);
-    made.is_last = (from.flags & is_last) != 0;
-    return made;
-}
-
-[[nodiscard]] append_reply append_reply_of(const raft_step& from) {
-    append_reply made;
-    made.session = from.session;
-    made.round = from.round;
-    made.is_refused = (from.flags & is_refused) != 0;
-    made.is_unfit = (from.flags & is_unfit) != 0;
-    made.index = log_index(from.index);
-    made.hint = log_index(from.committed);
-    made.hint_term = term(from.index_term);
-    return made;
-}
-
 void expect_one(const std::vector<entry>& entries, bool is_suitable) {
     if (!is_suitable) {
         throw_error(
@@ -214,19 +189,35 @@ message step_reader::next(node_id sender, node_id receiver) {
     std::vector<entry> entries = take_entries(from.entries);
     message made{{sender, from.from_disk}, {receiver, from.to_disk}, term(from.term), campaign_request()};
     const auto why = static_cast<refusal>(from.flags);
+    const auto has = [&](std::uint8_t bit) {
+        return (from.flags & bit) != 0;
+    };
     switch (from.kind) {
     case raft_kind::append_request:
-        made.body = append_request_of(from, std::move(entries));
+        made.body = append_request{.session = from.session,
+                                   .round = from.round,
+                                   .previous = log_index(from.index),
+                                   .previous_term = term(from.index_term),
+                                   .committed = log_index(from.committed),
+                                   .entries = std::move(entries),
+                                   .is_last = has(is_last),
+                                   .fingerprint = from.fingerprint};
         break;
     case raft_kind::append_reply:
-        made.body = append_reply_of(from);
+        made.body = append_reply{.session = from.session,
+                                 .round = from.round,
+                                 .is_refused = has(is_refused),
+                                 .index = log_index(from.index),
+                                 .hint = log_index(from.committed),
+                                 .hint_term = term(from.index_term),
+                                 .is_unfit = has(is_unfit)};
         break;
     case raft_kind::vote_request:
-        made.body = vote_request{log_index(from.index), term(from.index_term),
-                                 (from.flags & is_pre_vote) != 0, (from.flags & is_transfer) != 0};
+        made.body =
+            vote_request{log_index(from.index), term(from.index_term), has(is_pre_vote), has(is_transfer)};
         break;
     case raft_kind::vote_reply:
-        made.body = vote_reply{(from.flags & is_pre_vote) != 0, (from.flags & is_granted) != 0};
+        made.body = vote_reply{has(is_pre_vote), has(is_granted)};
         break;
     case raft_kind::campaign_request:
         made.body = campaign_request{static_cast<election_cause>(from.flags)};
