@@ -26,7 +26,13 @@ namespace {
 }
 
 [[nodiscard]] net::task<> reply_with_value(rpc_service* service, call_id id, rpc_limits limits,
+                                           std::weak_ptr<const void> serving,
                                            net::task<result<std::vector<std::byte>>> handler) {
+    // This task starts some time after the request has arrived. The handler's captures may have gone since.
+    if (serving.expired()) {
+        service->fail(id, result<>::rejected(errc::unknown_method, "the method is no longer served"));
+        co_return;
+    }
     result<std::vector<std::byte>> reply = co_await std::move(handler);
     if (reply.value.size() > limits.bytes_max) {
         reply = oversized_value(outcome::unknown, reply.value.size(), limits);
@@ -39,13 +45,14 @@ namespace {
 
 subscription rpc::serve_bytes(std::string_view name, rpc_limits limits,
                               std::function<bytes_task(node_id, bytes)> handler) {
-    const auto accept = [calls = service_.get(), limits,
-                         start = std::move(handler)](const rpc_call& served, codec::rpc_value request) {
+    const auto start = std::make_shared<decltype(handler)>(std::move(handler));
+    const auto accept = [calls = service_.get(), limits, start](const rpc_call& served,
+                                                                codec::rpc_value request) {
         if (request.value.size() > limits.bytes_max) {
             return calls->fail(served.id, oversized_value(outcome::rejected, request.value.size(), limits));
         }
-        calls->spawn(served, reply_with_value(calls, served.id, limits,
-                                              start(served.caller, std::move(request.value))));
+        calls->spawn(served, reply_with_value(calls, served.id, limits, start,
+                                              (*start)(served.caller, std::move(request.value))));
     };
     return service_->serve<codec::rpc_value>(application_method(name, limits), accept);
 }

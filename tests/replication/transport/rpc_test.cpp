@@ -119,6 +119,19 @@ BOOST_FIXTURE_TEST_CASE(functions_and_coroutines_answer_peers_and_their_own_node
     BOOST_CHECK_THROW((void)serve(one, 0s, {"phoenix.echo"}), std::system_error);
 }
 
+BOOST_FIXTURE_TEST_CASE(no_handler_starts_after_its_subscription_has_ended, rpc_lab) {
+    for (sim_peer* const peer : {&one, &two}) {
+        subscription serving;
+        serving = (*peer)->rpc().serve(echo, [&](std::string text) {
+            serving.end();
+            return text;
+        });
+        const auto first = begin(one->rpc().call(peer->options.id, echo, "tea", 1s));
+        BOOST_TEST(failed(call(peer->options.id), outcome::rejected, errc::unknown_method));
+        BOOST_TEST(finish(first).value == "tea");
+    }
+}
+
 BOOST_FIXTURE_TEST_CASE(a_call_waits_for_run_and_is_rejected_afterwards, rpc_lab) {
     text_result early;
     text_result late;
