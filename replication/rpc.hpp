@@ -50,10 +50,11 @@ class rpc {
 public:
     explicit rpc(std::shared_ptr<rpc_service> service) noexcept : service_(std::move(service)) {}
 
-    /// Answers the calls of a method until the subscription ends; calls that have arrived by then still run. `handler`
-    /// takes a Request, or the caller's node_id and a Request. It returns a Reply, a result<Reply>, or a net::task of
-    /// either. Handlers start in the order of the requests on their link. A task is cancelled when its caller gives up,
-    /// when the link closes, or when this node stops. Throws errc::invalid_options if the name is invalid or in use.
+    /// Answers the calls of a method until the subscription ends. Tasks that have started by then continue, so what
+    /// they use must outlive them. `handler` takes a Request, or the caller's node_id and a Request. It returns a
+    /// Reply, a result<Reply>, or a net::task of either. Handlers start in the order of the requests on their link. A
+    /// task is cancelled when its caller gives up, when the link closes, or when this node stops. Throws
+    /// errc::invalid_options if the name is invalid or in use.
     template <class Request, class Reply, class Handler>
     subscription serve(const rpc_method<Request, Reply>& method, Handler handler) {
         // The handler's type is erased, since g++ 12 warns about a coroutine in a header that holds a local lambda.
