@@ -32,7 +32,7 @@ enum class errc : int {
     level_not_met,    ///< too few members have acknowledged a write or a read in time
     conflict,         ///< a concurrent change stands in the way, or the condition of an update does not hold
     schema_mismatch,  ///< the members declare a field differently
-    outcome_expired,  ///< a Raft group has collected whether it has applied a proposal
+    outcome_expired,  ///< a Raft group has forgotten whether it has applied a proposal
     not_leader,       ///< another node leads the Raft group, or none does
     queued,           ///< an operation waits for the operations on which it depends
     not_linked,       ///< there is no direct link to the node that a request needs

@@ -13,7 +13,6 @@
 #include <phoenix/replication/detail/lag.hpp>
 #include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/node_metrics.hpp>
-#include <phoenix/replication/detail/status_rows.hpp>
 #include <phoenix/replication/transport/mac.hpp>
 #include <phoenix/replication/transport/rpc_service.hpp>
 

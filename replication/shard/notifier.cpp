@@ -2,7 +2,6 @@
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
-#include <phoenix/replication/transport/protocol_host.hpp>
 
 #include <algorithm>
 #include <chrono>

@@ -1,6 +1,5 @@
 #include <phoenix/replication/storage/journal_reader.hpp>
 
-#include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/storage/file_io.hpp>

@@ -4,7 +4,6 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/options_check.hpp>
-#include <phoenix/replication/telemetry/trace_options.hpp>
 
 #include <fmt/format.h>
 
@@ -306,6 +305,22 @@ void trace_options::validate() const {
     expect(writes_max <= 1'000'000, "writes_max", "at most 1000000");
     expect(timeout >= std::chrono::milliseconds(1) && timeout <= std::chrono::hours(24), "timeout",
            "1 ms to 24 h");
+}
+
+std::string_view to_string(trace_step step) noexcept {
+    static constexpr std::array names{"changed",      "batched",   "joined", "sent",
+                                      "acknowledged", "abandoned", "ended"};
+    static_assert(names.size() == static_cast<std::size_t>(trace_step::ended) + 1);
+    const auto index = static_cast<std::size_t>(step);
+    return index < names.size() ? names[index] : "";
+}
+
+std::string_view to_string(trace_outcome outcome) noexcept {
+    static constexpr std::array names{"ok",        "no_peer", "link_lost", "transfer",
+                                      "too_large", "limit",   "timeout",   "stopped"};
+    static_assert(names.size() == static_cast<std::size_t>(trace_outcome::stopped) + 1);
+    const auto index = static_cast<std::size_t>(outcome);
+    return index < names.size() ? names[index] : "";
 }
 
 } // namespace phoenix::replication

@@ -1,6 +1,5 @@
 #include <phoenix/replication/transport/handshake.hpp>
 
-#include <phoenix/codec/compressor.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>

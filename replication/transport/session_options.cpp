@@ -2,7 +2,6 @@
 
 #include <phoenix/codec/compressor.hpp>
 #include <phoenix/replication/core/options_check.hpp>
-#include <phoenix/replication/transport/link_compression.hpp>
 
 #include <array>
 #include <cstddef>

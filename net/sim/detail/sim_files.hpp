@@ -8,10 +8,11 @@
 // the buffer too early. When the process ends, operations that have begun may or may not have taken effect.
 #pragma once
 
+#include <phoenix/net/core/frame_pool.hpp>
 #include <phoenix/net/file_op.hpp>
+#include <phoenix/net/op.hpp>
 #include <phoenix/net/sim/detail/disk.hpp>
 #include <phoenix/net/sim/detail/machine.hpp>
-#include <phoenix/net/sim/detail/sim_handle.hpp>
 #include <phoenix/net/sim/node_number.hpp>
 #include <phoenix/net/time.hpp>
 
@@ -25,6 +26,21 @@
 #include <vector>
 
 namespace phoenix::net::sim {
+
+/// A descriptor of the simulated driver.
+class sim_handle : public handle, public detail::pooled {
+public:
+    enum class kind : std::uint8_t { stream, listener, file };
+
+    const kind what;
+    /// True if closing the handle drops unsent data and resets the connection.
+    bool resets = false;
+
+protected:
+    explicit sim_handle(kind what) noexcept : what(what) {}
+
+    ~sim_handle() = default;
+};
 
 class sim_driver;
 class world_core;

@@ -1,16 +1,19 @@
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/codec/state_compression.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/group/detail/group_metrics.hpp>
 #include <phoenix/replication/raft/group/detail/group_runner.hpp>
 #include <phoenix/replication/raft/group/detail/member_changes.hpp>
+#include <phoenix/replication/raft/group/service_options.hpp>
 #include <phoenix/replication/raft/log/disk_id.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
 
@@ -389,6 +392,21 @@ bool raft_service::delays_stop() const noexcept {
 
 net::monotonic_time raft_service::next_tick() const noexcept {
     return is_running() ? runner_->next_tick() : net::no_deadline;
+}
+
+void service_options::validate() const {
+    group.validate();
+    log.journal.validate();
+    constexpr options_check expect("service_options");
+    // A message with a full batch of entries and the largest command must fit into a frame.
+    expect(group.append_bytes_max <= 256UL * 1024, "group.append_bytes_max", "at most 256 KiB");
+    expect(log.checkpoint_after_bytes > 0, "log.checkpoint_after_bytes", "at least 1");
+    expect(snapshot_after_entries > 0, "snapshot_after_entries", "at least 1");
+    expect(snapshot_after_bytes > 0, "snapshot_after_bytes", "at least 1");
+    expect(codec::is_available(snapshot_compression), "snapshot_compression",
+           "an algorithm that this build has, such as zlib");
+    expect(snapshot_bytes_per_second > 0, "snapshot_bytes_per_second", "at least 1");
+    expect(voters_max >= 3 && voters_max <= 7, "voters_max", "from 3 to 7");
 }
 
 } // namespace phoenix::replication::raft

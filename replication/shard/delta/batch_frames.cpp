@@ -2,7 +2,6 @@
 
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/shard/delta/part_assembly.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
 
 #include <algorithm>

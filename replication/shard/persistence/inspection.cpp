@@ -9,7 +9,6 @@
 #include <phoenix/replication/shard/delta/part_assembly.hpp>
 #include <phoenix/replication/shard/persistence/recovery.hpp>
 #include <phoenix/replication/shard/persistence/snapshot.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/storage/file_io.hpp>
 
 #include <fmt/format.h>

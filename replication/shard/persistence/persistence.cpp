@@ -16,7 +16,6 @@
 #include <phoenix/replication/shard/persistence/recovery.hpp>
 #include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/storage/file_io.hpp>
-#include <phoenix/replication/storage/journal.hpp>
 
 #include <algorithm>
 #include <chrono>

@@ -11,7 +11,6 @@
 #include <phoenix/replication/shard/delta/transfer_source.hpp>
 #include <phoenix/replication/shard/delta/transfer_target.hpp>
 #include <phoenix/replication/shard/progress/watermarks.hpp>
-#include <phoenix/replication/storage/data_directory.hpp>
 #include <phoenix/replication/storage/file_io.hpp>
 
 #include <fmt/format.h>

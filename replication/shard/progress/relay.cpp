@@ -39,7 +39,7 @@ void relay::add_rows(net::monotonic_time now, probe_log& probes, std::vector<cod
         next_.reset();
         return;
     }
-    next_ = is_pass_over ? 0 : next->first;
+    next_ = is_pass_over ? node_id() : next->first;
     page_probe_ = probes.ask();
 }
 

@@ -2,10 +2,8 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/core/sorted_keys.hpp>
-#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
-#include <phoenix/replication/shard/store/store_observers.hpp>
 
 #include <fmt/format.h>
 

@@ -1,7 +1,6 @@
 #include <phoenix/replication/shard/store/object_table.hpp>
 
 #include <phoenix/crdt/core/key_hash.hpp>
-#include <phoenix/crdt/core/prefetch.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <algorithm>
