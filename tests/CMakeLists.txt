@@ -38,7 +38,9 @@ if(PHOENIX_TESTS)
     endif()
   endif()
   # The static checks do not depend on the build, and the end-to-end tests measure times, so neither runs under sanitizers.
+  # Nor does the code of the guides, which uses nothing that other tests leave out.
   if(NOT PHOENIX_SANITIZE)
+    add_subdirectory(guides)
     add_subdirectory(lint)
     add_subdirectory(peers)
     phoenix_command_test(mutations/apply "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/mutations/run.py" --check)

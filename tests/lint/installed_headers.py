@@ -20,7 +20,7 @@ def wanted(root, files):
     for path in files:
         if re.fullmatch(r"replication/\w+\.hpp", path):
             pending.append(path.removeprefix("replication/"))
-        elif path.startswith(("examples/", "docs/")) and path.endswith((*tree.CODE, ".md")):
+        elif path.startswith(("examples/", "docs/", "tests/guides/")) and path.endswith((*tree.CODE, ".md")):
             pending += INCLUDE.findall(tree.read(root, path))
     found = set()
     while pending:

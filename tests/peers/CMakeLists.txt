@@ -17,6 +17,8 @@ if(TARGET example_phoenix_peer)
     "${CMAKE_CURRENT_SOURCE_DIR}/presence_example.py" "$<TARGET_FILE:example_presence>")
   phoenix_command_test(peers/agent_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/agent_example.py"
     "$<TARGET_FILE:example_agent>")
+  phoenix_command_test(peers/quoted_examples "${Python3_EXECUTABLE}" -B
+    "${CMAKE_CURRENT_SOURCE_DIR}/quoted_examples.py" "$<TARGET_FILE:example_hits>")
   phoenix_command_test(peers/tls_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/tls_example.py"
     "$<TARGET_FILE:example_tls-echo>")
   set_tests_properties(peers/tls_example PROPERTIES SKIP_RETURN_CODE 77)

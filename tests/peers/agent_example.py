@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The example `agent` prints the lines that examples/README.md shows.
+"""The example `agent` prints the lines that docs/guides/agents.md shows.
 
   agent_example.py AGENT
 """
@@ -13,7 +13,7 @@ from pathlib import Path
 import judge
 from peers.processes import ENDS_WITH_US, free_ports
 
-DOCUMENT = Path(__file__).resolve().parents[2] / "examples" / "README.md"
+DOCUMENT = Path(__file__).resolve().parents[2] / "docs/guides/agents.md"
 
 if __name__ == "__main__":
     expected = textwrap.dedent(re.search(r"^    Three nodes start\.\n(    .*\n)+", DOCUMENT.read_text(), re.MULTILINE)[0])

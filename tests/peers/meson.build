@@ -15,6 +15,9 @@ if is_variable('phoenix_peer')
     test('peers/' + judge, python, args: ['-B', files(judge + '.py'), phoenix_peer, '--short'], timeout: 300,
       suite: 'peers', depends: [python_schema, example_programs['hello-clients']])
   endforeach
+  test('peers/quoted_examples', python, args: ['-B', files('quoted_examples.py'), example_programs['hits']],
+    timeout: 300, suite: 'peers', depends: [example_programs['rpc'], example_programs['embed-node'],
+      example_programs['custom-state'], example_programs['echo']])
   agent_node = executable('agent_node', 'agent_node.cpp', dependencies: phoenix_replication_dep)
   test('peers/agent_kills', python, args: ['-B', files('agent_kills.py'), agent_node, phoenix_peer, '--rounds', '3'],
     timeout: 300, suite: 'peers')

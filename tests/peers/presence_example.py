@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The example `presence` prints the lines that examples/README.md shows.
+"""The example `presence` prints the lines that docs/guides/presence.md shows.
 
   presence_example.py PRESENCE
 """
@@ -13,7 +13,7 @@ from pathlib import Path
 import judge
 from peers.processes import ENDS_WITH_US, free_ports
 
-DOCUMENT = Path(__file__).resolve().parents[2] / "examples" / "README.md"
+DOCUMENT = Path(__file__).resolve().parents[2] / "docs/guides/presence.md"
 
 
 def start(*arguments):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The example trace-write prints the spans that TRACING.md shows. Only the times may differ.
+"""The example trace-write prints the spans that docs/guides/tracing.md shows. Only the times may differ.
 
   trace_example.py TRACE_WRITE
 """
@@ -9,7 +9,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-DOCUMENT = Path(__file__).resolve().parents[2] / "replication" / "telemetry" / "TRACING.md"
+DOCUMENT = Path(__file__).resolve().parents[2] / "docs/guides/tracing.md"
 
 
 def without_times(text):

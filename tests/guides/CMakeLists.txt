@@ -1,0 +1,1 @@
+phoenix_boost_tests(guides phoenix::replication phoenix::net_sim)

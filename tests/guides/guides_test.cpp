@@ -1,0 +1,402 @@
+// The code that the pages in docs/ quote. tests/lint/check_documents.py keeps the quotations equal to it.
+#include <phoenix/crdt/or_set.hpp>
+#include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/crdt/pure_types.hpp>
+#include <phoenix/crdt/record.hpp>
+#include <phoenix/net/signals.hpp>
+#include <phoenix/net/sim/world.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/replication/admin/frame_printer.hpp>
+#include <phoenix/replication/causal/pure_store.hpp>
+#include <phoenix/replication/client.hpp>
+#include <phoenix/replication/client_writes.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include <boost/test/unit_test.hpp>
+
+#include <filesystem>
+#include <future>
+#include <iostream>
+#include <sstream>
+#include <thread>
+
+#include <unistd.h>
+
+using namespace phoenix;
+using namespace phoenix::replication;
+using namespace std::chrono_literals;
+
+BOOST_AUTO_TEST_SUITE(guides_test)
+
+namespace {
+
+using program = net::task<> (*)(node&);
+using cart = crdt::or_set<std::string>;
+
+node_options options_of(node_id id, const std::string& secret, const std::string& directory) {
+    node_options options{.id = id, .cluster = "tea", .secret = secret};
+    options.listen = "0.0.0.0:7900";
+    options.peers = {"10.0.0.1:7900", "10.0.0.2:7900", "10.0.0.3:7900"};
+    options.members = {1, 2, 3};
+    options.directory = directory;
+    options.bootstrap_expect = 3;
+    return options;
+}
+
+net::task<> finish(node& node, program work, int& finished) {
+    try {
+        co_await work(node);
+        ++finished;
+    } catch (const std::exception& error) {
+        BOOST_ERROR(error.what());
+    }
+}
+
+net::task<> serve(net::sim::node& machine, program work, int& finished) {
+    net::loop& loop = machine.here();
+    const node_options options = options_of(node_id(machine.number()), "known to this test alone", "/");
+    type_registry types;
+    types.add<cart>("cart", 1);           // a name and a version of your choice
+    types.add<counter>(durability::disk); // each change is written to disk at once
+    node node(loop, types.with_opened_types(), options);
+    co_await net::when_all(finish(node, work, finished), node.run());
+}
+
+/// Runs `work` to its end on each of three simulated nodes. It begins before node::run().
+void on_three_nodes(program work) {
+    int finished = 0;
+    net::sim::world world(1);
+    for (int machines = 0; machines < 3; ++machines) {
+        world.add_node([&](net::sim::node& machine) { return serve(machine, work, finished); });
+    }
+    const bool have_finished = world.run_until([&] { return finished == 3; }, 60s);
+    BOOST_TEST(have_finished);
+}
+
+/// Waits, in simulated time, until the other nodes have made their writes and these have arrived.
+net::task<> settle() {
+    co_await net::sleep_for(2s);
+}
+
+node_options lone_options() {
+    return {.id = 1, .cluster = "tea", .secret = "known to this test alone"};
+}
+
+// --- The tutorial.
+
+net::task<> work(node& node) {
+    co_await node.caught_up(); // the node now has the data of its peers
+    std::cout << node.open<counter>("hits")->value() << " hits so far\n";
+}
+
+net::task<> use_objects(node& node) {
+    co_await node.caught_up();
+    auto guests = node.open<set<std::string>>("guests");
+    guests.update([](auto names) { names.add("ann"); });
+
+    auto motto = node.open<value<std::string>>("motto");
+    motto.update([](auto text) { text.set("tea first"); });
+
+    auto orders = node.open<map<std::string, std::string>>("orders");
+    orders.update([](auto table) { table.put("ann", "sencha"); });
+
+    const bool is_invited = guests->contains("ann");
+    const std::string slogan = motto->get_or("none");
+    const std::string* order = orders->find("ann"); // null if absent
+    BOOST_TEST(is_invited);
+    BOOST_TEST(slogan == "tea first");
+    BOOST_TEST((order != nullptr && *order == "sencha"));
+
+    co_await settle();
+    guests.remove();
+    motto.expire_after(1s);
+    co_await settle();
+    BOOST_TEST(guests->empty());
+    BOOST_TEST(motto->empty());
+    BOOST_TEST(orders->size() == 1U);
+}
+
+net::task<> use_levels(node& node) {
+    co_await node.caught_up();
+    auto hits = node.open<counter>("hits");
+    hits.update([](auto count) { count.increment(); });
+    co_await node.until_durable();
+
+    const auto increment = [](auto count) {
+        count.increment();
+    };
+    const auto written = co_await hits.update(increment, consistency_level::majority, 1s);
+    if (!written) {
+        std::cerr << to_string(written) << '\n';
+    }
+    BOOST_TEST(written.is_ok());
+
+    co_await settle();
+    const auto fresh = co_await node.read_barrier(consistency_level::majority, 1s);
+    if (fresh) {
+        std::cout << hits->value() << '\n';
+    }
+    BOOST_TEST(fresh.is_ok());
+    BOOST_TEST(hits->value() == 6);
+
+    const std::string cookie = node.token().to_string(); // after a user's request
+
+    const causal_token token = causal_token::parse(cookie); // before the next one, on any node
+    co_await node.reach(token, 1s);
+    BOOST_TEST(node.has_reached(token));
+}
+
+net::task<> use_lock(node& node) {
+    raft::kv locks = node.open_kv("locks");
+    for (;;) {
+        const auto taken = co_await locks.compare_and_set("kettle", raft::kv::absent, "ann", 10s);
+        if (taken) {
+            std::cout << "the kettle is mine\n";
+            const auto released = co_await locks.erase("kettle", taken.value);
+            released.throw_if_failed();
+            break;
+        }
+        co_await net::sleep_for(500ms); // another node has the lock, or there is no majority yet
+    }
+    co_await net::sleep_for(5s);
+    const auto holder = co_await locks.get("kettle");
+    BOOST_TEST(!holder.value_or_throw().has_value());
+}
+
+// --- The guides.
+
+struct address {
+    static constexpr bool is_memberwise = true;
+    std::string city;
+    std::int32_t floor = 0;
+
+    bool operator==(const address&) const = default;
+};
+
+struct article {
+    crdt::pn_counter likes;
+    crdt::or_set<std::string> tags;
+
+    static constexpr auto fields() {
+        return std::tuple(crdt::field("likes", &article::likes), crdt::field("tags", &article::tags));
+    }
+};
+
+net::task<> use_own_types(node& node) {
+    co_await node.caught_up();
+    auto office = node.open<value<address>>("office");
+    office.update([](auto place) { place.set({"Oslo", 3}); });
+
+    auto news = node.open<crdt::record<article>>("news");
+    news.update([](auto& state, const crdt::replica_id& writer) {
+        return state.update(&article::likes, [&](auto& likes) { return likes.increment(writer, 1); });
+    });
+    co_await settle();
+    BOOST_TEST(office->get_or({}).city == "Oslo");
+    BOOST_TEST(news.read()->likes.value() == 3);
+    BOOST_TEST(default_name<value<address>>() == "value<address{string,int32}>");
+}
+
+/// Hands out consecutive numbers. A command is the count to reserve, and its reply is the first number.
+struct ticket_machine final : raft::state_machine {
+    std::uint64_t next = 0;
+
+    void validate(std::span<const std::byte> data) const override {
+        static_cast<void>(crdt::decode<std::uint32_t>(data)); // throws if the command is malformed
+    }
+
+    std::vector<std::byte> apply(const raft::command& command) override {
+        const std::uint64_t first = next;
+        next += crdt::decode<std::uint32_t>(command.data);
+        return crdt::encode(first);
+    }
+
+    void snapshot(crdt::byte_writer& out) const override { crdt::write_value(out, next); }
+
+    void restore(crdt::byte_reader& in) override { next = crdt::read_value<std::uint64_t>(in); }
+};
+
+net::task<> use_state_machine(node& node) {
+    const auto machine = std::make_shared<ticket_machine>();
+    raft::group tickets = node.open_group("tickets", machine);
+    co_await net::sleep_for(8s); // until the bootstrap
+
+    const std::uint32_t count = 10;
+    const result<raft::receipt> reserved = co_await tickets.propose(crdt::encode(count));
+    const auto first = crdt::decode<std::uint64_t>(reserved.value_or_throw().reply);
+
+    co_await tickets.catch_up(); // then read the machine before the next co_await
+    const std::uint64_t sold = machine->next;
+    BOOST_TEST(first % count == 0U);
+    BOOST_TEST(sold >= first + count);
+}
+
+net::task<> use_keyspace(node& node) {
+    placement::keyspace& carts = node.open_keyspace({.name = "carts", .groups = 8, .factor = 3});
+    const auto put = [](auto items, const std::string& item) {
+        items.add(item);
+    };
+    const auto add = carts.define<cart, std::string>("add", put);
+    co_await settle();
+
+    const auto added = co_await carts.update(add, "cart:17", "tea", consistency_level::majority, 1s);
+    const result<cart> found = co_await carts.read<cart>("cart:17", consistency_level::majority, 1s);
+    BOOST_TEST(to_string(added) == "ok");
+    BOOST_TEST(found.value_or_throw().contains("tea"));
+}
+
+net::task<> use_causal(node& node) {
+    using names = crdt::pure_set<std::string>;
+    auto& store = node.open_causal<causal::pure_store<names>>();
+    auto shelf = store.open<names>("shelf");
+    const result<> published = shelf.publish(crdt::set_operations<std::string>::add{"tea"});
+    BOOST_TEST((published.error == errc::queued));
+    co_await settle();
+    BOOST_TEST(shelf.value().contains("tea"));
+}
+
+net::task<> add_three(client& client) {
+    co_await client.caught_up();
+    const auto hits = client.open<counter>("hits");
+    const crdt::counter_operations::increment three{3};
+    const result<> written = co_await hits.update(three);
+    written.throw_if_failed();
+    std::cout << hits->value() << '\n'; // includes the write
+}
+
+net::task<> use_client(node& node) {
+    accept_client_writes<counter>(node);
+    co_await node.caught_up();
+    net::loop& loop = co_await net::this_loop();
+    const std::string secret = node.options().secret;
+    const client_options options{.cluster = "tea", .secret = secret, .members = {"10.0.0.1:7900"}};
+    client client(loop, options);
+    co_await net::when_any(client.run(), add_three(client));
+    co_await settle();
+    BOOST_TEST(node.open<counter>("hits")->value() == 9);
+}
+
+/// May be called on any thread but that of the loop.
+std::int64_t count_hit(net::loop& loop, node& node) {
+    std::packaged_task<std::int64_t()> call([&node] {
+        auto hits = node.open<counter>("hits");
+        hits.update([](auto count) { count.increment(); });
+        return hits->value();
+    });
+    std::future<std::int64_t> total = call.get_future();
+    loop.post(std::move(call));
+    return total.get(); // rethrows the error of a refused write
+}
+
+net::task<> write_to_peer(node& node) {
+    co_await node.caught_up();
+    auto basket = node.open<cart>("basket");
+    const auto add = [](auto items) {
+        items.add("oolong");
+    };
+    const auto written = co_await basket.update(add, consistency_level::others(1), 60s);
+    written.throw_if_failed();
+}
+
+void record_a_write(const std::string& path) {
+    type_registry types;
+    types.add<cart>("cart");
+    net::loop loop;
+    node_options options = lone_options();
+    options.listen = "127.0.0.1:0";
+    node receiver(loop, types, options);
+    options.id = 2;
+    options.peers = {receiver.local_endpoint()->to_string()};
+    options.recording.path = path;
+    node writer(loop, types, options);
+    loop.run(net::when_any(receiver.run(), writer.run(), write_to_peer(writer)));
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_node_runs_until_the_work_beside_it_has_ended) {
+    net::loop loop;
+    node node(loop, lone_options());
+    loop.run(net::when_any(net::until_signal(), node.run(), work(node)));
+    BOOST_CHECK_THROW(node.open<counter>("hits").update([](auto count) { count.increment(); }),
+                      std::system_error);
+}
+
+BOOST_AUTO_TEST_CASE(objects_are_written_removed_and_expire) {
+    on_three_nodes(use_objects);
+}
+
+BOOST_AUTO_TEST_CASE(levels_and_tokens_are_met) {
+    on_three_nodes(use_levels);
+}
+
+BOOST_AUTO_TEST_CASE(each_node_gets_the_lock_and_releases_it) {
+    on_three_nodes(use_lock);
+}
+
+BOOST_AUTO_TEST_CASE(structs_and_records_are_replicated) {
+    on_three_nodes(use_own_types);
+}
+
+BOOST_AUTO_TEST_CASE(a_state_machine_reserves_numbers) {
+    on_three_nodes(use_state_machine);
+}
+
+BOOST_AUTO_TEST_CASE(a_keyspace_reads_its_writes) {
+    on_three_nodes(use_keyspace);
+}
+
+BOOST_AUTO_TEST_CASE(a_queued_operation_is_delivered) {
+    on_three_nodes(use_causal);
+}
+
+BOOST_AUTO_TEST_CASE(clients_write_through_a_member) {
+    on_three_nodes(use_client);
+}
+
+BOOST_AUTO_TEST_CASE(another_thread_writes_through_the_loop) {
+    const node_options options = lone_options();
+    net::loop loop;
+    node node(loop, options);
+    std::thread runner([&] { loop.run(node.run()); });
+    const std::int64_t total = count_hit(loop, node);
+    loop.stop();
+    runner.join();
+    BOOST_TEST(total == 1);
+}
+
+BOOST_AUTO_TEST_CASE(a_program_adds_its_own_metrics) {
+    net::loop loop;
+    node node(loop, lone_options());
+    const std::vector<int> stove(2);
+    telemetry::registry& metrics = node.metrics();
+    net::counter& orders = metrics.add_counter("tea_orders_total", "Orders taken.", {{"sort", "green"}});
+    const auto pots = metrics.add_collector([&](telemetry::metric_writer& out) {
+        out.gauge("tea_pots", "Pots on the stove.").add(stove.size());
+    });
+    orders.add();
+    const std::string page = telemetry::to_string(metrics.collect()); // the node's metrics and yours
+    BOOST_TEST(page.find("tea_orders_total{sort=\"green\"} 1") != std::string::npos);
+    BOOST_TEST(page.find("tea_pots 2") != std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(a_recording_shows_the_deltas_of_a_registered_type) {
+    const std::string path =
+        std::filesystem::temp_directory_path() / ("phoenix-guides-" + std::to_string(::getpid()));
+    record_a_write(path);
+    std::ostringstream out;
+    printable_types printable;
+    printable.add<cart>("cart");
+    const bool is_complete = frame_printer(printable, {.is_json = true}).print_file(path, out);
+    std::filesystem::remove(path);
+    BOOST_TEST(is_complete);
+    BOOST_TEST(out.str().find("oolong") != std::string::npos);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+int main(int argc, char** argv) {
+    return boost::unit_test::unit_test_main([] { return true; }, argc, argv);
+}
