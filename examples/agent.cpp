@@ -4,7 +4,6 @@
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/group/group.hpp>
 
 #include <cstdlib>
 #include <filesystem>
@@ -154,7 +153,7 @@ replication::node_options options_for(int id, const port_list& ports, const std:
     for (const std::string& port : ports) {
         options.peers.push_back("127.0.0.1:" + port);
     }
-    options.listen = net::endpoint::parse(options.peers[id - 1]);
+    options.listen = options.peers[id - 1];
     options.directory = folder / std::to_string(id);
     std::filesystem::create_directories(options.directory);
     return options;

@@ -3,7 +3,6 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/laws.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <chrono>

@@ -3,13 +3,11 @@
 // Each process asks for the lock twice per second. The winner holds it for three seconds. If you kill one process, the
 // others continue. Each new holder gets a higher number (a fencing token), so the protected resource can refuse
 // requests from former holders.
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/raft/kv.hpp>
 
 #include <iostream>
 
@@ -39,7 +37,7 @@ int main(int count, char** arguments) {
     options.id = node_id(*id);
     options.cluster = "locks";
     options.secret = "read it from a file in your own program";
-    options.listen = net::endpoint::parse("127.0.0.1:790" + std::to_string(options.id));
+    options.listen = "127.0.0.1:790" + std::to_string(options.id);
     options.peers = {"127.0.0.1:7901", "127.0.0.1:7902", "127.0.0.1:7903"};
     options.bootstrap_expect = 3; // with options.directory, the lock would survive a restart of all nodes
 

@@ -5,7 +5,6 @@
 // after 5 s, although his process had no chance to say goodbye. If you only suspend the process, Bob returns when it
 // resumes.
 
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/when_any.hpp>
@@ -27,11 +26,11 @@ int main(int argc, char** argv) try {
     options.id = node_id(net::parse_number<std::uint64_t>(argv[1]));
     options.cluster = "chat";
     options.secret = "a real cluster reads this from a file";
-    options.listen = net::endpoint::parse(std::string("127.0.0.1:") + argv[2]);
+    options.listen = std::string("127.0.0.1:") + argv[2];
     options.peers = {std::string("127.0.0.1:") + argv[3]};
 
     net::loop loop;
-    replication::node node(loop, {}, options);
+    replication::node node(loop, options);
     auto lobby = node.open_presence<std::string>("lobby");
 
     const auto watching = lobby.on_change([&](presence_event what, const auto& user) {

@@ -1,7 +1,6 @@
 // Two nodes that ask each other for a price: rpc ID PORT PEER_ID PEER_PORT. In two terminals:
 //   rpc 1 7901 2 7902
 //   rpc 2 7902 1 7901
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/signals.hpp>
 #include <phoenix/net/sleep.hpp>
@@ -32,12 +31,12 @@ int main(int argc, char** argv) try {
     options.id = node_id(net::parse_number<std::uint64_t>(argv[1]));
     options.cluster = "shop";
     options.secret = "a real cluster reads this from a file";
-    options.listen = net::endpoint::parse(std::string("127.0.0.1:") + argv[2]);
+    options.listen = std::string("127.0.0.1:") + argv[2];
     options.peers = {std::string("127.0.0.1:") + argv[4]};
     const node_id peer(net::parse_number<std::uint64_t>(argv[3]));
 
     net::loop loop;
-    replication::node node(loop, {}, options);
+    replication::node node(loop, options);
     const auto serving = node.rpc().serve(quote, [](const std::string& item) { return 100 * item.size(); });
     loop.run(net::when_any(net::until_signal(), node.run(), ask(node, peer, "tea")));
 } catch (const std::exception& error) {

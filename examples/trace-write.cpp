@@ -6,7 +6,6 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/telemetry/trace_event.hpp>
 
 #include <array>
 #include <iomanip>

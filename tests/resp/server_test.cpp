@@ -1,6 +1,7 @@
 // Tests the Redis-compatible server over real sockets.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>

@@ -108,9 +108,9 @@ std::vector<std::byte> pattern(std::size_t size, std::uint64_t seed) {
     return made;
 }
 
-task<> write_and_read(const folder& directory) {
-    file kept = co_await file::open(directory / "kept", writable());
-    BOOST_TEST(kept.path() == directory / "kept");
+task<> write_and_read(const folder& scratch) {
+    file kept = co_await file::open(scratch / "kept", writable());
+    BOOST_TEST(kept.path() == scratch / "kept");
     co_await put(kept, 0, "hello, world");
     co_await put(kept, 7, "there");
     co_await kept.sync_data();
@@ -122,12 +122,12 @@ task<> write_and_read(const folder& directory) {
     BOOST_TEST(size == 12U);
     kept.close();
     BOOST_TEST(!kept.is_open());
-    const std::string again = co_await content_of(directory / "kept");
+    const std::string again = co_await content_of(scratch / "kept");
     BOOST_TEST(again == "hello, there");
 }
 
-task<> read_beyond_the_end(const folder& directory) {
-    file sparse = co_await file::open(directory / "sparse", writable());
+task<> read_beyond_the_end(const folder& scratch) {
+    file sparse = co_await file::open(scratch / "sparse", writable());
     const std::string nothing = co_await get(sparse, 0, 10);
     BOOST_TEST(nothing.empty());
     co_await put(sparse, 100'000, "end");
@@ -142,10 +142,10 @@ task<> read_beyond_the_end(const folder& directory) {
     BOOST_TEST(size == 100'003U);
 }
 
-task<> write_large(const folder& directory) {
+task<> write_large(const folder& scratch) {
     constexpr std::size_t size = 5UL * 1024 * 1024 + 17;
     const std::vector<std::byte> written = pattern(size, 7);
-    file large = co_await file::open(directory / "large", writable());
+    file large = co_await file::open(scratch / "large", writable());
     co_await large.write_at(3, written);
     std::vector<std::byte> found(size + 100);
     const std::size_t taken = co_await large.read_at(3, found);
@@ -168,15 +168,15 @@ task<> write_blocks(scope& children, file* shared) {
     co_await children.join();
 }
 
-task<> write_at_once(const folder& directory) {
-    file shared = co_await file::open(directory / "shared", writable());
+task<> write_at_once(const folder& scratch) {
+    file shared = co_await file::open(scratch / "shared", writable());
     co_await with_scope(&write_blocks, &shared);
     const std::uint64_t size = co_await shared.size();
     BOOST_TEST(size == 200U * 4096);
 }
 
-task<> refuse_ranges(const folder& directory) {
-    file kept = co_await file::open(directory / "kept", writable());
+task<> refuse_ranges(const folder& scratch) {
+    file kept = co_await file::open(scratch / "kept", writable());
     const std::error_code far = co_await code_of(put(kept, offset_max, "x"));
     check_errno(far, EFBIG);
     const std::error_code farther = co_await code_of(get_and_drop(kept, offset_max + 1, 1));
@@ -188,8 +188,8 @@ task<> refuse_ranges(const folder& directory) {
     BOOST_TEST(size == 0U);
 }
 
-task<> open_in_each_way(const folder& directory) {
-    const std::string path = directory / "one";
+task<> open_in_each_way(const folder& scratch) {
+    const std::string path = scratch / "one";
     const std::error_code missing = co_await code_of(open_and_drop(path, file_options()));
     check_errno(missing, ENOENT);
     const std::string words = co_await words_of(open_and_drop(path, file_options()));
@@ -198,7 +198,7 @@ task<> open_in_each_way(const folder& directory) {
     co_await make(path, "12345");
     const std::error_code there = co_await code_of(open_and_drop(path, writable(file_creation::must_be_new)));
     check_errno(there, EEXIST);
-    const std::error_code directory = co_await code_of(open_and_drop(directory.path(), writable()));
+    const std::error_code directory = co_await code_of(open_and_drop(scratch.path(), writable()));
     check_errno(directory, EISDIR);
     const std::error_code below = co_await code_of(open_and_drop(path + "/two", writable()));
     check_errno(below, ENOTDIR);
@@ -217,30 +217,30 @@ task<> open_in_each_way(const folder& directory) {
     BOOST_TEST(gone.empty());
 }
 
-task<> refuse_options(const folder& directory) {
+task<> refuse_options(const folder& scratch) {
     file_options options;
     options.creation = file_creation::if_missing;
-    const std::string creation = co_await words_of(open_and_drop(directory / "a", options));
+    const std::string creation = co_await words_of(open_and_drop(scratch / "a", options));
     BOOST_TEST(creation.find("file_options.creation") != std::string::npos, creation);
     options.creation = file_creation::never;
     options.truncate = true;
-    const std::string truncate = co_await words_of(open_and_drop(directory / "a", options));
+    const std::string truncate = co_await words_of(open_and_drop(scratch / "a", options));
     BOOST_TEST(truncate.find("file_options.truncate") != std::string::npos, truncate);
     options = writable();
     options.permissions = 01000;
-    const std::string permissions = co_await words_of(open_and_drop(directory / "a", options));
+    const std::string permissions = co_await words_of(open_and_drop(scratch / "a", options));
     BOOST_TEST(permissions.find("file_options.permissions is 01000") != std::string::npos, permissions);
     const std::error_code empty = co_await code_of(open_and_drop("", writable()));
     check_errno(empty, EINVAL);
     const std::error_code zero =
-        co_await code_of(open_and_drop(directory.path() + std::string("/a\0b", 4), writable()));
+        co_await code_of(open_and_drop(scratch.path() + std::string("/a\0b", 4), writable()));
     check_errno(zero, EINVAL);
-    const auto names = co_await list_directory(directory.path());
+    const auto names = co_await list_directory(scratch.path());
     BOOST_TEST(names.empty());
 }
 
-task<> use_closed(const folder& directory) {
-    file first = co_await file::open(directory / "a", writable());
+task<> use_closed(const folder& scratch) {
+    file first = co_await file::open(scratch / "a", writable());
     file kept = std::move(first);
     BOOST_TEST(!first.is_open());
     BOOST_TEST(first.native_descriptor() == -1);
@@ -260,16 +260,16 @@ task<> close_soon(file& which) {
     co_return;
 }
 
-task<> close_while_writing(const folder& directory) {
-    file kept = co_await file::open(directory / "a", writable());
+task<> close_while_writing(const folder& scratch) {
+    file kept = co_await file::open(scratch / "a", writable());
     const std::vector<std::byte> written = pattern(100'000, 1);
     co_await when_all(kept.write_at(0, written), close_soon(kept));
-    const std::string found = co_await content_of(directory / "a");
+    const std::string found = co_await content_of(scratch / "a");
     BOOST_TEST(found.size() == written.size());
 }
 
-task<> change_sizes(const folder& directory) {
-    file kept = co_await file::open(directory / "a", writable());
+task<> change_sizes(const folder& scratch) {
+    file kept = co_await file::open(scratch / "a", writable());
     co_await put(kept, 0, "0123456789");
     co_await kept.resize(4);
     const std::string cut = co_await get(kept, 0, 100);
@@ -292,66 +292,65 @@ task<> change_sizes(const folder& directory) {
     BOOST_TEST(unchanged == 100'000U);
 }
 
-task<> change_names(const folder& directory) {
-    co_await make(directory / "new", "new");
-    co_await make(directory / "old", "old");
-    co_await rename_file(directory / "new", directory / "old");
-    const std::string replaced = co_await content_of(directory / "old");
+task<> change_names(const folder& scratch) {
+    co_await make(scratch / "new", "new");
+    co_await make(scratch / "old", "old");
+    co_await rename_file(scratch / "new", scratch / "old");
+    const std::string replaced = co_await content_of(scratch / "old");
     BOOST_TEST(replaced == "new");
-    const std::error_code gone = co_await code_of(rename_file(directory / "new", directory / "other"));
+    const std::error_code gone = co_await code_of(rename_file(scratch / "new", scratch / "other"));
     check_errno(gone, ENOENT);
-    co_await create_directory(directory / "below");
-    const std::error_code twice = co_await code_of(create_directory(directory / "below"));
+    co_await create_directory(scratch / "below");
+    const std::error_code twice = co_await code_of(create_directory(scratch / "below"));
     check_errno(twice, EEXIST);
-    co_await make(directory / "below/c", "");
-    co_await make(directory / "b", "");
-    co_await make(directory / ".a", "");
-    co_await sync_directory(directory.path());
-    const auto names = co_await list_directory(directory.path());
+    co_await make(scratch / "below/c", "");
+    co_await make(scratch / "b", "");
+    co_await make(scratch / ".a", "");
+    co_await sync_directory(scratch.path());
+    const auto names = co_await list_directory(scratch.path());
     BOOST_TEST((names == std::vector<std::string>{".a", "b", "below", "old"}));
-    co_await remove_file(directory / "b");
-    const std::error_code again = co_await code_of(remove_file(directory / "b"));
+    co_await remove_file(scratch / "b");
+    const std::error_code again = co_await code_of(remove_file(scratch / "b"));
     check_errno(again, ENOENT);
-    const std::error_code no_file = co_await code_of(remove_file(directory / "below"));
+    const std::error_code no_file = co_await code_of(remove_file(scratch / "below"));
     check_errno(no_file, EISDIR);
-    const std::error_code no_directory = co_await code_of(sync_directory(directory / "old"));
+    const std::error_code no_directory = co_await code_of(sync_directory(scratch / "old"));
     check_errno(no_directory, ENOTDIR);
-    const std::error_code not_there = co_await code_of(list_and_drop(directory / "nowhere"));
+    const std::error_code not_there = co_await code_of(list_and_drop(scratch / "nowhere"));
     check_errno(not_there, ENOENT);
-    const std::string words = co_await words_of(list_and_drop(directory / "nowhere"));
-    BOOST_TEST(words.find(directory / "nowhere") != std::string::npos, words);
+    const std::string words = co_await words_of(list_and_drop(scratch / "nowhere"));
+    BOOST_TEST(words.find(scratch / "nowhere") != std::string::npos, words);
 }
 
-task<> list_many(const folder& directory) {
+task<> list_many(const folder& scratch) {
     std::vector<std::string> expected;
     for (int i = 0; i < 300; ++i) {
         expected.push_back("name " + std::to_string(i * 7919 % 1000));
-        co_await make(directory / expected.back(), "");
+        co_await make(scratch / expected.back(), "");
     }
     std::ranges::sort(expected);
-    const auto found = co_await list_directory(directory.path());
+    const auto found = co_await list_directory(scratch.path());
     BOOST_TEST((found == expected));
 }
 
-task<> refuse_names(const folder& directory) {
-    co_await make(directory / "f", "");
-    co_await create_directory(directory / "d");
-    co_await create_directory(directory / "d/e");
-    co_await make(directory / "d/k", "");
-    const std::error_code name =
-        co_await code_of(open_and_drop(directory / std::string(256, 'x'), writable()));
+task<> refuse_names(const folder& scratch) {
+    co_await make(scratch / "f", "");
+    co_await create_directory(scratch / "d");
+    co_await create_directory(scratch / "d/e");
+    co_await make(scratch / "d/k", "");
+    const std::error_code name = co_await code_of(open_and_drop(scratch / std::string(256, 'x'), writable()));
     check_errno(name, ENAMETOOLONG);
-    std::string path = directory / "f";
+    std::string path = scratch / "f";
     // Redundant slashes extend the path to the maximum length.
     path.insert(path.size() - 2, 4'095 - path.size(), '/');
     co_await open_and_drop(path, file_options());
     path.insert(path.size() - 2, 1, '/');
     const std::error_code longer = co_await code_of(open_and_drop(path, file_options()));
     check_errno(longer, ENAMETOOLONG);
-    const std::error_code slash = co_await code_of(open_and_drop(directory / "f/", writable()));
+    const std::error_code slash = co_await code_of(open_and_drop(scratch / "f/", writable()));
     check_errno(slash, EISDIR);
     const std::error_code directory =
-        co_await code_of(open_and_drop(directory / "d/", writable(file_creation::must_be_new)));
+        co_await code_of(open_and_drop(scratch / "d/", writable(file_creation::must_be_new)));
     check_errno(directory, EISDIR);
 
     struct move {
@@ -369,8 +368,7 @@ task<> refuse_names(const folder& directory) {
         {"missing/", "f", ENOENT},
     };
     for (const move& each : refused) {
-        const std::error_code code =
-            co_await code_of(rename_file(directory / each.from, directory / each.to));
+        const std::error_code code = co_await code_of(rename_file(scratch / each.from, scratch / each.to));
         BOOST_TEST((code == make_error(each.expected)),
                    each.from << " to " << each.to << ": " << code.message());
     }
@@ -426,8 +424,8 @@ private:
     void (*ignores_)(int);
 };
 
-task<> write_over_the_limit(const folder& directory) {
-    file kept = co_await file::open(directory / "a", writable());
+task<> write_over_the_limit(const folder& scratch) {
+    file kept = co_await file::open(scratch / "a", writable());
     const std::vector<std::byte> written = pattern(100'000, 1);
     const limited_files limited(50'000);
     const std::error_code code = co_await code_of(kept.write_at(0, written));
@@ -436,8 +434,8 @@ task<> write_over_the_limit(const folder& directory) {
     BOOST_TEST(size == 50'000U);
 }
 
-task<> write_durably(const folder& directory, std::error_code expected) {
-    file kept = co_await file::open(directory / "a", writable());
+task<> write_durably(const folder& scratch, std::error_code expected) {
+    file kept = co_await file::open(scratch / "a", writable());
     const std::vector<std::byte> written = pattern(100, 1);
     const std::error_code code = co_await code_of(kept.write_durably_at(20, written));
     expect(code == expected, "expected " + expected.message() + ", found " + code.message());
@@ -468,30 +466,30 @@ task<> busy(scope& children, file* shared, const std::string* path) {
     co_await children.join();
 }
 
-task<> be_busy(const folder& directory) {
-    file shared = co_await file::open(directory / "shared", writable());
-    co_await with_scope(&busy, &shared, &directory.path());
+task<> be_busy(const folder& scratch) {
+    file shared = co_await file::open(scratch / "shared", writable());
+    co_await with_scope(&busy, &shared, &scratch.path());
 }
 
 task<> stop_after(nanoseconds time) {
     co_await sleep_for(time);
 }
 
-task<> stop_in_the_middle(const folder& directory) {
+task<> stop_in_the_middle(const folder& scratch) {
     for (const nanoseconds time : {0us, 50us, 300us, 1'000us, 3'000us, 10'000us}) {
-        co_await when_any(be_busy(directory), stop_after(time));
+        co_await when_any(be_busy(scratch), stop_after(time));
     }
-    co_await write_and_read(directory);
+    co_await write_and_read(scratch);
 }
 
-task<> spawn_busy(const folder& directory) {
+task<> spawn_busy(const folder& scratch) {
     loop& here = co_await this_loop();
-    here.spawn(be_busy(directory));
+    here.spawn(be_busy(scratch));
     co_await sleep_for(2ms);
 }
 
-task<> spawn_and_stop(const folder& directory) {
-    co_await spawn_busy(directory);
+task<> spawn_and_stop(const folder& scratch) {
+    co_await spawn_busy(scratch);
     loop& here = co_await this_loop();
     here.stop();
 }
@@ -499,68 +497,68 @@ task<> spawn_and_stop(const folder& directory) {
 } // namespace
 
 CONFORMANCE_CASE(file_is_written_and_read, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(write_and_read(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(write_and_read(scratch));
 }
 
 CONFORMANCE_CASE(file_reads_stop_at_the_end, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(read_beyond_the_end(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(read_beyond_the_end(scratch));
 }
 
 CONFORMANCE_CASE(file_accepts_large_writes, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(write_large(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(write_large(scratch));
 }
 
 CONFORMANCE_CASE(file_can_be_used_concurrently, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(write_at_once(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(write_at_once(scratch));
 }
 
 CONFORMANCE_CASE(file_offsets_are_limited, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(refuse_ranges(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(refuse_ranges(scratch));
 }
 
 CONFORMANCE_CASE(file_is_opened_as_requested, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(open_in_each_way(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(open_in_each_way(scratch));
 }
 
 CONFORMANCE_CASE(file_options_are_checked, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(refuse_options(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(refuse_options(scratch));
 }
 
 CONFORMANCE_CASE(file_refuses_operations_after_close, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(use_closed(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(use_closed(scratch));
 }
 
 CONFORMANCE_CASE(closing_a_file_does_not_interrupt_running_operations, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(close_while_writing(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(close_while_writing(scratch));
 }
 
 CONFORMANCE_CASE(a_file_can_be_resized_and_preallocated, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(change_sizes(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(change_sizes(scratch));
 }
 
 CONFORMANCE_CASE(files_can_be_renamed_and_removed_and_directories_can_be_listed, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(change_names(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(change_names(scratch));
 }
 
 CONFORMANCE_CASE(invalid_paths_and_renames_cause_the_same_errors_as_on_linux, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(refuse_names(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(refuse_names(scratch));
 }
 
 CONFORMANCE_CASE(file_names_are_listed_in_alphabetical_order, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(list_many(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(list_many(scratch));
 }
 
 CONFORMANCE_CASE(file_that_failed_to_synchronize_refuses_writes, needs_kernel | needs_files) {
@@ -573,12 +571,12 @@ CONFORMANCE_CASE(durable_writes_use_fdatasync_where_pwritev2_is_missing,
         return;
     }
     for (const int refusal : {ENOSYS, EPERM}) {
-        const folder directory(row);
+        const folder scratch(row);
         BOOST_TEST(in_child([&] {
                        refuse_system_call(SYS_pwritev2, refusal);
-                       row.open(loop_options())->run(write_durably(directory, std::error_code()));
+                       row.open(loop_options())->run(write_durably(scratch, std::error_code()));
                        refuse_system_call(SYS_fdatasync, EIO);
-                       row.open(loop_options())->run(write_durably(directory, make_error(EIO)));
+                       row.open(loop_options())->run(write_durably(scratch, make_error(EIO)));
                    }) == "");
     }
 }
@@ -588,24 +586,24 @@ CONFORMANCE_CASE(writing_to_a_full_device_fails, needs_kernel | needs_files) {
 }
 
 CONFORMANCE_CASE(writing_beyond_the_file_size_limit_fails, needs_kernel | needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(write_over_the_limit(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(write_over_the_limit(scratch));
 }
 
 CONFORMANCE_CASE(file_operations_can_be_cancelled, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(stop_in_the_middle(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(stop_in_the_middle(scratch));
 }
 
 CONFORMANCE_CASE(file_operations_end_when_the_loop_stops, needs_files) {
-    const folder directory(row);
-    row.open(loop_options())->run(spawn_and_stop(directory));
+    const folder scratch(row);
+    row.open(loop_options())->run(spawn_and_stop(scratch));
 }
 
 CONFORMANCE_CASE(file_operations_end_when_the_loop_is_destroyed, needs_files) {
-    const folder directory(row);
+    const folder scratch(row);
     const auto world = row.open(loop_options());
-    world->here().spawn(be_busy(directory));
+    world->here().spawn(be_busy(scratch));
     world->run_for(3ms);
 }
 

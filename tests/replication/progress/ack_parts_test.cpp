@@ -217,7 +217,7 @@ struct relay_lab {
     neighbourhood around{peers};
     std::vector<crdt::replica_id> linked;
     probe_log questions;
-    relay to{{2, 1}, peers, around};
+    replication::relay to{{2, 1}, peers, around};
 };
 
 } // namespace
