@@ -6,12 +6,13 @@ phoenix_node_dep = declare_dependency(link_with: phoenix_node,
   dependencies: [phoenix_options, phoenix_net_dep, phoenix_tls_dep, phoenix_codec_dep, phoenix_crdt_dep])
 
 replication_parts = []
-foreach part : ['admin', 'agents', 'causal', 'keyspace']
+foreach part : ['admin', 'causal', 'keyspace', 'agents']
   part_sources = []
   foreach source : fs.read(part / 'sources.txt').split()
     part_sources += part / source
   endforeach
   replication_parts += library('phoenix_' + part, part_sources, dependencies: phoenix_node_dep,
+    link_with: part == 'agents' ? replication_parts : [],
     version: meson.project_version(), soversion: soversion,
     install: true)
 endforeach

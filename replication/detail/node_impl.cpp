@@ -9,8 +9,6 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
-#include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/detail/lag.hpp>
 #include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/node_metrics.hpp>
 #include <phoenix/replication/transport/mac.hpp>
@@ -154,11 +152,6 @@ void node_impl::members_changed() {
 net::task<> node_impl::run() {
     PHOENIX_ASSERT(!is_running_, "a node runs once: run() is under way already");
     is_running_ = true;
-    const scope_exit at_end([this] {
-        presence_->close();
-        shard_.close();
-        is_running_ = false;
-    });
     if (shard_.has_disk()) {
         co_await recover();
     }
@@ -175,6 +168,12 @@ net::task<> node_impl::run() {
     }
     // If run() is cancelled, the node first lets its peers take over its data.
     co_await net::shielded(std::move(serving), stop_requested_);
+}
+
+void node_impl::close() noexcept {
+    presence_->close();
+    shard_.close();
+    is_running_ = false;
 }
 
 net::task<> node_impl::recover() {

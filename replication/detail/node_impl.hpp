@@ -51,6 +51,9 @@ public:
 
     [[nodiscard]] net::task<> run();
 
+    /// Wakes the tasks that wait for this node. Must be called after run(), however it has ended.
+    void close() noexcept;
+
     void add(service& added);
 
     bool remove_member(node_id node, departure kind);

@@ -4,6 +4,7 @@
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/detail/list_keeper.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
 
@@ -65,6 +66,8 @@ void service_host::keep(std::shared_ptr<void> owned) {
 
 net::task<> service_host::run() {
     has_started_ = true;
+    // Waiting tasks fail only now, so that their errors cannot hide the one that has ended the node.
+    const scope_exit at_end([this] { core_->close(); });
     try {
         co_await net::when_all(core_->run(), net::with_scope(&run_services, this));
     } catch (const std::system_error& e) {

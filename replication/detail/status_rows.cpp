@@ -1,10 +1,12 @@
 #include <phoenix/replication/detail/status_rows.hpp>
 
-#include <phoenix/replication/detail/lag.hpp>
+#include <phoenix/replication/shard/progress/progress_queries.hpp>
 
 #include <algorithm>
 #include <cstddef>
 #include <functional>
+#include <optional>
+#include <set>
 #include <tuple>
 #include <utility>
 
@@ -143,6 +145,165 @@ std::string describe_missing(const std::vector<target_status>& targets) {
         }
     }
     return missing;
+}
+
+namespace {
+
+/// Adds the batches of `origin` after number `acknowledged`, up to number `joined`.
+void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
+                 const crdt::replica_id& origin, std::uint64_t acknowledged, std::uint64_t joined) {
+    if (acknowledged >= joined) {
+        return;
+    }
+    lag.batches += joined - acknowledged;
+    std::uint64_t changes = 0;
+    if (const std::optional<batch_log::tail> kept = log.after(origin, acknowledged)) {
+        lag.bytes += kept->bytes;
+        changes += kept->changes;
+        lag.age = std::max(lag.age, now - kept->oldest);
+    }
+    if (const std::optional<net::monotonic_time> evicted = log.evicted_after(origin, acknowledged)) {
+        lag.age = std::max(lag.age, now - *evicted);
+        changes += log.evicted_changes_after(origin, acknowledged);
+    }
+    // Batches that a state transfer has covered were never in the log. Each has at least one change.
+    lag.changes += std::max(changes, joined - acknowledged);
+}
+
+[[nodiscard]] lag_reason reason_of_link(const replicator& delta, const replicator::link_state& link,
+                                        const session& connection) {
+    const std::pair<bool, lag_reason> by_priority[] = {
+        {connection.is_silent(), lag_reason::peer_silent},
+        {!link.peer.has_acked, lag_reason::awaiting_report},
+        {link.transfer.is_active(), lag_reason::sending_transfer},
+        {link.sender.is_peer_behind(), lag_reason::needs_transfer},
+        {connection.is_blocked(), lag_reason::socket_full},
+        {link.sender.is_window_full(), lag_reason::window_full},
+        {delta.has_unsendable_changes(), lag_reason::change_too_large},
+        {delta.incoming().is_active_from(link.peer), lag_reason::receiving_transfer},
+        {delta.has_open_batch(), lag_reason::pacing},
+        {link.sender.has_unsent(), lag_reason::forward_delay},
+        {!link.sender.window().empty(), lag_reason::awaiting_ack},
+    };
+    for (const auto& [applies, reason] : by_priority) {
+        if (applies) {
+            return reason;
+        }
+    }
+    return lag_reason::idle;
+}
+
+[[nodiscard]] lag_reason reason_of_unlinked(node_id node, const mesh& sessions) {
+    const session_table::history past = sessions.history_of(node);
+    if (sessions.is_cut(node) || past.last_reason == close_reason::cut) {
+        return lag_reason::cut;
+    }
+    if (sessions.is_refused(node)) {
+        return lag_reason::refused;
+    }
+    if (past.last_reason == close_reason::leaving) {
+        return lag_reason::peer_left;
+    }
+    if (past.last_reason == close_reason::too_slow) {
+        return lag_reason::timed_out;
+    }
+    if (past.last_reason == close_reason::protocol_violation) {
+        return lag_reason::protocol_violation;
+    }
+    return past.ended.sessions > 0 ? lag_reason::connection_lost : lag_reason::never_linked;
+}
+
+/// Returns the backlog of a member, as far as this node knows the member's vector. `known` may be null.
+[[nodiscard]] lag_status backlog_of(net::monotonic_time now, const replicator& delta,
+                                    const known_peer* known) {
+    lag_status lag;
+    for (const auto& [origin, number] : delta.joined()) {
+        if (known == nullptr) {
+            add_backlog(lag, now, delta.log(), origin, 0, number);
+        } else if (known->is_retired ? origin.node == delta.self().node : origin != known->replica) {
+            add_backlog(lag, now, delta.log(), origin, known->has.at(origin), number);
+        }
+    }
+    return lag;
+}
+
+/// Returns the ids of the nodes that are exactly two hops away.
+[[nodiscard]] std::set<std::uint64_t> second_hop_of(const ack_exchange& acks) {
+    std::set<std::uint64_t> found;
+    for (const auto& [id, link] : acks.links()) {
+        if (const known_peer* const peer = acks.peers().find(link.peer)) {
+            found.insert(peer->neighbours.begin(), peer->neighbours.end());
+        }
+    }
+    for (const auto& [id, link] : acks.links()) {
+        found.erase(link.peer.node);
+    }
+    found.erase(acks.members().self());
+    return found;
+}
+
+} // namespace
+
+lag_status lag_of_link(net::monotonic_time now, const replicator& delta, const replicator::link_state& link,
+                       const session& connection) {
+    lag_status lag{.reason = reason_of_link(delta, link, connection)};
+    // Before the first report on this link, earlier links or other nodes may have reported the peer's batches.
+    const known_peer* const known = delta.acks().peers().find(link.peer.peer);
+    const crdt::version_vector& has =
+        link.peer.has_acked || known == nullptr ? link.peer.has : known->has.entries();
+    for (const auto& [origin, number] : delta.joined()) {
+        if (origin != link.peer.peer) {
+            add_backlog(lag, now, delta.log(), origin, has.at(origin), number);
+        }
+    }
+    return lag;
+}
+
+lag_status lag_of_unlinked(net::monotonic_time now, const replicator& delta, const known_peer& peer,
+                           const mesh& sessions) {
+    lag_status lag{.reason = reason_of_unlinked(peer.replica.node, sessions)};
+    // The vector of an absent node keeps only the entries for this node's batches (peer_table.hpp).
+    add_backlog(lag, now, delta.log(), delta.self(), peer.has.at(delta.self()),
+                delta.joined().at(delta.self()));
+    return lag;
+}
+
+cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta, std::size_t unbatched,
+                           const convergence_status& compared) {
+    const ack_exchange& acks = delta.acks();
+    cluster_lag all{.self = delta.self().node};
+    all.is_incomplete = !acks.has_opened() || std::ranges::any_of(acks.links(), [](const auto& each) {
+        return !each.second.has_acked;
+    });
+    // Peers also relay the last news of a node that has died. But every route without a direct link has a second hop.
+    const bool has_relays = !second_hop_of(acks).empty();
+    crdt::version_vector anywhere;
+    for (const node_id node : acks.other_members()) {
+        const known_peer* const known = acks.peers().find(node);
+        const lag_status backlog = backlog_of(now, delta, known);
+        member_lag& row = all.members.emplace_back();
+        row.node = node;
+        row.changes = backlog.changes + unbatched;
+        row.age = backlog.age;
+        if (known == nullptr) {
+            continue;
+        }
+        anywhere.merge(known->has.entries());
+        if (std::ranges::any_of(acks.links(),
+                                [&](const auto& each) { return each.second.peer.node == node; })) {
+            row.reached = member_route::linked;
+        } else if (has_relays && acks.is_present(now, *known)) {
+            row.reached = member_route::relayed;
+        }
+        const auto result = std::ranges::find(compared.peers, known->replica, &peer_convergence::peer);
+        if (result != compared.peers.end() && result->state == agreement::different) {
+            row.differing_objects = std::max<std::uint64_t>(result->differing_objects, 1);
+        }
+    }
+    for (const auto& [origin, number] : anywhere) {
+        all.missing_batches += number - std::min(number, delta.joined().at(origin));
+    }
+    return all;
 }
 
 } // namespace phoenix::replication::detail

@@ -1,12 +1,17 @@
-// Parts of the status of a node.
+// Parts of the status of a node: its links, its peers, and how far they are behind.
 #pragma once
 
+#include <phoenix/net/time.hpp>
 #include <phoenix/replication/cluster/failure_detector.hpp>
+#include <phoenix/replication/cluster_lag.hpp>
+#include <phoenix/replication/lag_status.hpp>
 #include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
+#include <phoenix/replication/shard/repair/convergence.hpp>
 #include <phoenix/replication/transport/mesh.hpp>
 #include <phoenix/replication/transport/protocol_host.hpp>
 
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -26,5 +31,17 @@ void add_peer_rows(node_status& status, status_scope scope, net::monotonic_time 
 
 /// Returns the addresses at which a peer is expected but not linked, with the reasons; empty if there are none.
 [[nodiscard]] std::string describe_missing(const std::vector<target_status>& targets);
+
+/// Takes time in proportion to the number of origins, but not to the size of the backlog.
+[[nodiscard]] lag_status lag_of_link(net::monotonic_time now, const replicator& delta,
+                                     const replicator::link_state& link, const session& connection);
+
+/// Precondition: there is no link to the peer.
+[[nodiscard]] lag_status lag_of_unlinked(net::monotonic_time now, const replicator& delta,
+                                         const known_peer& peer, const mesh& sessions);
+
+/// `unbatched` is the number of local changes that are in no batch yet.
+[[nodiscard]] cluster_lag lag_of_cluster(net::monotonic_time now, const replicator& delta,
+                                         std::size_t unbatched, const convergence_status& compared);
 
 } // namespace phoenix::replication::detail

@@ -25,7 +25,7 @@ std::uint64_t score_of(std::uint64_t space, std::uint32_t group, node_id node) n
 
 std::vector<node_id> replicas_of(std::uint64_t space, std::uint32_t group, std::span<const node_id> members,
                                  std::size_t factor) {
-    std::vector<std::pair<std::uint64_t, std::uint64_t>> scored;
+    std::vector<std::pair<std::uint64_t, node_id>> scored;
     scored.reserve(members.size());
     for (const node_id node : members) {
         scored.emplace_back(score_of(space, group, node), node);
@@ -33,7 +33,7 @@ std::vector<node_id> replicas_of(std::uint64_t space, std::uint32_t group, std::
     std::ranges::sort(scored, std::greater<>());
     std::vector<node_id> replicas;
     for (const auto& [score, node] : std::span(scored).first(std::min(factor, scored.size()))) {
-        replicas.push_back(node_id(node));
+        replicas.push_back(node);
     }
     std::ranges::sort(replicas);
     return replicas;

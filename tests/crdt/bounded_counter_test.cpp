@@ -429,9 +429,9 @@ BOOST_AUTO_TEST_CASE(trap_canonical_bytes) {
     stock up;
     std::vector<stock> deltas;
     for (std::uint64_t node = 0; node < 20; ++node) {
-        const replica_id here{node * 7 % 20, 3};
+        const replica_id here{node_id(node * 7 % 20), 3};
         deltas.push_back(up.increment(here, 5));
-        deltas.push_back(up.transfer(here, {node, 4}, 2));
+        deltas.push_back(up.transfer(here, {node_id(node), 4}, 2));
         deltas.push_back(up.decrement(here, 1));
     }
     stock down;

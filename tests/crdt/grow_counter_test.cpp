@@ -155,7 +155,7 @@ BOOST_AUTO_TEST_CASE(trap_canonical_bytes) {
     std::vector<grow_counter> deltas;
     grow_counter up;
     for (std::uint64_t node = 0; node < 40; ++node) {
-        deltas.push_back(up.increment({node * 7 % 40, node}, 1));
+        deltas.push_back(up.increment({node_id(node * 7 % 40), node}, 1));
     }
     grow_counter down;
     for (auto each = deltas.rbegin(); each != deltas.rend(); ++each) {

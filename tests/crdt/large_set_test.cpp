@@ -177,7 +177,7 @@ BOOST_AUTO_TEST_CASE(a_set_accepts_other_replicas_after_a_refused_join) {
     (void)few.add({1, 1}, 1);
     or_set<std::uint64_t> many;
     for (std::uint64_t node = 2; node <= 65'536; ++node) {
-        (void)many.add({node, 1}, 1);
+        (void)many.add({node_id(node), 1}, 1);
     }
     BOOST_CHECK_THROW(few.join(many), std::system_error);
     (void)few.add({99'999, 1}, 2);

@@ -166,8 +166,8 @@ BOOST_AUTO_TEST_CASE(trap_canonical_bytes) {
     pn_counter up;
     std::vector<pn_counter> deltas;
     for (std::uint64_t node = 0; node < 40; ++node) {
-        deltas.push_back(node % 3 == 0 ? up.decrement({node * 7 % 40, node})
-                                       : up.increment({node * 7 % 40, node}));
+        deltas.push_back(node % 3 == 0 ? up.decrement({node_id(node * 7 % 40), node})
+                                       : up.increment({node_id(node * 7 % 40), node}));
     }
     pn_counter down;
     for (auto each = deltas.rbegin(); each != deltas.rend(); ++each) {

@@ -503,7 +503,7 @@ BOOST_AUTO_TEST_CASE(handles_many_insertions_at_one_place_and_deep_trees) {
     for (std::uint64_t i = 1; i <= 300; ++i) {
         page alone;
         const char each = static_cast<char>('a' + i % 26);
-        (void)alone.insert({1000 - i, 1}, 0, std::string(2, each));
+        (void)alone.insert({node_id(1000 - i), 1}, 0, std::string(2, each));
         all.join(alone);
         expected.insert(0, std::string(2, each));
     }

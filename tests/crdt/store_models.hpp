@@ -32,7 +32,7 @@ template <class Store, rule Rule>
 struct modelled_leaf {
     static shape shape_of(number /*keys*/) { return {Rule, 0, {}}; }
 
-    static void read(const typename detail::seen<Store>::type& store, index& where, reading& all) {
+    static void read(const typename detail::seen<Store>::type& store, position& where, reading& all) {
         if (std::string text = modelled<Store>::text(store); !text.empty()) {
             all.emplace(where, std::move(text));
         }
@@ -151,7 +151,7 @@ struct modelled<or_map_store<number, Child>> {
         }
     }
 
-    static void read(const typename store::view& map, index& where, reading& all) {
+    static void read(const typename store::view& map, position& where, reading& all) {
         std::size_t entries = 0;
         for (const auto& [key, child] : map) {
             const std::size_t before = all.size();
@@ -232,7 +232,7 @@ public:
 
     [[nodiscard]] reading read() const override {
         reading all;
-        index where;
+        position where;
         model::read(detail::seen<typename State::store_type>::show(state_.store(), state_.context()), where,
                     all);
         return all;

@@ -51,7 +51,7 @@ laws::subject<version_vector> ticks(std::uint64_t incarnations) {
             const version_vector before = mine;
             if (random.one_in(3)) {
                 version_vector other;
-                other.tick({random.below(20), 5});
+                other.tick({node_id(random.below(20)), 5});
                 mine.receive(life, other);
             } else {
                 mine.tick(life);
@@ -138,7 +138,7 @@ BOOST_AUTO_TEST_CASE(compare_agrees_with_a_simple_reference_model) {
         version_vector vectors[2];
         for (int i = 0; i < 12; ++i) {
             const std::size_t which = random.below(2);
-            const replica_id replica{random.below(4), random.below(2)};
+            const replica_id replica{node_id(random.below(4)), random.below(2)};
             ++plain[which][replica];
             vectors[which].tick(replica);
             if (random.one_in(4)) {
@@ -152,9 +152,9 @@ BOOST_AUTO_TEST_CASE(compare_agrees_with_a_simple_reference_model) {
         bool greater = false;
         for (std::uint64_t node = 0; node < 4; ++node) {
             for (std::uint64_t life = 0; life < 2; ++life) {
-                const std::uint64_t mine = plain[0][{node, life}];
-                const std::uint64_t theirs = plain[1][{node, life}];
-                BOOST_TEST_REQUIRE(vectors[0].at({node, life}) == mine);
+                const std::uint64_t mine = plain[0][{node_id(node), life}];
+                const std::uint64_t theirs = plain[1][{node_id(node), life}];
+                BOOST_TEST_REQUIRE(vectors[0].at({node_id(node), life}) == mine);
                 less = less || mine < theirs;
                 greater = greater || mine > theirs;
             }
@@ -171,8 +171,8 @@ BOOST_AUTO_TEST_CASE(compare_agrees_with_a_simple_reference_model) {
 BOOST_AUTO_TEST_CASE(entries_are_sorted_by_replica_id) {
     version_vector mine;
     for (const std::uint64_t node : {7U, 3U, 9U, 1U, 5U, 8U}) {
-        mine.tick({node, 2});
-        mine.tick({node, 1});
+        mine.tick({node_id(node), 2});
+        mine.tick({node_id(node), 1});
     }
     std::vector<replica_id> seen;
     for (const auto& [replica, counter] : mine) {
@@ -188,8 +188,8 @@ BOOST_AUTO_TEST_CASE(vectors_with_many_entries_are_merged_correctly) {
     version_vector odd;
     version_vector all;
     for (std::uint64_t node = 0; node < 200; ++node) {
-        (node % 2 == 0 ? even : odd).tick({node, 1});
-        all.tick({node, 1});
+        (node % 2 == 0 ? even : odd).tick({node_id(node), 1});
+        all.tick({node_id(node), 1});
     }
     version_vector mine = even;
     mine.merge(odd);
@@ -242,7 +242,7 @@ BOOST_AUTO_TEST_CASE(the_encoding_is_compact) {
     version_vector mine;
     for (std::uint64_t node = 1; node <= 15; ++node) {
         // An incarnation is a start time in microseconds since 1970. These replicas all started within one day.
-        const replica_id replica{node, 1'700'000'000'000'000 + (node * 7919 % 15) * 5'000'000'000};
+        const replica_id replica{node_id(node), 1'700'000'000'000'000 + (node * 7919 % 15) * 5'000'000'000};
         for (int i = 0; i < 100; ++i) {
             mine.tick(replica);
         }
@@ -255,8 +255,8 @@ BOOST_AUTO_TEST_CASE(the_encoding_is_compact) {
 
 BOOST_AUTO_TEST_CASE(extreme_replica_ids_survive_a_round_trip) {
     version_vector mine;
-    for (const replica_id& each : {replica_id{0, 0}, replica_id{0, highest}, replica_id{highest, 0},
-                                   replica_id{highest, highest}, replica_id{5, highest / 2 + 1}}) {
+    for (const replica_id& each : {replica_id{0, 0}, replica_id{0, highest}, replica_id{node_id(highest), 0},
+                                   replica_id{node_id(highest), highest}, replica_id{5, highest / 2 + 1}}) {
         mine.tick(each);
     }
     BOOST_TEST((decode<version_vector>(encode(mine)) == mine));

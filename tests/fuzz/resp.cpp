@@ -57,11 +57,11 @@ struct no_cluster final : cluster {
 
     [[nodiscard]] replication::update_log& updates() noexcept override { return no_updates; }
 
-    void cut(std::uint64_t /*node*/) override {}
+    void cut(phoenix::node_id /*node*/) override {}
 
-    void heal(std::uint64_t /*node*/) override {}
+    void heal(phoenix::node_id /*node*/) override {}
 
-    bool remove_member(std::uint64_t /*node*/, replication::departure /*how*/) override { return false; }
+    bool remove_member(phoenix::node_id /*node*/, replication::departure /*kind*/) override { return false; }
 
     [[nodiscard]] bool is_loading() const noexcept override { return false; }
 
@@ -69,7 +69,7 @@ struct no_cluster final : cluster {
 
     void repair_now() override {}
 
-    bool repair_now(std::uint64_t peer) override { return peer == 2; }
+    bool repair_now(phoenix::node_id peer) override { return peer == 2; }
 
     bool dial(const std::string& /*address*/) override { return false; }
 

@@ -33,7 +33,7 @@ bool verify(const received_frame& restored) {
     if (restored.kind() == frame_kind::batch) {
         static_cast<void>(batch_view::read(restored.payload(), bounds));
     } else if (restored.kind() == frame_kind::ack) {
-        const frame again = encode(decode<report>(restored.payload(), bounds));
+        const frame again = encode(decode<ack>(restored.payload(), bounds));
         is_canonical = std::ranges::equal(again.bytes(), restored.bytes());
     } else if (restored.kind() == frame_kind::placement_frames) {
         frame_reader(bounds).feed(read_envelope(restored.payload()).frames, [&](const received_frame& each) {

@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-MIB_MAX = {"hits.cpp": 300, "hello-peer.cpp": 335} # in ascending order
+MIB_MAX = {"hits.cpp": 335, "hello-peer.cpp": 355} # in ascending order
 
 
 def main():

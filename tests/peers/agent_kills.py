@@ -66,7 +66,7 @@ def resolve_a_conflict(nodes, addresses, operator):
 
     judge.expect(listed(3) == [], "expected no conflict before the writes")
     for number, command in ((1, "cut"), (2, "cut"), (2, "claim bob"), (1, "claim ann"), (1, "heal"), (2, "heal")):
-        ask(nodes[number], command, "done")
+        ask(nodes[number], command, "ok")
     for node in nodes.values():
         ask(node, "owner", "ann", "bob")  # waits until the node has both writes
     found = listed(3)

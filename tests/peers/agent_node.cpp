@@ -92,7 +92,7 @@ net::task<> answer(std::string command, replication::node* self, agents::agent<b
         std::cout << to_string(result) << std::endl;
     } else {
         change_links(*self, command == "heal");
-        std::cout << "done" << std::endl;
+        std::cout << "ok" << std::endl;
     }
 }
 

@@ -81,7 +81,7 @@ gap_figures joins_among_gaps(const keys& all) {
 double joins_of_many_replicas(const keys& all) {
     const std::size_t replicas = std::max<std::size_t>(1, all.size() / elements_a_replica);
     const auto writer_of = [&](std::size_t i) {
-        return replica_id{1 + i % replicas, 1};
+        return replica_id{node_id(1 + i % replicas), 1};
     };
     set writer;
     for (std::size_t i = 0; i < all.size(); ++i) {

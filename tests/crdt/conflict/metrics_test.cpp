@@ -32,7 +32,7 @@ using testing::written;
 context<metric> measured(const std::vector<metric>& values, std::optional<metric> ancestor = std::nullopt) {
     std::vector<sibling<metric>> siblings;
     for (std::size_t i = 0; i < values.size(); ++i) {
-        siblings.push_back(written<metric>({i + 1, 10}, i + 1, values[i]));
+        siblings.push_back(written<metric>({node_id(i + 1), 10}, i + 1, values[i]));
     }
     return {.siblings = siblings, .ancestor = std::move(ancestor)};
 }
@@ -40,7 +40,7 @@ context<metric> measured(const std::vector<metric>& values, std::optional<metric
 context<claims> claimed(const std::vector<claims>& all) {
     std::vector<sibling<claims>> siblings;
     for (std::size_t i = 0; i < all.size(); ++i) {
-        siblings.push_back(written<claims>({i + 1, 10}, i + 1, all[i]));
+        siblings.push_back(written<claims>({node_id(i + 1), 10}, i + 1, all[i]));
     }
     return {.siblings = siblings};
 }

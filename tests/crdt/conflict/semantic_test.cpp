@@ -47,7 +47,7 @@ context<value> conflict_of(const std::string& data_type, const std::vector<value
                            std::optional<value> ancestor = std::nullopt) {
     std::vector<sibling<value>> siblings;
     for (std::size_t i = 0; i < values.size(); ++i) {
-        siblings.push_back(written<value>({i + 1, 10}, i + 1, values[i]));
+        siblings.push_back(written<value>({node_id(i + 1), 10}, i + 1, values[i]));
     }
     return {.data_type = data_type, .siblings = siblings, .ancestor = std::move(ancestor)};
 }

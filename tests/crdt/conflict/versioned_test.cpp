@@ -250,7 +250,7 @@ BOOST_AUTO_TEST_CASE(random_resolutions_count_every_write_once) {
     for (std::size_t round = 0; round < phoenix::crdt::testing::cases_wanted() / 5; ++round) {
         std::vector<replica> all;
         for (std::uint64_t i = 1; i <= 4; ++i) {
-            all.push_back({{i, 1}, {}});
+            all.push_back({{node_id(i), 1}, {}});
         }
         std::int64_t total = 0;
         for (std::uint64_t time = 1; time <= 3; ++time) {

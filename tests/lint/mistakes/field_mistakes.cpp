@@ -12,9 +12,9 @@ using phoenix::net::task;
 
 /// Uses a struct as a node does, which must cause no further errors.
 template <class State>
-void use() {
+void use(agent_service* owner = nullptr) {
     schema().add<State>("worker");
-    (void)agent<State>(nullptr, {}).snapshot();
+    (void)agent<State>(*owner, "7").snapshot();
 }
 
 // --- Declarations.

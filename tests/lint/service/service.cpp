@@ -38,7 +38,7 @@ int main(int, char** argv) {
     use_the_private_asio();
 
     replication::node_options options;
-    options.id = net::parse_number<std::uint64_t>(argv[1]);
+    options.id = phoenix::node_id(net::parse_number<std::uint64_t>(argv[1]));
     options.cluster = "service";
     options.secret = "a real cluster reads this from a file";
     options.listen = net::endpoint::parse(std::string("127.0.0.1:") + argv[2]);

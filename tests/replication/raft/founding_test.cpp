@@ -228,7 +228,7 @@ BOOST_AUTO_TEST_CASE(a_crash_at_any_moment_of_the_founding_leaves_one_group) {
         }
         here.all.run_for(1s + 20ms * static_cast<int>(seed));
         started.insert(int{has_group(here, 1)} + int{has_group(here, 2)} + int{has_group(here, 3)});
-        const node_ids crashed = seed % 4 < 2 ? node_ids{1, 2, 3} : node_ids{1 + seed % 3};
+        const node_ids crashed = seed % 4 < 2 ? node_ids{1, 2, 3} : node_ids{node_id(1 + seed % 3)};
         for (const node_id id : crashed) {
             here.all.lose_power(here.machine(id));
         }
