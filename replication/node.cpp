@@ -3,7 +3,6 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
-#include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
 #include <phoenix/replication/detail/service_host.hpp>
 #include <phoenix/replication/raft/kv_store.hpp>
@@ -63,6 +62,8 @@ void node_options::validate() const {
     expect(memory_max == 0 || memory_max >= memory_min, "memory_max", "0, or at least 16 MiB");
     expect(updates_kept <= 100'000, "updates_kept", "at most 100,000");
     expect(bootstrap_expect <= raft::configuration::members_max, "bootstrap_expect", "at most 32");
+    expect(members.empty() || bootstrap_expect <= members.size(), "bootstrap_expect",
+           "at most the number of `members`");
     expect(bootstrap_delay >= net::nanoseconds(0), "bootstrap_delay", "no less than zero");
     const handshake_options greeting = detail::handshake_of(*this, type_registry(), {id, 1});
     greeting.validate();
@@ -112,8 +113,11 @@ raft::group node::open_group(const std::string& name, const std::shared_ptr<raft
 }
 
 raft::kv node::open_kv(const std::string& name) {
-    const auto machine = std::make_shared<raft::kv_machine>();
-    return {open_group(name, machine), machine};
+    if (!services_->maps.contains(name)) {
+        const auto machine = std::make_shared<raft::kv_machine>();
+        services_->maps.try_emplace(name, open_group(name, machine), machine);
+    }
+    return services_->maps.at(name);
 }
 
 member_service* node::members() noexcept {

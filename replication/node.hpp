@@ -305,7 +305,7 @@ public:
     [[nodiscard]] raft::group open_group(const std::string& name,
                                          const std::shared_ptr<raft::state_machine>& machine);
 
-    /// Opens a Raft group that holds a map of strings. Otherwise like open_group().
+    /// Opens a Raft group that holds a map of strings. Like open_group(), but may be called again for the same name.
     [[nodiscard]] raft::kv open_kv(const std::string& name);
 
     /// Opens a keyspace, which lives as long as the node. Call this before run(), with equal layouts on all members.

@@ -5,11 +5,11 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
-#include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/node_metrics.hpp>
 #include <phoenix/replication/transport/mac.hpp>
 #include <phoenix/replication/transport/rpc_service.hpp>
@@ -153,7 +153,7 @@ net::task<> node_impl::run() {
     PHOENIX_ASSERT(!is_running_, "a node runs once: run() is under way already");
     is_running_ = true;
     if (shard_.has_disk()) {
-        co_await recover();
+        co_await net::shielded(recover(), stop_requested_);
     }
     if (!is_non_member_) {
         shard_.life().begin(loop_.now());
@@ -176,8 +176,18 @@ void node_impl::close() noexcept {
     is_running_ = false;
 }
 
+net::task<> node_impl::interrupt_recovery() {
+    co_await stop_requested_.wait();
+    if (shard_.objects().pending() > 0 || shard_.delta().last_own_batch() > 0) {
+        co_await net::sleep_until(net::no_deadline);
+    }
+    shard_.objects().freeze(errc::stopping);
+    net::throw_error(net::errc::canceled, "reading the node's directory");
+}
+
 net::task<> node_impl::recover() {
-    co_await shard_.recover(!mesh_.targets().empty());
+    const bool has_peers = !mesh_.targets().empty();
+    co_await net::when_any(shard_.recover(has_peers), interrupt_recovery());
     const std::uint64_t highest = highest_incarnation(self().node);
     if (highest >= self().incarnation) {
         overtake(highest);
@@ -713,6 +723,46 @@ cluster_lag node_impl::lag() {
     const std::size_t unbatched =
         shard_.objects().pending() + (shard_.delta().has_unsendable_changes() ? 1 : 0);
     return lag_of_cluster(loop_.now(), shard_.delta(), unbatched, shard_.repairs().status());
+}
+
+node_options with_memory_shares(node_options options) {
+    if (options.memory_max != 0) {
+        const auto lower = [&](std::size_t& limit, std::size_t divisor) {
+            limit = std::min(limit, options.memory_max / divisor);
+        };
+        lower(options.delta.buffer_bytes_max, 8);
+        lower(options.durability.journal.backlog_bytes_max, 8);
+        lower(options.recording.buffer_bytes_max, 8);
+        lower(options.gc.copies_bytes_max, 64);
+        if (options.gc.pinned_bytes_max == 0) {
+            options.gc.pinned_bytes_max = options.memory_max / 4;
+        }
+        // Batches in flight are usually in the log too, so their windows need no share of their own.
+        lower(options.delta.buffer_bytes_kept, 8);
+        lower(options.delta.window_bytes, 8);
+        lower(options.delta.transfer_window_bytes, 64);
+        lower(options.session.client_bytes_max, 16);
+        // Presence entries count as objects.
+        lower(options.presence.others_bytes_max, 8);
+        lower(options.presence.own_bytes_max, 32);
+    }
+    if (!options.directory.empty()) {
+        options.delta.buffer_bytes_kept = options.delta.buffer_bytes_max;
+    }
+    return options;
+}
+
+memory_status memory_shares_of(const node_options& options) noexcept {
+    memory_status all;
+    all.limit = options.memory_max;
+    all.batches.share = options.delta.buffer_bytes_max;
+    all.journal.share = options.directory.empty() ? 0 : options.durability.journal.backlog_bytes_max;
+    all.gc.share = options.gc.copies_bytes_max;
+    if (all.limit != 0) {
+        all.objects_share = all.limit - all.batches.share - all.journal.share - all.gc.share;
+        all.objects_share -= options.recording.path.empty() ? 0 : options.recording.buffer_bytes_max;
+    }
+    return all;
 }
 
 } // namespace phoenix::replication::detail

@@ -35,6 +35,12 @@ namespace phoenix::replication::detail {
 [[nodiscard]] handshake_options handshake_of(const node_options& options, const type_registry& types,
                                              const crdt::replica_id& self);
 
+/// Returns the options with the limit of each buffer lowered to its share of node_options::memory_max.
+[[nodiscard]] node_options with_memory_shares(node_options options);
+
+/// Returns the share of each buffer. `options` must be a result of with_memory_shares().
+[[nodiscard]] memory_status memory_shares_of(const node_options& options) noexcept;
+
 /// Returns the key with which the members of a cluster hash their objects.
 [[nodiscard]] digest256 repair_key_of(const std::string& cluster, const std::string& secret);
 
@@ -89,6 +95,8 @@ private:
 
     /// Restores the node's data from disk.
     [[nodiscard]] net::task<> recover();
+    /// Throws when the node is stopped, unless it has accepted writes. Only a recovered node can save and send those.
+    [[nodiscard]] net::task<> interrupt_recovery();
     /// Switches to an incarnation above `highest`. Another process with this node's id has already used `highest`.
     void overtake(std::uint64_t highest);
     /// Switches to a later incarnation, and closes all links.

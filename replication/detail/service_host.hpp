@@ -9,6 +9,7 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -46,6 +47,8 @@ public:
     /// The services of the libraries above this one. Each is null until its library has added it.
     agents::agent_service* agents = nullptr;
     placement::placement_service* keyspaces = nullptr;
+    /// The results of node::open_kv().
+    std::map<std::string, raft::kv> maps;
 
 private:
     [[nodiscard]] static net::task<> run_services(net::scope& children, service_host* host);

@@ -3,10 +3,10 @@
 
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/agents/cache/cache_service.hpp>
-#include <phoenix/replication/agents/core/field_host.hpp>
 #include <phoenix/replication/agents/core/raft_fields.hpp>
 #include <phoenix/replication/agents/exchange/commit_exchange.hpp>
 #include <phoenix/replication/agents/exchange/schema_exchange.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
@@ -23,6 +23,22 @@
 namespace phoenix::replication::agents::detail {
 
 class field_slot;
+
+/// The functions of a node that fields need.
+class field_host {
+public:
+    virtual ~field_host() = default;
+
+    [[nodiscard]] virtual bool is_loading() const noexcept = 0;
+    [[nodiscard]] virtual net::task<> caught_up() = 0;
+    [[nodiscard]] virtual net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
+                                                                           net::nanoseconds timeout) = 0;
+
+    /// Waits until the writes made so far meet a level. `has_own_delta` is false if the last write may have changed
+    /// nothing; the writes of other nodes must then meet the level, too.
+    [[nodiscard]] virtual net::task<result<acknowledgements>>
+    acknowledge_writes(bool has_own_delta, const consistency_level& wanted, net::nanoseconds timeout) = 0;
+};
 
 struct field_context {
     static constexpr std::size_t tiers = 5;

@@ -167,9 +167,10 @@ void recovery::expect_known_types() const {
             throw_error(
                 errc::unknown_type,
                 fmt::format("reading {}: it contains changes of the type with id {}, which this program has "
-                            "not registered. Register the type with type_registry::add, even if the program "
+                            "not registered. Register the type with type_registry::add or in a schema, even "
+                            "if the program "
                             "no longer opens it, or start with an empty directory",
-                            directory_, type));
+                            directory_, type_to_string(type)));
         }
     }
 }

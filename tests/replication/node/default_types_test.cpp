@@ -244,6 +244,21 @@ BOOST_FIXTURE_TEST_CASE(a_client_needs_no_registry, two_nodes) {
     BOOST_TEST(two->open<counter>("hits").deadline().has_value());
 }
 
+BOOST_AUTO_TEST_CASE(a_kv_can_be_opened_twice) {
+    net::loop loop;
+    replication::node alone(loop, {.id = 1, .cluster = "lab", .secret = "a secret of some length"});
+    static_cast<void>(alone.open_kv("locks"));
+    BOOST_CHECK_NO_THROW(static_cast<void>(alone.open_kv("locks")));
+}
+
+BOOST_AUTO_TEST_CASE(a_bootstrap_cannot_expect_more_nodes_than_are_members) {
+    node_options three{.id = 1, .cluster = "lab", .secret = "a secret of some length", .members = {1, 2, 3}};
+    three.bootstrap_expect = 3;
+    three.validate();
+    three.bootstrap_expect = 4;
+    BOOST_CHECK_THROW(three.validate(), std::system_error);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing

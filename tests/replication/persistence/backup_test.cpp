@@ -41,18 +41,20 @@ namespace {
     return in / name;
 }
 
-net::task<> add_hits(node* self, std::uint64_t hits, std::uint64_t* counted) {
+net::task<> add_hits(node* self, std::uint64_t hits, bool waits, std::uint64_t* counted) {
     // Each change is a batch of its own.
     for (std::uint64_t hit = 0; hit < hits; ++hit) {
         self->open<crdt::grow_counter>("hits").update(
             [](auto& counter, auto& here) { return counter.increment(here); });
-        co_await self->until_durable();
+        if (waits) {
+            co_await self->until_durable();
+        }
     }
     *counted = self->open<crdt::grow_counter>("hits")->value();
 }
 
 /// Runs a node that counts hits. Returns the total that it then has.
-std::uint64_t count_hits(const std::string& directory, std::uint64_t hits) {
+std::uint64_t count_hits(const std::string& directory, std::uint64_t hits, bool waits = true) {
     net::loop here;
     node_options options;
     options.id = 1;
@@ -65,7 +67,7 @@ std::uint64_t count_hits(const std::string& directory, std::uint64_t hits) {
     types.add<crdt::grow_counter>("counter");
     node self(here, std::move(types), options);
     std::uint64_t counted = 0;
-    here.run(net::when_any(self.run(), add_hits(&self, hits, &counted)));
+    here.run(net::when_any(self.run(), add_hits(&self, hits, waits, &counted)));
     return counted;
 }
 
@@ -284,6 +286,15 @@ BOOST_AUTO_TEST_CASE(a_cancelled_backup_or_restore_leaves_no_unfinished_file) {
     loop.run(write_backup(original, here / "backup"));
     loop.run(cancel_once_it_exists(restore_backup(here / "backup", copy), copy + "/restoring-snapshot"));
     BOOST_TEST(!std::filesystem::exists(copy + "/restoring-snapshot"));
+}
+
+BOOST_AUTO_TEST_CASE(a_stop_while_the_directory_is_read_loses_no_write) {
+    const net::testing::temporary_folder here;
+    const std::string folder = make_folder(here, "node");
+    BOOST_TEST(count_hits(folder, 0, false) == 0U);
+    BOOST_TEST(count_hits(folder, 2) == 2U);
+    BOOST_TEST(count_hits(folder, 5, false) == 5U);
+    BOOST_TEST(count_hits(folder, 1) == 8U);
 }
 
 BOOST_AUTO_TEST_CASE(a_directory_belongs_to_one_process) {

@@ -432,13 +432,13 @@ net::task<> transfer_leadership(hosted_group* group, node_id node, net::nanoseco
 void recover_alone(hosted_group& group) {
     constexpr net::nanoseconds linking_max = std::chrono::seconds(5);
     const std::string action = "recovering";
+    if (!group.failure().empty() && !group.is_stuck()) {
+        refuse_request(group, action, "this node cannot apply commands: " + group.failure());
+    }
     if (!group.is_running() || group.is_restoring() || group.uptime() < linking_max) {
         refuse_request(group, action,
                        "this node has just started, and may not be linked to the others yet: try again in a "
                        "few seconds");
-    }
-    if (!group.failure().empty() && !group.is_stuck()) {
-        refuse_request(group, action, "this node cannot apply commands: " + group.failure());
     }
     const service_context& context = group.context();
     const configuration& members = group.core().log().members();
