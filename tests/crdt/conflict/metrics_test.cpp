@@ -187,7 +187,7 @@ BOOST_AUTO_TEST_CASE(metrics_can_be_serialized_and_printed) {
                                   metric_set{{"a", "b"}}};
     BOOST_TEST((decode<std::vector<metric>>(encode(all)) == all));
     BOOST_TEST(to_string(all[0]) == "-3");
-    BOOST_TEST(to_string(all[2]) == "up to 1.000000: 1, up to 2.000000: 2, above: 3");
+    BOOST_TEST(to_string(all[2]) == "up to 1: 1, up to 2: 2, above: 3");
     BOOST_TEST(to_string(all[3]) == R"({"a", "b"})");
     const auto refused = [](const metric& wrong) {
         BOOST_CHECK_THROW((void)decode<metric>(encode(wrong)), decode_error);
