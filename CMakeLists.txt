@@ -7,7 +7,6 @@ option(PHOENIX_URING "Build the io_uring driver (liburing)" ON)
 option(PHOENIX_LZ4 "Support LZ4 compression between nodes (liblz4)" ON)
 option(PHOENIX_SNAPPY "Support Snappy compression between nodes (libsnappy)" ON)
 option(PHOENIX_ZSTD "Support Zstandard compression between nodes (libzstd)" ON)
-option(PHOENIX_PROMETHEUS "Support phoenix-peer --metrics (prometheus-cpp)" ON)
 option(PHOENIX_NCURSES "Support the live view of phoenix-top (ncurses)" ON)
 option(PHOENIX_NET_ONLY "Build and install only net and its simulator" OFF)
 # The tests, benchmarks and examples need all libraries.
@@ -18,8 +17,8 @@ cmake_dependent_option(PHOENIX_BENCHMARKS "Add the target phoenix_benchmarks: be
 cmake_dependent_option(PHOENIX_EXAMPLES "Build the examples" ${PROJECT_IS_TOP_LEVEL} "NOT PHOENIX_NET_ONLY" OFF)
 option(PHOENIX_INSTALL "Add install rules for the libraries, the headers and the package" ${PROJECT_IS_TOP_LEVEL})
 cmake_dependent_option(PHOENIX_FUZZERS "Build the libFuzzer targets (clang)" OFF "NOT PHOENIX_NET_ONLY" OFF)
+option(PHOENIX_UNITY_BY_FOLDER "In a unity build, make a batch of each folder: slower from scratch, but faster after an edit" OFF)
 option(PHOENIX_HEADER_CHECKS "Check that each header compiles alone" OFF)
-option(PHOENIX_PLANTS "Add bugs that the environment variable PHOENIX_PLANT=NAME switches on, to check that the simulator finds them" OFF)
 cmake_dependent_option(PHOENIX_QUICK_PROGRAMS "Barely optimize the benchmarks, and the programs whose speed no test measures" OFF
   "PHOENIX_EXAMPLES;PHOENIX_BENCHMARKS" OFF)
 option(PHOENIX_FEWER_SEEDS "Let ctest run only the first third of the seeds of each simulated scenario" OFF)
@@ -59,8 +58,8 @@ if(PHOENIX_TESTS OR PHOENIX_BENCHMARKS OR PHOENIX_FUZZERS)
   add_subdirectory(tests)
 endif()
 if(PHOENIX_QUICK_PROGRAMS)
-  phoenix_compile_quickly(net/sim/runner examples examples/bench examples/diff examples/journal examples/raft
-    examples/resp_client examples/top tests/bench)
+  phoenix_compile_quickly(net/sim/runner examples examples/tools/bench examples/tools/admin
+    examples/tools/resp_client examples/tools/top tests/bench)
 endif()
 if(PHOENIX_INSTALL)
   include(phoenix_install)

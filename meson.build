@@ -14,6 +14,7 @@ if get_option('unity') != 'off'
 endif
 
 threads = dependency('threads')
+fmt = dependency('fmt', version: '>=9.1')
 # Asio 1.22 does not detect that clang supports coroutines with libstdc++.
 asio = declare_dependency(compile_args: '-DASIO_HAS_CO_AWAIT=1', dependencies: threads)
 cxx.has_header('asio.hpp', required: true)
@@ -45,7 +46,6 @@ config_hpp = configure_file(input: 'cmake/config.hpp.in', output: 'config.hpp', 
   'PHOENIX_HAS_LZ4': get_option('lz4') ? '1' : '0',
   'PHOENIX_HAS_SNAPPY': get_option('snappy') ? '1' : '0',
   'PHOENIX_HAS_ZSTD': get_option('zstd') ? '1' : '0',
-  'PHOENIX_HAS_PLANTS': '0',
 })
 
 # <build>/include/phoenix contains a link to the folder of each library, and one to the generated config.hpp.
@@ -59,7 +59,7 @@ foreach folder : ['net', 'codec', 'crdt', 'replication']
     run_command('ln', '-sfn', meson.project_source_root() / folder, include_root / folder, check: true)
   endif
 endforeach
-phoenix_options = declare_dependency(include_directories: include_directories('include'))
+phoenix_options = declare_dependency(include_directories: include_directories('include'), dependencies: fmt)
 
 foreach folder : folders
   subdir(folder)
@@ -75,20 +75,21 @@ if get_option('benchmarks')
 endif
 
 # Installs the public headers as <phoenix/net/...>, and a pkg-config file for each library.
-headers = run_command('find', folders, '-name', '*.hpp', '-not', '-path', '*/detail/*', check: true)
+headers = run_command('find', 'net', 'codec', 'crdt', '-name', '*.hpp', '-not', '-path', '*/detail/*', check: true)
 install_headers(headers.stdout().strip().split('\n'), subdir: 'phoenix', preserve_path: true)
 install_headers(config_hpp, subdir: 'phoenix')
 # Installs a script with which users of the library can find expressions with co_await that g++ miscompiles:
-# python3 coroutine_law.py FILE...
-install_data('tests/house/coroutine_law.py', 'tests/house/tree.py', install_dir: get_option('datadir') / 'phoenix')
+# python3 check_coroutines.py FILE...
+install_data('tests/lint/check_coroutines.py', 'tests/lint/tree.py', install_dir: get_option('datadir') / 'phoenix')
 pkgconfig = import('pkgconfig')
 pkgconfig.generate(phoenix_net, name: 'phoenix_net', description: 'Phoenix: coroutines over sockets and files')
+pkgconfig.generate(phoenix_net_sim, name: 'phoenix_net_sim', description: 'Phoenix: simulated machines')
 pkgconfig.generate(phoenix_tls, name: 'phoenix_tls', description: 'Phoenix: encrypted streams')
 if has_cli11
   pkgconfig.generate(phoenix_sim_runner, name: 'phoenix_sim_runner',
     description: 'Phoenix: programs that run a simulated service with many seeds')
 endif
-pkgconfig.generate(phoenix_replication, name: 'phoenix_replication',
+pkgconfig.generate(libraries: [replication_parts, phoenix_node], version: meson.project_version(), name: 'phoenix_replication',
   description: 'Phoenix: nodes that replicate typed state')
 pkgconfig.generate(phoenix_codec, name: 'phoenix_codec', description: 'Phoenix: frames and messages')
 pkgconfig.generate(phoenix_crdt, name: 'phoenix_crdt', description: 'Phoenix: replicated data types')

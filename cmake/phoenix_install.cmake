@@ -1,13 +1,12 @@
-# Installs phoenix-peer, phoenix-bench, phoenix-diff, phoenix-frames, phoenix-journal, phoenix-raft, phoenix-top, the libraries, the public headers as
-# <phoenix/net/...>, and the package that cmake/README.md describes.
+# Installs phoenix-peer, phoenix-bench, phoenix-admin, phoenix-top, the libraries, the public headers as
+# <phoenix/net/...>, and the package that docs/reference/building.md describes.
 include(CMakePackageConfigHelpers)
 set(package_dir "${CMAKE_INSTALL_LIBDIR}/cmake/phoenix")
 
 get_property(libraries GLOBAL PROPERTY PHOENIX_LIBRARIES)
 set(programs "")
 if(PHOENIX_EXAMPLES)
-  set(programs example_phoenix_peer example_phoenix_bench example_phoenix_diff example_phoenix_journal
-    example_phoenix_frames example_phoenix_raft example_phoenix_top)
+  set(programs example_phoenix_peer example_phoenix_bench example_phoenix_admin example_phoenix_top)
 endif()
 # `cmake --install` does not build anything, and fails if a file is missing. So missing files are built first.
 add_custom_target(phoenix_installed DEPENDS ${libraries} ${programs})
@@ -37,12 +36,21 @@ set(left_out PATTERN detail EXCLUDE)
 if(PHOENIX_NET_ONLY)
   list(APPEND left_out PATTERN tls EXCLUDE)
 endif()
-foreach(folder IN LISTS PHOENIX_FOLDERS)
+set(whole_folders ${PHOENIX_FOLDERS})
+list(REMOVE_ITEM whole_folders replication)
+foreach(folder IN LISTS whole_folders)
   install(DIRECTORY "${PROJECT_SOURCE_DIR}/${folder}" DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}/phoenix"
     FILES_MATCHING PATTERN "*.hpp" ${left_out})
 endforeach()
 install(FILES "${PHOENIX_INCLUDE_DIR}/phoenix/config.hpp" DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}/phoenix")
 if(NOT PHOENIX_NET_ONLY)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS replication/headers.txt)
+  file(STRINGS replication/headers.txt headers)
+  foreach(header IN LISTS headers)
+    cmake_path(GET header PARENT_PATH folder)
+    install(FILES "replication/${header}" DESTINATION "${CMAKE_INSTALL_INCLUDEDIR}/phoenix/replication/${folder}")
+  endforeach()
+  install(TARGETS phoenix_replication EXPORT phoenix_targets)
   install(DIRECTORY "${PROJECT_SOURCE_DIR}/codec/schema" DESTINATION "${CMAKE_INSTALL_DATADIR}/phoenix"
     FILES_MATCHING PATTERN "*.fbs" PATTERN released EXCLUDE)
 endif()
@@ -52,9 +60,9 @@ configure_package_config_file("${PROJECT_SOURCE_DIR}/cmake/phoenix-config.cmake.
 write_basic_package_version_file("${PROJECT_BINARY_DIR}/phoenix-config-version.cmake" COMPATIBILITY SameMinorVersion)
 install(FILES
   "${PROJECT_BINARY_DIR}/phoenix-config.cmake" "${PROJECT_BINARY_DIR}/phoenix-config-version.cmake"
-  "${PROJECT_SOURCE_DIR}/cmake/FindLiburing.cmake"
+  "${PROJECT_SOURCE_DIR}/cmake/FindLiburing.cmake" "${PROJECT_SOURCE_DIR}/cmake/FindLibfmt.cmake"
   "${PROJECT_SOURCE_DIR}/cmake/FindXxhash.cmake" "${PROJECT_SOURCE_DIR}/cmake/FindLz4.cmake"
   "${PROJECT_SOURCE_DIR}/cmake/FindSnappy.cmake" "${PROJECT_SOURCE_DIR}/cmake/FindZstd.cmake"
   "${PROJECT_SOURCE_DIR}/cmake/phoenix_check_coroutines.cmake"
-  "${PROJECT_SOURCE_DIR}/tests/house/coroutine_law.py" "${PROJECT_SOURCE_DIR}/tests/house/tree.py"
+  "${PROJECT_SOURCE_DIR}/tests/lint/check_coroutines.py" "${PROJECT_SOURCE_DIR}/tests/lint/tree.py"
   DESTINATION "${package_dir}")

@@ -4,23 +4,18 @@
 #include <phoenix/codec/detail/flat.hpp>
 #include <phoenix/config.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstring>
-#include <string>
-#include <string_view>
 
 #include <delta_generated.h>
 
 namespace phoenix::codec {
 
-namespace {
+using namespace detail;
 
-using detail::bytes;
-using detail::column;
-using detail::message_builder;
-using detail::refuse;
-using detail::require_at_most;
-using detail::verified;
+namespace {
 
 /// Maximum size of a payload without the contents of its columns.
 constexpr std::size_t fixed_bytes = 224;
@@ -34,25 +29,21 @@ constexpr std::size_t bytes_an_entry = 2 * sizeof(std::uint32_t);
     return order != 0 ? order <=> 0 : a.size() <=> b.size();
 }
 
-[[nodiscard]] std::string_view text_of(std::span<const std::byte> key) noexcept {
-    return {reinterpret_cast<const char*>(key.data()), key.size()};
-}
-
 void check_runs(const entry_columns& columns) {
     const std::size_t count = columns.key_ends.size();
-    detail::require_rows("entries.type_ends", columns.types.size(), columns.type_ends.size());
-    detail::require_ascending("entries.types", columns.types);
+    require_rows("entries.type_ends", columns.types.size(), columns.type_ends.size());
+    require_ascending("entries.types", columns.types);
     for (std::size_t run = 0; run < columns.type_ends.size(); ++run) {
         const std::size_t from = run == 0 ? 0 : columns.type_ends[run - 1];
         if (columns.type_ends[run] <= from) [[unlikely]] {
-            refuse("entries.type_ends", "an end position above " + std::to_string(from),
+            refuse("entries.type_ends", fmt::format("an end position above {}", from),
                    columns.type_ends[run]);
         }
     }
     const std::size_t last = columns.type_ends.empty() ? 0 : columns.type_ends.back();
     if (last != count) [[unlikely]] {
         refuse("entries.type_ends",
-               "the last end position to be " + std::to_string(count) + " (the number of entries)", last);
+               fmt::format("the last end position to be {} (the number of entries)", count), last);
     }
 }
 
@@ -67,7 +58,7 @@ void check_keys(const entry_columns& columns, const limits& bounds) {
             if (index > run_begin) {
                 const std::size_t before = index == 1 ? 0 : columns.key_ends[index - 2];
                 if (compare(columns.keys.subspan(before, from - before), key) >= 0) [[unlikely]] {
-                    refuse("entries.keys[" + std::to_string(index) + "]",
+                    refuse(fmt::format("entries.keys[{}]", index),
                            "keys of a type in ascending order, each once",
                            "one that does not sort after the previous one");
                 }
@@ -89,10 +80,10 @@ template <class Table>
     const entry_columns columns = entry_columns_of(flat);
     const std::size_t count = columns.key_ends.size();
     require_at_most("entries.key_ends", bounds.entries_max, count);
-    detail::require_rows("entries.delta_ends", count, columns.delta_ends.size());
+    require_rows("entries.delta_ends", count, columns.delta_ends.size());
     check_runs(columns);
-    detail::require_ends("entries.key_ends", columns.key_ends, columns.keys.size());
-    detail::require_ends("entries.delta_ends", columns.delta_ends, columns.deltas.size());
+    require_ends("entries.key_ends", columns.key_ends, columns.keys.size());
+    require_ends("entries.delta_ends", columns.delta_ends, columns.deltas.size());
     check_keys(columns, bounds);
     return columns;
 }
@@ -102,7 +93,7 @@ template <class Table>
            columns.keys.size() + columns.deltas.size();
 }
 
-/// The places of the columns in a message that is being built. The order of the members determines the layout.
+/// The positions of the columns in a message that is being built. The order of the members determines the layout.
 struct written_columns {
     written_columns(message_builder& out, const entry_columns& from)
         : deltas(out.column(from.deltas)), keys(out.column(from.keys)),
@@ -110,14 +101,14 @@ struct written_columns {
           type_ends(out.column(from.type_ends)), types(out.column(from.types)) {}
 
     template <class Number>
-    using place = flatbuffers::Offset<flatbuffers::Vector<Number>>;
+    using position = flatbuffers::Offset<flatbuffers::Vector<Number>>;
 
-    place<std::uint8_t> deltas;
-    place<std::uint8_t> keys;
-    place<std::uint32_t> delta_ends;
-    place<std::uint32_t> key_ends;
-    place<std::uint32_t> type_ends;
-    place<std::uint64_t> types;
+    position<std::uint8_t> deltas;
+    position<std::uint8_t> keys;
+    position<std::uint32_t> delta_ends;
+    position<std::uint32_t> key_ends;
+    position<std::uint32_t> type_ends;
+    position<std::uint64_t> types;
 };
 
 } // namespace
@@ -140,9 +131,8 @@ bool entries_writer::has_room(std::size_t entries, std::size_t key_bytes,
     // Each value is compared with a limit first, so that the sum below cannot overflow.
     return entries <= bounds_.entries_max - size() && key_bytes <= bounds_.frame_bytes_max &&
            delta_bytes <= bounds_.frame_bytes_max &&
-           (bytes() + entries * (bytes_a_run + bytes_an_entry) + key_bytes + delta_bytes <=
-                bounds_.frame_bytes_max ||
-            PHOENIX_PLANTED(violates_frame_limit));
+           bytes() + entries * (bytes_a_run + bytes_an_entry) + key_bytes + delta_bytes <=
+               bounds_.frame_bytes_max;
 }
 
 void entries_writer::add(std::uint64_t type, std::span<const std::byte> key,
@@ -159,7 +149,7 @@ void entries_writer::add(std::uint64_t type, std::span<const std::byte> key,
         const std::size_t before = size() == 1 ? 0 : key_ends_[size() - 2];
         PHOENIX_ASSERT(compare(std::span(keys_).subspan(before), key) < 0,
                        "entries of a type must be added in ascending order of key, each key once", type,
-                       size(), text_of(std::span(keys_).subspan(before)), text_of(key));
+                       size(), text(std::span(keys_).subspan(before)), text(key));
     }
     ++type_ends_.back();
     keys_.insert(keys_.end(), key.begin(), key.end());
@@ -175,9 +165,7 @@ void entries_writer::add(std::uint64_t type, std::span<const std::byte> key,
 
 void entries_writer::clear() noexcept {
     types_.clear();
-    if (!PHOENIX_PLANTED(violates_cleared_runs)) {
-        type_ends_.clear();
-    }
+    type_ends_.clear();
     key_ends_.clear();
     keys_.clear();
     delta_ends_.clear();
@@ -189,7 +177,7 @@ entries_view entries_writer::entries() const noexcept {
 }
 
 frame entries_writer::finish(const batch_head& head) {
-    frame made = detail::encode_batch(head, entries().columns_, bounds_);
+    frame made = encode_batch(head, entries().columns_, bounds_);
     clear();
     return made;
 }
@@ -223,8 +211,8 @@ entry entries_view::operator[](std::size_t index) const noexcept {
 batch_view batch_view::read(std::span<const std::byte> payload, const limits& bounds) {
     const auto& flat = verified<wire::Batch>(kind, payload, bounds);
     batch_view view;
-    view.head_ = detail::read_head(flat);
-    detail::check_head("batch", view.head_);
+    view.head_ = read_head(flat);
+    check_head("batch", view.head_);
     view.entries_ = entries_view(read_entries(flat, bounds));
     return view;
 }
@@ -232,7 +220,7 @@ batch_view batch_view::read(std::span<const std::byte> payload, const limits& bo
 batch_view batch_view::read_trusted(std::span<const std::byte> payload) {
     const auto& flat = *flatbuffers::GetRoot<wire::Batch>(payload.data());
     batch_view view;
-    view.head_ = detail::read_head(flat);
+    view.head_ = read_head(flat);
     view.entries_ = entries_view(entry_columns_of(flat));
     return view;
 }

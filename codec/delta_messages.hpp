@@ -1,10 +1,11 @@
-// Reports, which list the batches that each node has joined (merged), and the messages that control a state transfer.
+// Acks, which list the batches that each node has joined (merged), and the messages that control a state transfer.
 //
-//   report mine;
+//   ack mine;
 //   mine.peers.push_back({.about = here, .has = vector});
 //   const frame sent = encode(mine, bounds);
 //
-// A version vector has at most one entry per origin, and is sorted by origin. WIRE.md explains reports and transfers.
+// A version vector has at most one entry per origin, and is sorted by origin. docs/reference/wire.md explains acks and
+// transfers.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -15,8 +16,8 @@
 
 namespace phoenix::codec {
 
-/// A row of a report: the batches that the node `about` has joined, as far as the sender of the report knows.
-struct peer_report {
+/// A row of an ack: the batches that the node `about` has joined, as far as the sender of the ack knows.
+struct peer_ack {
     identity about = {};
     /// The node's version vector, or a part of it, such as the entries that have changed.
     std::vector<vector_entry> has = {};
@@ -29,31 +30,32 @@ struct peer_report {
     /// reported.
     std::uint64_t joined_us = 0;
     /// A cluster time; 0 if not reported. The node `about` has joined everything that any node had at that time.
-    std::uint64_t settled_us = 0;
+    std::uint64_t stable_us = 0;
 
-    friend bool operator==(const peer_report&, const peer_report&) = default;
+    friend bool operator==(const peer_ack&, const peer_ack&) = default;
 };
 
 /// A loading node may lack state. A stopping node accepts no writes.
 enum class node_phase : std::uint8_t { open, loading, stopping };
 
-struct report {
-    static constexpr frame_kind kind = frame_kind::report;
+struct ack {
+    static constexpr frame_kind kind = frame_kind::ack;
 
     /// Sorted by identity, without duplicates.
-    std::vector<peer_report> peers = {};
+    std::vector<peer_ack> peers = {};
     /// Not earlier than any timestamp in the sender's state.
     stamp latest = {};
     node_phase phase = node_phase::open;
-    /// The number of a question (a request for a report); 0 for none. The numbers ascend on each connection.
+    /// The number of a probe (a request for an ack); 0 for none. The numbers ascend on each connection.
     std::uint64_t asks = 0;
-    /// Number of the question that this report answers; 0 for none. This report and the earlier ones together cover all
-    /// batches that the sender had joined when the question arrived.
+    /// Number of the probe that this ack answers; 0 for none. This report and the earlier ones together cover all
+    /// batches that the sender had joined when the probe arrived.
     std::uint64_t answers = 0;
     /// True if the sender knows of nodes that it has not reported yet.
     bool tells_more = false;
 
-    friend bool operator==(const report&, const report&) = default;
+    [[nodiscard]] static ack read(std::span<const std::byte> payload, const limits& bounds);
+    friend bool operator==(const ack&, const ack&) = default;
 };
 
 /// Tells the receiver that the sender gets the batches of a node sooner from another peer.
@@ -63,25 +65,28 @@ struct batch_prune {
     /// The id of the node that makes these batches.
     std::uint64_t origin = 0;
 
+    [[nodiscard]] static batch_prune read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const batch_prune&, const batch_prune&) = default;
 };
 
-/// Acknowledges progress within a batch that arrives in parts, or within a group (batches that become visible
-/// together). Reports acknowledge such a batch or group only when it is complete.
+/// Acknowledges progress within a batch that arrives in parts, or within an atomic batch (batches that become visible
+/// together). An ack covers either only when it is complete.
 struct batch_ack {
     static constexpr frame_kind kind = frame_kind::batch_ack;
 
-    /// Number of frames of such batches and groups that have arrived on this connection.
+    /// Number of frames of either kind that have arrived on this connection.
     std::uint64_t parts = 0;
 
+    [[nodiscard]] static batch_ack read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const batch_ack&, const batch_ack&) = default;
 };
 
-/// Asks for an immediate report that acknowledges all batches sent before this message.
-struct report_request {
-    static constexpr frame_kind kind = frame_kind::report_request;
+/// Asks for an immediate ack that acknowledges all batches sent before this message.
+struct ack_request {
+    static constexpr frame_kind kind = frame_kind::ack_request;
 
-    friend bool operator==(const report_request&, const report_request&) = default;
+    [[nodiscard]] static ack_request read(std::span<const std::byte> payload, const limits& bounds);
+    friend bool operator==(const ack_request&, const ack_request&) = default;
 };
 
 /// Tells the receiver to request a state transfer. The receiver lacks batches that cannot be sent, either because the
@@ -92,6 +97,7 @@ struct behind {
     /// The part of the sender's version vector that the receiver may lack.
     std::vector<vector_entry> has = {};
 
+    [[nodiscard]] static behind read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const behind&, const behind&) = default;
 };
 
@@ -102,6 +108,7 @@ struct durable_batches {
 
     std::vector<vector_entry> has = {};
 
+    [[nodiscard]] static durable_batches read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const durable_batches&, const durable_batches&) = default;
 };
 
@@ -112,6 +119,7 @@ struct sync_request {
     /// The number of the last of these batches.
     std::uint64_t last = 0;
 
+    [[nodiscard]] static sync_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const sync_request&, const sync_request&) = default;
 };
 
@@ -131,6 +139,7 @@ struct transfer_request {
     /// that are unchanged since then, and objects whose changes the requester's version vector already covers.
     std::uint64_t since = 0;
 
+    [[nodiscard]] static transfer_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const transfer_request&, const transfer_request&) = default;
 };
 
@@ -144,6 +153,7 @@ struct transfer_begin {
     /// Approximate number of objects.
     std::uint64_t objects = 0;
 
+    [[nodiscard]] static transfer_begin read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const transfer_begin&, const transfer_begin&) = default;
 };
 
@@ -154,6 +164,7 @@ struct transfer_ack {
     /// Number of `transfer_objects` and `transfer_part` frames that were processed.
     std::uint64_t messages = 0;
 
+    [[nodiscard]] static transfer_ack read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const transfer_ack&, const transfer_ack&) = default;
 };
 
@@ -170,6 +181,7 @@ struct transfer_end {
     /// receiver's limits or need a newer version of the type than the receiver knows.
     std::vector<std::uint64_t> left_out = {};
 
+    [[nodiscard]] static transfer_end read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const transfer_end&, const transfer_end&) = default;
 };
 
@@ -179,12 +191,13 @@ struct transfer_cancel {
 
     std::uint64_t transfer = 0;
 
+    [[nodiscard]] static transfer_cancel read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const transfer_cancel&, const transfer_cancel&) = default;
 };
 
 /// The barrier requests and answers of the node `about`. Nodes exchange them to confirm that all members have the same
-/// batches (WIRE.md). The sender may be relaying the message for `about`. In any case, the sender has already joined
-/// and reported all batches that `about` had at the time when `about` set these fields.
+/// batches (docs/reference/wire.md). The sender may be relaying the message for `about`. In any case, the sender has
+/// already joined and reported all batches that `about` had at the time when `about` set these fields.
 struct barrier {
     static constexpr frame_kind kind = frame_kind::barrier;
 
@@ -197,17 +210,18 @@ struct barrier {
     /// confirms that it has joined everything that the requester had at the time of the request.
     std::vector<vector_entry> answers = {};
     /// The number of times that the node `about` has folded counters, that is, merged the shares of its former
-    /// incarnations into one. When this number rises, receivers look for shares that they can forget.
+    /// incarnations into one. When this number rises, receivers look for shares that they can collect.
     std::uint64_t folds = 0;
     /// The number of the agreed member list that the node `about` used when it answered; 0 if it had none.
     std::uint64_t list = 0;
     /// Ids of the members to which the node `about` had no link when it answered, ascending.
     std::vector<std::uint64_t> unlinked = {};
 
+    [[nodiscard]] static barrier read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const barrier&, const barrier&) = default;
 };
 
-/// A part of a watermark. The sender has forgotten the removals in all batches that this version vector covers.
+/// A part of a watermark. The sender has collected the removals in all batches that this version vector covers.
 struct watermark {
     static constexpr frame_kind kind = frame_kind::watermark;
 
@@ -217,15 +231,16 @@ struct watermark {
     /// True if the sender may still hold removed data, because it lacks batches covered by a watermark of the receiver.
     bool is_stale = false;
 
+    [[nodiscard]] static watermark read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const watermark&, const watermark&) = default;
 };
 
-[[nodiscard]] frame encode(const report& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const ack& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const batch_prune& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const batch_ack& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const barrier& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const watermark& message, const limits& bounds = {});
-[[nodiscard]] frame encode(const report_request& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const ack_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const behind& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const durable_batches& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const sync_request& message, const limits& bounds = {});
@@ -235,36 +250,7 @@ struct watermark {
 [[nodiscard]] frame encode(const transfer_end& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const transfer_cancel& message, const limits& bounds = {});
 
-/// Decodes a report without checks, and reuses the memory of `message`. Precondition: encode() has made the payload.
-void decode_trusted(std::span<const std::byte> payload, report& message);
-
-template <>
-report decode<report>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-batch_prune decode<batch_prune>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-batch_ack decode<batch_ack>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-barrier decode<barrier>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-watermark decode<watermark>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-report_request decode<report_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-behind decode<behind>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-durable_batches decode<durable_batches>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-sync_request decode<sync_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-transfer_request decode<transfer_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-transfer_begin decode<transfer_begin>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-transfer_ack decode<transfer_ack>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-transfer_end decode<transfer_end>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-transfer_cancel decode<transfer_cancel>(std::span<const std::byte> payload, const limits& bounds);
+/// Decodes an ack without checks, and reuses the memory of `message`. Precondition: encode() has made the payload.
+void decode_trusted(std::span<const std::byte> payload, ack& message);
 
 } // namespace phoenix::codec

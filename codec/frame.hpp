@@ -7,7 +7,7 @@
 //   constexpr auto chat = frame_kind{192};                       // a kind of your own
 //   peer.queue(frame::of(chat, lane::control, bytes, bounds));
 //
-// WIRE.md specifies the format. Frames are aligned to 8 bytes, so that payloads can be read in place.
+// docs/reference/wire.md specifies the format. Frames are aligned to 8 bytes, so that payloads can be read in place.
 #pragma once
 
 #include <phoenix/codec/compression.hpp>
@@ -27,7 +27,7 @@ static_assert(std::endian::native == std::endian::little,
               "numbers in frames are read in place: expected a little-endian machine");
 
 /// Kinds below 128 are required: a node refuses unknown ones. Kinds from 128 on are optional: a node skips unknown
-/// ones. Applications may use 192 to 255 for their own protocols.
+/// ones. Applications may use 192 to 255 for their own protocols. Each kind has a row in the table in frame.cpp.
 enum class frame_kind : std::uint8_t {
     hello = 1,
     proof = 2,
@@ -35,7 +35,7 @@ enum class frame_kind : std::uint8_t {
     bye = 4,
     ping = 5,
     pong = 6,
-    report = 16,
+    ack = 16,
     batch = 17,
     batch_part = 18,
     behind = 19,
@@ -62,11 +62,11 @@ enum class frame_kind : std::uint8_t {
     raft_snapshot_ack = 140,
     packed_batch = 141,
     packed_objects = 142,
-    report_request = 143,
+    ack_request = 143,
     barrier = 144,
     watermark = 145,
     short_batch = 146,
-    short_report = 147,
+    short_ack = 147,
     batch_trace = 148,
     raft_survey = 149,
     causal_report = 150,
@@ -75,9 +75,12 @@ enum class frame_kind : std::uint8_t {
     causal_state = 153,
     sync_request = 156,
     clock_readings = 158,
-    agreed_list = 160,
+    raft_member_list = 160,
     list_status = 161,
     list_request = 162,
+    rpc_request = 163,
+    rpc_reply = 164,
+    rpc_cancel = 165,
     presence_owners = 166,
     presence_neighbours = 167,
     presence_fetch = 168,
@@ -87,7 +90,8 @@ enum class frame_kind : std::uint8_t {
     placement_request = 172,
     placement_reply = 173,
     short_envelope = 174,
-    compact_report = 176,
+    rpc_value = 175,
+    compact_ack = 176,
     batch_prune = 177,
     cache_request = 178,
     cache_reply = 179,
@@ -112,66 +116,19 @@ inline constexpr frame_kind first_application_kind{192};
     return kind >= first_optional_kind;
 }
 
-/// True for the kinds that are compressed forms of other frames. Only sessions see them. Every other kind of Phoenix has
-/// a FlatBuffers table as its payload.
-[[nodiscard]] constexpr bool is_compressed(frame_kind kind) noexcept {
-    switch (kind) {
-    case frame_kind::packed:
-    case frame_kind::packed_batch:
-    case frame_kind::packed_objects:
-    case frame_kind::short_batch:
-    case frame_kind::short_report:
-    case frame_kind::compact_report:
-    case frame_kind::short_envelope:
-        return true;
-    default:
-        return false;
-    }
-}
+/// True for the kinds that are compressed forms of other frames. Only sessions see them. Every other kind of Phoenix
+/// has a FlatBuffers table as its payload.
+[[nodiscard]] bool is_compressed(frame_kind kind) noexcept;
 
 /// Frames of one lane arrive in the order in which they were queued. Control frames may overtake bulk frames.
 enum class lane : std::uint8_t { control = 0, bulk = 1 };
 
 /// Returns the enumerator's name, or an empty text if there is none.
-[[nodiscard]] std::string_view to_text(frame_kind kind) noexcept;
-[[nodiscard]] std::string_view to_text(compression method) noexcept;
+[[nodiscard]] std::string_view to_string(frame_kind kind) noexcept;
+[[nodiscard]] std::string_view to_string(compression method) noexcept;
 
 /// Returns the lane for `kind`. Frames of a required kind must use that lane; optional kinds may use either lane.
-[[nodiscard]] constexpr lane lane_of(frame_kind kind) noexcept {
-    switch (kind) {
-    case frame_kind::batch:
-    case frame_kind::batch_part:
-    case frame_kind::transfer_begin:
-    case frame_kind::transfer_objects:
-    case frame_kind::transfer_part:
-    case frame_kind::transfer_end:
-    case frame_kind::merkle_request:
-    case frame_kind::merkle_reply:
-    case frame_kind::object_request:
-    case frame_kind::object_copies:
-    case frame_kind::object_offer:
-    case frame_kind::client_objects:
-    case frame_kind::client_write:
-    case frame_kind::client_result:
-    case frame_kind::batch_trace:
-    case frame_kind::causal_operations:
-    case frame_kind::causal_state:
-    case frame_kind::raft_snapshot:
-    case frame_kind::packed:
-    case frame_kind::packed_batch:
-    case frame_kind::packed_objects:
-    case frame_kind::report_request:
-    case frame_kind::short_batch:
-    case frame_kind::placement_request:
-    case frame_kind::placement_reply:
-    case frame_kind::cache_request:
-    case frame_kind::cache_reply:
-    case frame_kind::cache_revocation:
-        return lane::bulk;
-    default:
-        return lane::control;
-    }
-}
+[[nodiscard]] lane lane_of(frame_kind kind) noexcept;
 
 struct frame_header {
     static constexpr std::size_t size = 16;
@@ -179,7 +136,7 @@ struct frame_header {
     std::uint32_t crc = 0;
     frame_kind kind = {};
     codec::lane lane = codec::lane::control;
-    /// `none`, except in a `packed` frame (packing.hpp).
+    /// `none`, except in a `packed` frame (frame_compression.hpp).
     codec::compression compression = codec::compression::none;
     std::uint8_t flags = 0;
     std::uint32_t length = 0;

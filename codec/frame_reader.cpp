@@ -3,6 +3,8 @@
 #include <phoenix/codec/compressor.hpp>
 #include <phoenix/codec/crc32c.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstring>
 #include <utility>
@@ -22,7 +24,7 @@ constexpr std::size_t initial_bytes = 256;
 
 template <class Number>
 [[nodiscard]] std::string found(Number value) {
-    return ", found " + std::to_string(static_cast<std::uint64_t>(value));
+    return fmt::format(", found {}", static_cast<std::uint64_t>(value));
 }
 
 } // namespace
@@ -38,7 +40,7 @@ void frame_reader::set_limits(const limits& bounds) {
 
 std::optional<received_frame> frame_reader::next(std::span<const std::byte>& data) {
     if (lost_) {
-        throw_error(errc::stream_lost, "byte " + std::to_string(position_) + " of the stream");
+        throw_error(errc::stream_lost, fmt::format("byte {} of the stream", position_));
     }
     if (delivered_) {
         release_frame();
@@ -74,20 +76,20 @@ frame_header frame_reader::checked_header(const std::byte* from) {
         if (header.lane > lane::bulk) [[unlikely]] {
             refuse(errc::malformed_frame, 5, "lane 0 or 1" + found(header.lane));
         }
-    } else if (to_text(header.kind).empty()) [[unlikely]] {
+    } else if (to_string(header.kind).empty()) [[unlikely]] {
         refuse(errc::malformed_frame, 4,
                "a known kind of frame, or an optional one (128 to 255)" + found(header.kind));
     } else if (header.lane != lane_of(header.kind)) [[unlikely]] {
         refuse(errc::malformed_frame, 5,
-               "lane " + std::to_string(static_cast<int>(lane_of(header.kind))) + " for " +
-                   std::string(to_text(header.kind)) + found(header.lane));
+               fmt::format("lane {} for {}{}", static_cast<int>(lane_of(header.kind)), to_string(header.kind),
+                           found(header.lane)));
     }
     if (header.flags != 0) [[unlikely]] {
         refuse(errc::malformed_frame, 7, "no flags" + found(header.flags));
     }
     if (header.length > frame_bytes_max_) [[unlikely]] {
         refuse(errc::limit_exceeded, 8,
-               "at most " + std::to_string(frame_bytes_max_) + " bytes of payload" + found(header.length));
+               fmt::format("at most {} bytes of payload{}", frame_bytes_max_, found(header.length)));
     }
     if (header.kind == frame_kind::packed) {
         check_packed(header);
@@ -99,8 +101,7 @@ frame_header frame_reader::checked_header(const std::byte* from) {
     }
     if (header.raw_length != header.length) [[unlikely]] {
         refuse(errc::malformed_frame, 12,
-               "raw_length to equal length (" + std::to_string(header.length) + ")" +
-                   found(header.raw_length));
+               fmt::format("raw_length to equal length ({}){}", header.length, found(header.raw_length)));
     }
     return header;
 }
@@ -115,11 +116,11 @@ void frame_reader::check_packed(const frame_header& header) {
                "raw_length to be a positive multiple of 8" + found(header.raw_length));
     }
     const std::uint64_t possible = std::uint64_t{header.length} * ratio_max(header.compression);
-    if (const std::uint64_t most = std::min<std::uint64_t>(packed_bytes_max, possible);
+    if (const std::uint64_t most = std::min<std::uint64_t>(compressed_block_max, possible);
         header.raw_length > most) [[unlikely]] {
         refuse(errc::limit_exceeded, 12,
-               "raw_length of at most " + std::to_string(most) + " for " + std::to_string(header.length) +
-                   " bytes of " + std::string(to_text(header.compression)) + found(header.raw_length));
+               fmt::format("raw_length of at most {} for {} bytes of {}{}", most, header.length,
+                           to_string(header.compression), found(header.raw_length)));
     }
 }
 
@@ -129,9 +130,8 @@ received_frame frame_reader::verified(const std::byte* data, const frame_header&
     const std::uint32_t crc = crc32c({data + sizeof header.crc, end - sizeof header.crc});
     if (crc != header.crc) [[unlikely]] {
         refuse(errc::bad_checksum, 0,
-               "checksum " + std::to_string(header.crc) + " of a frame of kind " +
-                   std::to_string(static_cast<int>(header.kind)) + " with " + std::to_string(header.length) +
-                   " bytes of payload" + found(crc));
+               fmt::format("checksum {} of a frame of kind {} with {} bytes of payload{}", header.crc,
+                           static_cast<int>(header.kind), header.length, found(crc)));
     }
     for (std::size_t at = end; at < whole; ++at) {
         if (data[at] != std::byte{0}) [[unlikely]] {
@@ -154,9 +154,10 @@ void frame_reader::gather(std::span<const std::byte>& data, std::size_t until) {
     }
 }
 
-/// Makes room for at least `wanted` bytes. The capacity doubles, but only up to `most`, the size of the header or frame being read.
+/// Makes room for at least `wanted` bytes. The capacity doubles, but only up to `most`, the size of the header or frame
+/// being read.
 void frame_reader::reserve(std::size_t wanted, std::size_t most) {
-    if (wanted <= capacity_ || PHOENIX_PLANTED(violates_buffer_size)) {
+    if (wanted <= capacity_) {
         return;
     }
     const std::size_t capacity = std::max(std::min(std::max(wanted, 2 * capacity_), most), initial_bytes);
@@ -180,7 +181,7 @@ void frame_reader::release_frame() {
 
 void frame_reader::refuse(errc code, std::size_t at, const std::string& expected) {
     lost_ = true;
-    throw_error(code, "byte " + std::to_string(position_ + at) + " of the stream: expected " + expected);
+    throw_error(code, fmt::format("byte {} of the stream: expected {}", position_ + at, expected));
 }
 
 } // namespace phoenix::codec

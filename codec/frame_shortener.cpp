@@ -4,7 +4,6 @@
 #include <phoenix/codec/detail/checks.hpp>
 #include <phoenix/codec/detail/sparse_words.hpp>
 
-#include <string>
 #include <utility>
 
 namespace phoenix::codec {
@@ -41,7 +40,7 @@ struct enclosed_frame {
             if (!each.is_intact() || !are_small(batch_view::read_trusted(each.payload()).entries())) {
                 return false;
             }
-        } else if (each.header.kind != frame_kind::report &&
+        } else if (each.header.kind != frame_kind::ack &&
                    (each.header.length > small_frame_bytes || !each.is_intact())) {
             return false;
         }
@@ -73,12 +72,12 @@ frame frame_shortener::find_short_form(const frame& original) {
     if (header.kind == frame_kind::batch) {
         return cache_ != nullptr ? shorten_cached(original) : shorten_if_intact(original);
     }
-    // A report with very large numbers grows in its compact form, though to less than twice its size.
+    // An ack with very large numbers grows in its compact form, though to less than twice its size.
     if (header.length > bounds_.frame_bytes_max / 2) {
         return {};
     }
-    if (header.kind == frame_kind::report) {
-        return shorten_report(original);
+    if (header.kind == frame_kind::ack) {
+        return shorten_ack(original);
     }
     return header.kind == frame_kind::placement_frames ? shorten_envelope(original) : frame();
 }
@@ -112,10 +111,10 @@ frame frame_shortener::shorten_batch(std::span<const std::byte> payload, batch_r
     return shortened;
 }
 
-frame frame_shortener::shorten_report(const frame& original) {
-    decode_trusted(original.payload(), report_);
-    frame shortened = codec::shorten(report_, sender_, receiver_);
-    return shortened.empty() ? reports_.compact(report_, bounds_) : std::move(shortened);
+frame frame_shortener::shorten_ack(const frame& original) {
+    decode_trusted(original.payload(), ack_);
+    frame shortened = codec::shorten(ack_, sender_, receiver_);
+    return shortened.empty() ? acks_.compact(ack_, bounds_) : std::move(shortened);
 }
 
 frame frame_shortener::shorten_envelope(const frame& original) {
@@ -133,9 +132,9 @@ frame frame_shortener::shorten_envelope(const frame& original) {
         frame shortened;
         if (each.header.kind == frame_kind::batch) {
             shortened = shorten_batch(each.payload(), envelopes_.batch(envelope.address));
-        } else if (each.header.kind == frame_kind::report) {
-            decode_trusted(each.payload(), report_);
-            shortened = reports_.compact(report_, bounds_);
+        } else if (each.header.kind == frame_kind::ack) {
+            decode_trusted(each.payload(), ack_);
+            shortened = acks_.compact(ack_, bounds_);
         }
         const frame_kind kind = shortened.empty() ? each.header.kind : shortened.kind();
         const std::span<const std::byte> content = shortened.empty() ? each.payload() : shortened.payload();
@@ -158,11 +157,11 @@ received_frame frame_expander::expand(const received_frame& received) {
         }
         restored_ = batches_.expand(received.payload(), previous_);
         break;
-    case frame_kind::short_report:
-        restored_ = encode(expand_report(received.payload(), sender_, receiver_), bounds_);
+    case frame_kind::short_ack:
+        restored_ = encode(expand_ack(received.payload(), sender_, receiver_), bounds_);
         break;
-    case frame_kind::compact_report:
-        restored_ = encode(reports_.expand(received.payload(), bounds_), bounds_);
+    case frame_kind::compact_ack:
+        restored_ = encode(acks_.expand(received.payload(), bounds_), bounds_);
         break;
     case frame_kind::short_envelope:
         restored_ = expand_envelope(received);
@@ -193,7 +192,7 @@ frame frame_expander::expand_envelope(const received_frame& received) {
 
 frame frame_expander::expand_inner(frame_kind kind, lane on, std::span<const std::byte> payload,
                                    const channel_address& channel) {
-    const bool is_short = kind == frame_kind::short_batch || kind == frame_kind::compact_report;
+    const bool is_short = kind == frame_kind::short_batch || kind == frame_kind::compact_ack;
     if ((is_short || !is_optional(kind)) ? lane_of(kind) != on : is_compressed(kind)) {
         detail::refuse("short_envelope.kind", "a kind that an envelope of this lane may contain",
                        static_cast<std::uint64_t>(kind));
@@ -201,8 +200,8 @@ frame frame_expander::expand_inner(frame_kind kind, lane on, std::span<const std
     if (kind == frame_kind::short_batch) {
         return batches_.expand(payload, envelopes_.batch(channel));
     }
-    if (kind == frame_kind::compact_report) {
-        return encode(reports_.expand(payload, bounds_), bounds_);
+    if (kind == frame_kind::compact_ack) {
+        return encode(acks_.expand(payload, bounds_), bounds_);
     }
     frame whole = frame::of(kind, on, payload, bounds_);
     if (kind == frame_kind::batch) {

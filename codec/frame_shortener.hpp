@@ -6,12 +6,13 @@
 //   frame_expander in(peer, self, bounds);                            // at the receiver
 //   handle(in.expand(received));                                      // the same bytes that encode() returned
 //
-// Batches become `short_batch` (short_frames.hpp), reports `short_report` or `compact_report` (compact_report.hpp), and
-// the envelopes of placement `short_envelope`. All other frames pass unchanged. A short form refers to earlier frames of
-// its lane, so the expander must get every frame of each lane, in order. WIRE.md specifies the formats. Not thread-safe.
+// Batches become `short_batch` (short_frames.hpp), acks `short_ack` or `compact_ack` (compact_ack.hpp), and the
+// envelopes of placement `short_envelope`. All other frames pass unchanged. A short form refers to earlier frames of
+// its lane, so the expander must get every frame of each lane, in order. docs/reference/wire.md specifies the formats.
+// Not thread-safe.
 #pragma once
 
-#include <phoenix/codec/compact_report.hpp>
+#include <phoenix/codec/compact_ack.hpp>
 #include <phoenix/codec/frame.hpp>
 #include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/placement_messages.hpp>
@@ -86,7 +87,7 @@ private:
     [[nodiscard]] frame shorten_cached(const frame& batch);
     [[nodiscard]] frame shorten_if_intact(const frame& batch);
     [[nodiscard]] frame shorten_batch(std::span<const std::byte> payload, batch_reference& previous);
-    [[nodiscard]] frame shorten_report(const frame& original);
+    [[nodiscard]] frame shorten_ack(const frame& original);
     [[nodiscard]] frame shorten_envelope(const frame& original);
 
     identity sender_;
@@ -95,10 +96,10 @@ private:
     short_batch_cache* cache_ = nullptr;
     batch_reference previous_;
     batch_shortener batches_;
-    report_compactor reports_;
+    ack_compactor acks_;
     detail::envelope_history envelopes_;
     /// Kept between calls, so that their memory is reused.
-    report report_;
+    ack ack_;
     std::vector<std::byte> payload_;
 };
 
@@ -125,7 +126,7 @@ private:
     frame whole_batch_;
     batch_reference previous_;
     batch_expander batches_;
-    report_expander reports_;
+    ack_expander acks_;
     detail::envelope_history envelopes_;
     frame restored_;
 };

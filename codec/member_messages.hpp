@@ -33,14 +33,15 @@ struct member {
     /// Ids of the object types for which the node has skipped data, ascending. The node skips objects and changes if it
     /// does not know their type, or if they exceed a limit.
     std::vector<std::uint64_t> skipped = {};
-    /// True if the node was removed for good. Other nodes then no longer wait for it before folding counters (WIRE.md).
+    /// True if the node was removed for good. Other nodes then no longer wait for it before folding counters
+    /// (docs/reference/wire.md).
     bool is_dismissed = false;
     /// Batches of this node whose changes may have reached another node without the batches, for example in an
     /// interrupted state transfer. One entry for each of at most `uncovered_max` incarnations, ascending.
     std::vector<vector_entry> uncovered = {};
     /// True once another node has reached this node at an address that it was told to dial.
     bool is_named = false;
-    /// A counter that is odd while the other members forget data without waiting for this one. Never decreases.
+    /// A counter that is odd while the other members collect garbage without waiting for this one. Never decreases.
     std::uint32_t exclusion = 0;
 
     friend bool operator==(const member&, const member&) = default;
@@ -52,12 +53,13 @@ struct members {
     /// Sorted by node, without duplicates.
     std::vector<member> rows = {};
 
+    [[nodiscard]] static members read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const members&, const members&) = default;
 };
 
 [[nodiscard]] frame encode(const members& message, const limits& bounds = {});
 
-template <>
-members decode<members>(std::span<const std::byte> payload, const limits& bounds);
+/// Returns a copy of `own` whose limits for frames, entries, keys and objects do not exceed the known limits of `to`.
+[[nodiscard]] limits lowered(limits own, const member& to) noexcept;
 
 } // namespace phoenix::codec

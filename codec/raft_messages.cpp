@@ -2,20 +2,17 @@
 
 #include <phoenix/codec/detail/flat.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
-#include <utility>
 
 #include <raft_generated.h>
 
 namespace phoenix::codec {
 
-namespace {
+using namespace detail;
 
-using detail::message_builder;
-using detail::refuse;
-using detail::require_at_most;
-using detail::rows;
-using detail::verified;
+namespace {
 
 /// An entry on the wire.
 struct flat_entry {
@@ -38,13 +35,9 @@ void check_steps(const raft_steps& message) {
         }
     }
     if (entries != message.entries.size()) [[unlikely]] {
-        refuse("raft_steps.entries", std::to_string(entries) + " entries, as the steps say",
+        refuse("raft_steps.entries", fmt::format("{} entries, as the steps say", entries),
                message.entries.size());
     }
-}
-
-[[nodiscard]] std::vector<std::byte> copy_of(std::span<const std::byte> bytes) {
-    return {bytes.begin(), bytes.end()};
 }
 
 } // namespace
@@ -55,33 +48,31 @@ frame encode(const raft_hello& message, const limits& bounds) {
                                             message.has_directory, message.is_leaving));
 }
 
-template <>
-raft_hello decode<raft_hello>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::RaftHello>(raft_hello::kind, payload, bounds);
+raft_hello raft_hello::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftHello>(kind, payload, bounds);
     return {flat.disk(), flat.entry_kind_max(), flat.doubted(), flat.has_directory(), flat.is_leaving()};
 }
 
 frame encode(const raft_survey& message, const limits& bounds) {
     message_builder out(raft_survey::kind, bounds, 0);
     return out.finish(wire::CreateRaftSurvey(out.flat(), message.group, message.number, message.disk,
-                                             message.founding, message.founders, message.proposed,
+                                             message.cluster_id, message.initial_members, message.proposed,
                                              message.promised, message.is_answer, message.has_group,
-                                             message.is_founding, message.has_damaged_files));
+                                             message.is_bootstrapping, message.has_damaged_files));
 }
 
-template <>
-raft_survey decode<raft_survey>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::RaftSurvey>(raft_survey::kind, payload, bounds);
+raft_survey raft_survey::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftSurvey>(kind, payload, bounds);
     return {.group = flat.group(),
             .number = flat.number(),
             .disk = flat.disk(),
-            .founding = flat.founding(),
-            .founders = flat.founders(),
+            .cluster_id = flat.cluster_id(),
+            .initial_members = flat.initial_members(),
             .proposed = flat.proposed(),
             .promised = flat.promised(),
             .is_answer = flat.is_answer(),
             .has_group = flat.has_group(),
-            .is_founding = flat.is_founding(),
+            .is_bootstrapping = flat.is_bootstrapping(),
             .has_damaged_files = flat.has_damaged_files()};
 }
 
@@ -107,24 +98,22 @@ frame encode(const raft_steps& message, const limits& bounds) {
             to = std::copy(each.data.begin(), each.data.end(), to);
         }
     }
-    const auto flat_entries = out.rows<wire::RaftEntry>(std::span(std::as_const(entries)));
-    const auto steps = out.rows<wire::RaftStep>(std::span(message.steps));
+    const auto flat_entries = out.rows<wire::RaftEntry>(entries);
+    const auto steps = out.rows<wire::RaftStep>(message.steps);
     return out.finish(wire::CreateRaftSteps(out.flat(), steps, flat_entries, data));
 }
 
-template <>
-raft_steps decode<raft_steps>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::RaftSteps>(raft_steps::kind, payload, bounds);
+raft_steps raft_steps::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftSteps>(kind, payload, bounds);
     const auto steps = rows<raft_step>("raft_steps.steps", flat.steps());
     const auto entries = rows<flat_entry>("raft_steps.entries", flat.entries());
-    const std::span<const std::byte> data = detail::bytes(flat.data());
-    raft_steps message{{steps.begin(), steps.end()}, {}};
+    const std::span<const std::byte> data = bytes(flat.data());
+    raft_steps message{owned(steps), {}};
     message.entries.reserve(entries.size());
     std::uint32_t from = 0;
     for (const flat_entry& each : entries) {
         if (each.end < from || each.end > data.size()) [[unlikely]] {
-            refuse("raft_steps.entries", "ascending ends of at most " + std::to_string(data.size()),
-                   each.end);
+            refuse("raft_steps.entries", fmt::format("ascending ends of at most {}", data.size()), each.end);
         }
         message.entries.push_back({each.term, each.time, each.kind, data.subspan(from, each.end - from)});
         from = each.end;
@@ -138,21 +127,20 @@ raft_steps decode<raft_steps>(std::span<const std::byte> payload, const limits& 
 
 frame encode(const raft_snapshot& message, const limits& bounds) {
     message_builder out(raft_snapshot::kind, bounds, message.data.size());
-    const auto data = out.column(std::span(message.data));
     return out.finish(wire::CreateRaftSnapshot(out.flat(), message.group, message.from_disk, message.to_disk,
-                                               message.session, message.index, message.offset, data));
+                                               message.session, message.index, message.offset,
+                                               out.column(message.data)));
 }
 
-template <>
-raft_snapshot decode<raft_snapshot>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::RaftSnapshot>(raft_snapshot::kind, payload, bounds);
+raft_snapshot raft_snapshot::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftSnapshot>(kind, payload, bounds);
     return {.group = flat.group(),
             .from_disk = flat.from_disk(),
             .to_disk = flat.to_disk(),
             .session = flat.session(),
             .index = flat.index(),
             .offset = flat.offset(),
-            .data = copy_of(detail::bytes(flat.data()))};
+            .data = owned(bytes(flat.data()))};
 }
 
 frame encode(const raft_snapshot_ack& message, const limits& bounds) {
@@ -161,9 +149,8 @@ frame encode(const raft_snapshot_ack& message, const limits& bounds) {
                                                   message.offset));
 }
 
-template <>
-raft_snapshot_ack decode<raft_snapshot_ack>(std::span<const std::byte> payload, const limits& bounds) {
-    const auto& flat = verified<wire::RaftSnapshotAck>(raft_snapshot_ack::kind, payload, bounds);
+raft_snapshot_ack raft_snapshot_ack::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::RaftSnapshotAck>(kind, payload, bounds);
     return {flat.group(), flat.to_disk(), flat.session(), flat.offset()};
 }
 

@@ -4,7 +4,8 @@
 //   all.steps.push_back({.group = group, .to_disk = disk, .term = 3, .kind = raft_kind::vote_request});
 //   const frame sent = encode(all, bounds);
 //
-// One frame carries the messages of any number of groups. WIRE.md describes how Raft uses these messages.
+// One frame carries the messages of any number of groups. docs/reference/wire.md describes how Raft uses these
+// messages.
 #pragma once
 
 #include <phoenix/codec/message.hpp>
@@ -33,6 +34,7 @@ struct raft_hello {
     /// True if the sender is about to leave the cluster, and wants to give up its votes.
     bool is_leaving = false;
 
+    [[nodiscard]] static raft_hello read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const raft_hello&, const raft_hello&) = default;
 };
 
@@ -44,21 +46,22 @@ struct raft_survey {
     /// Chosen by the asking node, and repeated in the answer. A question with 0 gets no answer: it comes from a member
     /// without a leader, and makes the leader send its log if that member was removed.
     std::uint64_t number = 0;
-    /// The sender's directory, and the founding id of its group; 0 if unknown.
+    /// The sender's directory, and the cluster id of its group; 0 if unknown.
     std::uint64_t disk = 0;
-    std::uint64_t founding = 0;
-    /// The number of nodes that found groups automatically, by the sender's options.
-    std::uint64_t founders = 0;
-    /// The founding id that follows from the founders' disks as the sender sees them, and the one that the sender has
-    /// promised; 0 if there is none.
+    std::uint64_t cluster_id = 0;
+    /// The number of nodes that bootstrap groups automatically, by the sender's options.
+    std::uint64_t initial_members = 0;
+    /// The cluster id that follows from the initial members' disks as the sender sees them, and the one that the sender
+    /// has promised; 0 if there is none.
     std::uint64_t proposed = 0;
     std::uint64_t promised = 0;
     bool is_answer = false;
     bool has_group = false;
-    /// True if the sender is about to found the group at an operator's request.
-    bool is_founding = false;
+    /// True if the sender is about to bootstrap the group at an operator's request.
+    bool is_bootstrapping = false;
     bool has_damaged_files = false;
 
+    [[nodiscard]] static raft_survey read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const raft_survey&, const raft_survey&) = default;
 };
 
@@ -87,8 +90,8 @@ struct raft_step {
     std::uint64_t index = 0;
     std::uint64_t index_term = 0;
     std::uint64_t committed = 0;
-    /// Chosen at random when the group was founded; 0 if the sender does not know it yet.
-    std::uint64_t founding = 0;
+    /// Chosen at random when the group was bootstrapped; 0 if the sender does not know it yet.
+    std::uint64_t cluster_id = 0;
     /// The number of elements of `raft_steps::entries` that belong to this message.
     std::uint32_t entries = 0;
     raft_kind kind = raft_kind::append_request;
@@ -114,6 +117,8 @@ struct raft_steps {
     std::vector<raft_step> steps = {};
     /// The entries of all steps, in the order of the steps.
     std::vector<raft_entry> entries = {};
+
+    [[nodiscard]] static raft_steps read(std::span<const std::byte> payload, const limits& bounds);
 };
 
 /// A part of a snapshot. The receiver answers each part.
@@ -130,6 +135,7 @@ struct raft_snapshot {
     std::uint64_t offset = 0;
     std::vector<std::byte> data = {};
 
+    [[nodiscard]] static raft_snapshot read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const raft_snapshot&, const raft_snapshot&) = default;
 };
 
@@ -144,6 +150,7 @@ struct raft_snapshot_ack {
     /// The receiver has all bytes before this position, and expects the next part there.
     std::uint64_t offset = 0;
 
+    [[nodiscard]] static raft_snapshot_ack read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const raft_snapshot_ack&, const raft_snapshot_ack&) = default;
 };
 
@@ -153,17 +160,5 @@ struct raft_snapshot_ack {
 [[nodiscard]] frame encode(const raft_steps& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_snapshot& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const raft_snapshot_ack& message, const limits& bounds = {});
-
-template <>
-[[nodiscard]] raft_hello decode<raft_hello>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-[[nodiscard]] raft_survey decode<raft_survey>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-[[nodiscard]] raft_steps decode<raft_steps>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-[[nodiscard]] raft_snapshot decode<raft_snapshot>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-[[nodiscard]] raft_snapshot_ack decode<raft_snapshot_ack>(std::span<const std::byte> payload,
-                                                          const limits& bounds);
 
 } // namespace phoenix::codec

@@ -4,9 +4,9 @@
 //   while (const std::optional<recorded_frame> each = reader.next(bytes))
 //       print(each->note, each->content);
 //
-// The file is itself a stream of frames (WIRE.md): a `recording_start`, then pairs of a `recording_note` and the frame
-// that it describes. A note about dropped frames stands alone. The position in the file tells notes from recorded
-// frames, so the kinds of notes remain free for applications.
+// The file is itself a stream of frames (docs/reference/wire.md): a `recording_start`, then pairs of a `recording_note`
+// and the frame that it describes. A note about dropped frames stands alone. The position in the file tells notes from
+// recorded frames, so the kinds of notes remain free for applications.
 #pragma once
 
 #include <phoenix/codec/frame_reader.hpp>
@@ -59,9 +59,15 @@ struct recording_note {
 /// True if frames of this kind can contain such fields.
 [[nodiscard]] bool depends_on_secret(frame_kind kind) noexcept;
 
+/// True for the kinds that contain other frames.
+[[nodiscard]] constexpr bool is_envelope(frame_kind kind) noexcept {
+    return kind == frame_kind::placement_frames || kind == frame_kind::rpc_request ||
+           kind == frame_kind::rpc_reply;
+}
+
 /// True if the field consists of whole frames.
 [[nodiscard]] constexpr bool holds_frames(frame_kind kind, std::string_view field) noexcept {
-    return kind == frame_kind::placement_frames && field == "frames";
+    return is_envelope(kind) && (field == "frames" || field == "body");
 }
 
 /// Returns a copy with zeros in the fields that depend on the secret. A malformed payload becomes all zeros.
@@ -75,8 +81,8 @@ struct recorded_frame {
 
 class recording_reader {
 public:
-    /// Removes the next record from the front of `data`. If it is incomplete, buffers all of `data` and returns nothing.
-    /// Throws like frame_reader for damaged bytes, and errc::malformed_message for a file in another format.
+    /// Removes the next record from the front of `data`. If it is incomplete, buffers all of `data` and returns
+    /// nothing. Throws like frame_reader for damaged bytes, and errc::malformed_message for a file in another format.
     [[nodiscard]] std::optional<recorded_frame> next(std::span<const std::byte>& data);
 
     /// Has a value once next() has returned a record.

@@ -4,7 +4,7 @@
 //   const frame sent = encode(mine, bounds);
 //
 // An object's `name` is a hash of its type and key. Its `state` is a hash of its content. Sums are modulo 2^61 - 1.
-// WIRE.md defines these hashes and sums, and explains the comparison.
+// docs/reference/wire.md defines these hashes and sums, and explains the comparison.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -42,7 +42,7 @@ struct state_digest {
     std::uint64_t objects = 0;
     /// The root of the Merkle tree of these objects.
     std::array<std::byte, 32> root{};
-    /// The batches that the sender has joined. Only in digests for visitors.
+    /// The batches that the sender has joined. Only in digests for admin clients.
     std::vector<vector_entry> has = {};
     /// True if the round includes large objects that have changed recently.
     bool is_thorough = false;
@@ -51,6 +51,7 @@ struct state_digest {
     /// True if each node rehashes even its unchanged objects before it sends its digest. This detects damaged memory.
     bool checks_memory = false;
 
+    [[nodiscard]] static state_digest read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const state_digest&, const state_digest&) = default;
 };
 
@@ -61,8 +62,8 @@ enum class merkle_query : std::uint8_t {
     end,      ///< names the one range that the sender has compared; has no reply
 };
 
-/// One step of a descent in the receiver's Merkle tree. A range consists of all objects whose names have a given prefix.
-/// It is a subtree if the prefix has a multiple of 4 bits.
+/// One step of a descent in the receiver's Merkle tree. A range consists of all objects whose names have a given
+/// prefix. It is a subtree if the prefix has a multiple of 4 bits.
 struct merkle_request {
     static constexpr frame_kind kind = frame_kind::merkle_request;
 
@@ -82,6 +83,7 @@ struct merkle_request {
     std::vector<std::uint64_t> names = {};
     std::vector<std::uint64_t> states = {};
 
+    [[nodiscard]] static merkle_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const merkle_request&, const merkle_request&) = default;
 };
 
@@ -98,6 +100,7 @@ struct merkle_reply {
     /// Number of differing objects that were left out of `names` because changes to them are still in flight.
     std::uint32_t left_out = 0;
 
+    [[nodiscard]] static merkle_reply read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const merkle_reply&, const merkle_reply&) = default;
 };
 
@@ -114,6 +117,7 @@ struct object_request {
     /// The position from which to continue sending the first object, if that object is larger than a frame.
     std::uint64_t offset = 0;
 
+    [[nodiscard]] static object_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const object_request&, const object_request&) = default;
 };
 
@@ -140,6 +144,8 @@ struct object_copies {
     /// `offset` is the position of the part, and `total` is the size of the whole object. Otherwise, both are 0.
     std::uint64_t offset = 0;
     std::uint64_t total = 0;
+
+    [[nodiscard]] static object_copies read(std::span<const std::byte> payload, const limits& bounds);
 };
 
 /// Suggests that the receiver request objects from the sender.
@@ -152,6 +158,7 @@ struct object_offer {
     /// have. Empty if the receiver's copies are merely incomplete.
     std::vector<std::uint64_t> correct = {};
 
+    [[nodiscard]] static object_offer read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const object_offer&, const object_offer&) = default;
 };
 
@@ -161,18 +168,5 @@ struct object_offer {
 [[nodiscard]] frame encode(const object_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const object_copies& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const object_offer& message, const limits& bounds = {});
-
-template <>
-state_digest decode<state_digest>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-merkle_request decode<merkle_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-merkle_reply decode<merkle_reply>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-object_request decode<object_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-object_copies decode<object_copies>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-object_offer decode<object_offer>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

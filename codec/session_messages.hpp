@@ -3,7 +3,7 @@
 //   const frame greeting = encode(hello{.cluster = "tea", .self = here, .wall_us = now, .nonce = fresh});
 //   const hello theirs = decode<hello>(received, bounds);
 //
-// WIRE.md specifies the handshake and the contents of a proof.
+// docs/reference/wire.md specifies the handshake and the contents of a proof.
 #pragma once
 
 #include <phoenix/codec/identity.hpp>
@@ -17,9 +17,9 @@
 
 namespace phoenix::codec {
 
-/// The lowest and the highest version of WIRE.md that this library supports.
-inline constexpr std::uint16_t wire_version_min = 3;
-inline constexpr std::uint16_t wire_version_max = 3;
+/// The lowest and the highest version of docs/reference/wire.md that this library supports.
+inline constexpr std::uint16_t wire_version_min = 4;
+inline constexpr std::uint16_t wire_version_max = 4;
 
 /// Bits of hello::features. Unlike those of a welcome, they are covered by the proofs.
 namespace hello_feature {
@@ -44,6 +44,7 @@ struct hello {
     std::array<std::byte, 32> nonce{};
     std::uint64_t features = 0;
 
+    [[nodiscard]] static hello read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const hello&, const hello&) = default;
 };
 
@@ -53,6 +54,7 @@ struct proof {
 
     std::array<std::byte, 32> mac{};
 
+    [[nodiscard]] static proof read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const proof&, const proof&) = default;
 };
 
@@ -64,13 +66,14 @@ struct type_entry {
     friend bool operator==(const type_entry&, const type_entry&) = default;
 };
 
-/// The node id that all visitors use. A visitor is a program that only inspects objects.
-inline constexpr std::uint64_t visitor_node = ~std::uint64_t{0};
-/// The node id that all clients use. A client is a visitor that may also subscribe and write (client_messages.hpp).
-inline constexpr std::uint64_t client_node = visitor_node - 1;
+/// The node id that all admin clients use. An admin client is a program that only inspects objects.
+inline constexpr std::uint64_t admin_node = ~std::uint64_t{0};
+/// The node id that all clients use. A client is an admin client that may also subscribe and write
+/// (client_messages.hpp).
+inline constexpr std::uint64_t client_node = admin_node - 1;
 
-/// True for the ids of visitors, including clients. No member has such an id.
-[[nodiscard]] constexpr bool is_visitor(std::uint64_t node) noexcept {
+/// True for the ids of admin clients, including clients. No member has such an id.
+[[nodiscard]] constexpr bool is_admin_client(std::uint64_t node) noexcept {
     return node >= client_node;
 }
 
@@ -80,9 +83,7 @@ namespace feature {
 /// The sender traces writes, and wants frames of kind `batch_trace`.
 inline constexpr std::uint64_t tracing = 128;
 /// The messages in list_messages.hpp. Only nodes that use an agreed member list announce this bit.
-inline constexpr std::uint64_t agreed_list = 1024;
-/// The sender answers a visitor's `conflict_request` (state_messages.hpp).
-inline constexpr std::uint64_t conflicts = 32768;
+inline constexpr std::uint64_t raft_member_list = 1024;
 /// The sender has a Raft service, which answers each `raft_survey` once it has started.
 inline constexpr std::uint64_t raft_survey = 1048576;
 
@@ -92,7 +93,7 @@ inline constexpr std::uint64_t raft_survey = 1048576;
 inline constexpr std::uint32_t short_forms_bit = 1U << 16U;
 
 /// The types that one or more nodes can read, and their limits. A limit of 0 is unknown.
-struct abilities {
+struct capabilities {
     /// Ascending ids.
     std::vector<std::uint64_t> types = {};
     std::uint64_t object_bytes_max = 0;
@@ -100,11 +101,11 @@ struct abilities {
     std::uint32_t entries_max = 0;
     std::uint32_t key_bytes_max = 0;
 
-    friend bool operator==(const abilities&, const abilities&) = default;
+    friend bool operator==(const capabilities&, const capabilities&) = default;
 };
 
-/// The conditions on which the sender of a `welcome` links with its receiver (WIRE.md, "Admission"). By default, there
-/// are none.
+/// The conditions on which the sender of a `welcome` links with its receiver (docs/reference/wire.md, "Admission"). By
+/// default, there are none.
 struct admission_terms {
     /// The receiver is not a member, and must not restrict the types and limits of the sender's cluster.
     static constexpr std::uint32_t checks_receiver = 1;
@@ -120,8 +121,8 @@ struct admission_terms {
     std::uint32_t flags = 0;
     /// The ascending ids of the type versions that the sender writes; empty if it admits nodes that lack them.
     std::vector<std::uint64_t> written_types = {};
-    /// The abilities that the sender shares with all of its members.
-    abilities shared = {};
+    /// The capabilities that the sender shares with all of its members.
+    capabilities shared = {};
 
     [[nodiscard]] bool has(std::uint32_t flag) const noexcept { return (flags & flag) != 0; }
 
@@ -146,9 +147,10 @@ struct welcome {
     /// The compressions that the sender accepts: `short_forms_bit`, and bit n for value n of codec::compression.
     std::uint32_t compressions = 0;
     /// The largest compression window that the sender accepts. At least 4 KiB, if it accepts `packed` frames.
-    std::uint32_t packing_window_bytes = 0;
+    std::uint32_t compression_window_bytes = 0;
     admission_terms terms = {};
 
+    [[nodiscard]] static welcome read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const welcome&, const welcome&) = default;
 };
 
@@ -161,6 +163,7 @@ struct bye {
     /// The highest known incarnation of the receiver's node, if the receiver's incarnation was too low; 0 otherwise.
     std::uint64_t highest_incarnation = 0;
 
+    [[nodiscard]] static bye read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const bye&, const bye&) = default;
 };
 
@@ -169,6 +172,7 @@ struct ping {
 
     std::uint64_t token = 0;
 
+    [[nodiscard]] static ping read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const ping&, const ping&) = default;
 };
 
@@ -178,6 +182,7 @@ struct pong {
 
     std::uint64_t token = 0;
 
+    [[nodiscard]] static pong read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const pong&, const pong&) = default;
 };
 
@@ -187,18 +192,5 @@ struct pong {
 [[nodiscard]] frame encode(const bye& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const ping& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const pong& message, const limits& bounds = {});
-
-template <>
-hello decode<hello>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-proof decode<proof>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-welcome decode<welcome>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-bye decode<bye>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-ping decode<ping>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-pong decode<pong>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

@@ -4,11 +4,12 @@
 #include <phoenix/codec/detail/checks.hpp>
 #include <phoenix/codec/detail/sparse_words.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <bit>
 #include <cstring>
 #include <limits>
-#include <string>
 #include <utility>
 
 namespace phoenix::codec {
@@ -188,10 +189,10 @@ frame batch_expander::expand(std::span<const std::byte> payload, batch_reference
     batch_head head{
         .origin = before.head.origin, .first = before.head.last + 1, .last = before.head.last + 1};
     if (!std::ranges::equal(in.read_bytes(sizeof(check_bytes)), check_of(head))) {
-        detail::refuse("short_batch.check",
-                       "the successor of batch " + std::to_string(before.head.last) + " of node " +
-                           std::to_string(head.origin.node),
-                       "another batch");
+        detail::refuse(
+            "short_batch.check",
+            fmt::format("the successor of batch {} of node {}", before.head.last, head.origin.node),
+            "another batch");
     }
     head.latest.wall_us = before.head.latest.wall_us ^ in.read_word();
     const std::uint64_t count_and_logical = in.read_word();
@@ -236,13 +237,13 @@ frame batch_expander::expand(std::span<const std::byte> payload, batch_reference
     return restored;
 }
 
-frame shorten(const report& message, const identity& sender, const identity& receiver) {
+frame shorten(const ack& message, const identity& sender, const identity& receiver) {
     if (message.peers.size() != 1 || message.phase != node_phase::open || message.asks != 0 ||
         message.answers != 0 || message.tells_more) {
         return {};
     }
-    const peer_report& row = message.peers.front();
-    if (row.about != sender || row.tells_neighbours || row.joined_us != 0 || row.settled_us != 0) {
+    const peer_ack& row = message.peers.front();
+    if (row.about != sender || row.tells_neighbours || row.joined_us != 0 || row.stable_us != 0) {
         return {};
     }
     std::uint64_t of_receiver = 0;
@@ -259,13 +260,13 @@ frame shorten(const report& message, const identity& sender, const identity& rec
          {of_receiver, of_sender, message.latest.wall_us, std::uint64_t{message.latest.logical}}) {
         out = write_sparse(out, each);
     }
-    return frame_of(frame_kind::short_report, payload.data(), out);
+    return frame_of(frame_kind::short_ack, payload.data(), out);
 }
 
-report expand_report(std::span<const std::byte> payload, const identity& sender, const identity& receiver) {
-    sparse_reader in("short_report", payload);
-    report message;
-    peer_report& row = message.peers.emplace_back();
+ack expand_ack(std::span<const std::byte> payload, const identity& sender, const identity& receiver) {
+    sparse_reader in("short_ack", payload);
+    ack message;
+    peer_ack& row = message.peers.emplace_back();
     row.about = sender;
     for (const identity& origin : {receiver, sender}) {
         if (const std::uint64_t number = in.read_word(); number != 0) {
@@ -276,7 +277,7 @@ report expand_report(std::span<const std::byte> payload, const identity& sender,
     message.latest.wall_us = in.read_word();
     const std::uint64_t logical = in.read_word();
     if (high_half(logical) != 0) {
-        detail::refuse("short_report.latest_logical", "a number of 32 bits", logical);
+        detail::refuse("short_ack.latest_logical", "a number of 32 bits", logical);
     }
     message.latest.logical = low_half(logical);
     in.require_end();

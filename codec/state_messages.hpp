@@ -1,6 +1,6 @@
 // The messages of fields with policies: the fields of a node, the progress of their Raft group, and their conflicts.
 //
-//   const frame told = encode(field_schema{.fields = {{"worker.owner", "string", "crdt, manual"}}});
+//   const frame sent = encode(field_schema{.fields = {{"worker.owner", "string", "crdt, manual"}}});
 //   const commit_query asked = decode<commit_query>(received, bounds);
 #pragma once
 
@@ -38,15 +38,17 @@ struct field_schema {
     /// True if the sender can keep fields on disk.
     bool has_disk = false;
 
+    [[nodiscard]] static field_schema read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const field_schema&, const field_schema&) = default;
 };
 
-/// Asks for a commit_reply once the receiver has applied the entry `index`. Replaces an unanswered query.
+/// Asks for a commit_reply once the receiver has applied the entry `index`.
 struct commit_query {
     static constexpr frame_kind kind = frame_kind::commit_query;
 
     std::uint64_t index = 0;
 
+    [[nodiscard]] static commit_query read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const commit_query&, const commit_query&) = default;
 };
 
@@ -58,12 +60,13 @@ struct commit_reply {
     /// True if the sender has all these entries on disk.
     bool is_durable = false;
 
+    [[nodiscard]] static commit_reply read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const commit_reply&, const commit_reply&) = default;
 };
 
 enum class conflict_action : std::uint8_t { list, resolve };
 
-/// A visitor's request. All fields but `action` are used only for `resolve`.
+/// An admin client's request. All fields but `action` are used only for `resolve`.
 struct conflict_request {
     static constexpr frame_kind kind = frame_kind::conflict_request;
 
@@ -74,6 +77,7 @@ struct conflict_request {
     /// The index of the write to keep.
     std::uint32_t write = 0;
 
+    [[nodiscard]] static conflict_request read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const conflict_request&, const conflict_request&) = default;
 };
 
@@ -98,25 +102,17 @@ struct listed_conflict {
     friend bool operator==(const listed_conflict&, const listed_conflict&) = default;
 };
 
-enum class conflict_outcome : std::uint8_t {
-    done,
-    unconfirmed, ///< the decision was applied, but a guarantee of the field's policy was not met in time
-    rejected,    ///< nothing was done
-    unknown,     ///< the decision may have been applied, or may still be
-};
-
+/// Empty after `resolve`.
 struct conflict_reply {
     static constexpr frame_kind kind = frame_kind::conflict_reply;
-    /// An upper bound for the size of the payload without `reason` and `conflicts`.
+    /// An upper bound for the size of the payload without `conflicts`.
     static constexpr std::size_t overhead_bytes = 160;
 
-    conflict_outcome outcome = conflict_outcome::done;
-    /// The reason, unless the outcome is `done`.
-    std::string reason = {};
     std::vector<listed_conflict> conflicts = {};
     /// The number of conflicts that did not fit into the message.
     std::uint64_t omitted = 0;
 
+    [[nodiscard]] static conflict_reply read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const conflict_reply&, const conflict_reply&) = default;
 };
 
@@ -125,16 +121,5 @@ struct conflict_reply {
 [[nodiscard]] frame encode(const commit_reply& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const conflict_request& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const conflict_reply& message, const limits& bounds = {});
-
-template <>
-field_schema decode<field_schema>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-commit_query decode<commit_query>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-commit_reply decode<commit_reply>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-conflict_request decode<conflict_request>(std::span<const std::byte> payload, const limits& bounds);
-template <>
-conflict_reply decode<conflict_reply>(std::span<const std::byte> payload, const limits& bounds);
 
 } // namespace phoenix::codec

@@ -22,7 +22,7 @@
 #include <phoenix/crdt/core/short_vector.hpp>
 #include <phoenix/crdt/core/store_members.hpp>
 #include <phoenix/crdt/explain.hpp>
-#include <phoenix/crdt/forgetting.hpp>
+#include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
 #include <algorithm>
@@ -90,7 +90,7 @@ public:
         store_.compact(detail::stable_dots(stable, context_), changes);
     }
 
-    // --- The requirements of the concepts `removable` and `retiring` (forgetting.hpp).
+    // --- The requirements of the concepts `removable` and `retiring` (gc.hpp).
 
     Derived remove_all(const replica_id& here);
 
@@ -107,7 +107,7 @@ public:
     }
 
     /// Drops from the context each replica that has no live dots in the earlier state `stable`, and no later writes.
-    void forget(const Derived& stable, const replica_id& here);
+    void collect(const Derived& stable, const replica_id& here);
 
     /// Removes the same dots as compact(), and returns this change as a delta.
     Derived retire(const replica_id& /*here*/, const Derived& stable)
@@ -277,10 +277,10 @@ Derived causal<Derived, Store>::delta_and_merge(const Derived& theirs) {
         take(theirs, scope, changes);
         return theirs;
     }
-    causal_context news = theirs.context_.without(context_);
+    causal_context unseen = theirs.context_.without(context_);
     take(theirs, scope, changes);
-    fresh.store_ = theirs.store_.restricted(detail::slot_map(theirs.context_, news), news);
-    fresh.context_ = std::move(news);
+    fresh.store_ = theirs.store_.restricted(detail::slot_map(theirs.context_, unseen), unseen);
+    fresh.context_ = std::move(unseen);
     fresh.context_.insert(changes.removed.all(), context_);
     return fresh;
 }
@@ -349,7 +349,7 @@ bool causal<Derived, Store>::has_garbage() const {
 }
 
 template <class Derived, detail::dot_store Store>
-void causal<Derived, Store>::forget(const Derived& stable, const replica_id& here) {
+void causal<Derived, Store>::collect(const Derived& stable, const replica_id& here) {
     const bool is_all_removed = store_.empty() && stable.store_.empty();
     if (is_all_removed && stable.context_.includes(context_)) {
         causal_context nothing;

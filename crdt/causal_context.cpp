@@ -1,5 +1,7 @@
 #include <phoenix/crdt/causal_context.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <bit>
 #include <numeric>
@@ -35,7 +37,7 @@ void causal_context::insert(const replica_id& replica, std::uint64_t first, std:
                    "dots are numbered from 1, and an interval does not end before it starts", first, last);
     if (last > detail::max_counter) {
         throw_error(errc::limit_exceeded,
-                    "causal context: expected a counter of at most 2^47 - 1, found " + std::to_string(last));
+                    fmt::format("causal context: expected a counter of at most 2^47 - 1, found {}", last));
     }
     entries_[slot_of(replica)].known.insert(interval{first, last});
 }
@@ -189,9 +191,9 @@ replica_slot causal_context::add_slot(const replica_id& replica) {
         std::iota(by_replica_.begin(), by_replica_.end(), replica_slot(0));
         std::ranges::sort(by_replica_, {}, [this](replica_slot slot) { return entries_[slot].replica; });
     } else if (entries_.size() > most_scanned) {
-        const auto place = std::ranges::lower_bound(
+        const auto index = std::ranges::lower_bound(
             by_replica_, replica, {}, [this](replica_slot slot) { return entries_[slot].replica; });
-        by_replica_.insert(place, added);
+        by_replica_.insert(index, added);
     }
     return added;
 }
@@ -224,12 +226,12 @@ causal_context causal_context::read(byte_reader& in) {
     const std::size_t start = in.position();
     const std::size_t replicas = in.read_count(5, "replicas");
     if (replicas > detail::max_replicas) {
-        byte_reader::fail_at(start, "at most 65535 replicas, found " + std::to_string(replicas));
+        byte_reader::fail_at(start, fmt::format("at most 65535 replicas, found {}", replicas));
     }
     for (std::size_t i = 0; i < replicas; ++i) {
         const std::size_t at = in.position();
         replica_id replica;
-        replica.node = in.read_varint();
+        replica.node = node_id(in.read_varint());
         replica.incarnation = in.read_varint();
         if (i > 0 && replica <= previous) {
             byte_reader::fail_at(at, "replicas in ascending order, each once");
@@ -243,12 +245,12 @@ causal_context causal_context::read(byte_reader& in) {
         std::uint64_t before = 0;
         for (std::size_t part = 0; part < parts; ++part) {
             // Intervals are stored as gaps and lengths, so they are sorted and disjoint for any input.
-            const std::size_t place = in.position();
+            const std::size_t index = in.position();
             const std::uint64_t first =
                 before + 1 + in.read_varint(detail::max_counter, "a gap between dots");
             const std::uint64_t last = first + in.read_varint(detail::max_counter, "an interval length");
             if (last > detail::max_counter) {
-                byte_reader::fail_at(place, "dot counters of at most 2^47 - 1");
+                byte_reader::fail_at(index, "dot counters of at most 2^47 - 1");
             }
             known.insert(interval{first, last});
             before = last + 1;

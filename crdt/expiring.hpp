@@ -1,4 +1,4 @@
-// Adds a deadline to any removable type (forgetting.hpp). After the deadline, readers see an empty state.
+// Adds a deadline to any removable type (gc.hpp). After the deadline, readers see an empty state.
 //
 //   expiring<or_set<std::string>> basket;
 //   auto delta = basket.change(here, now, [&](auto& set) { return set.add(here, "tea"); });
@@ -11,21 +11,34 @@
 // wrote it before the expiry. The type reads no clock; times may have any unit.
 #pragma once
 
-#include <phoenix/crdt/forgetting.hpp>
+#include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/mv_register.hpp>
 
 #include <algorithm>
 #include <cstdint>
 #include <limits>
 #include <span>
+#include <type_traits>
 #include <utility>
+#include <vector>
 
 namespace phoenix::crdt {
+
+namespace detail {
+
+template <class T>
+struct digest_of : std::type_identity<T> {};
+
+template <decomposable T>
+struct digest_of<T> : std::type_identity<typename T::digest_type> {};
+
+} // namespace detail
 
 template <removable T>
 class expiring {
 public:
     using value_type = T;
+    using digest_type = std::pair<typename detail::digest_of<T>::type, causal_digest>;
 
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
@@ -48,7 +61,8 @@ public:
     template <class Change>
     expiring change(const replica_id& here, std::uint64_t now, Change&& change) {
         expiring delta;
-        update(here, now, delta, [&](T& state, T& told) { told.join(std::forward<Change>(change)(state)); });
+        update(here, now, delta,
+               [&](T& state, T& inner_delta) { inner_delta.join(std::forward<Change>(change)(state)); });
         return delta;
     }
 
@@ -57,20 +71,15 @@ public:
     template <class Update>
     void update(const replica_id& here, std::uint64_t now, expiring& delta, Update&& update) {
         if (!exists(now)) {
-            delta.join(remove_all(here));
-            delta.join(expire_at(here, never));
+            start_anew(here, delta);
         }
         std::forward<Update>(update)(value_, delta.value_);
     }
 
     /// Sets the deadline; `never` removes it. exists() must be true; otherwise, expired data would reappear.
-    expiring expire_at(const replica_id& here, std::uint64_t time) {
-        expiring delta;
-        delta.deadline_ = deadline_.set(here, time);
-        return delta;
-    }
+    expiring expire_at(const replica_id& here, std::uint64_t time);
 
-    // --- The requirements of removable, retiring and foldable (forgetting.hpp).
+    // --- The requirements of removable, retiring and foldable (gc.hpp).
 
     /// Keeps the deadline, so that data that arrives late expires too.
     expiring remove_all(const replica_id& here) {
@@ -100,9 +109,9 @@ public:
         return value_.has_writes_of(writer) || deadline_.has_writes_of(writer);
     }
 
-    void forget(const expiring& stable, const replica_id& here) {
-        value_.forget(stable.value_, here);
-        deadline_.forget(stable.deadline_, here);
+    void collect(const expiring& stable, const replica_id& here) {
+        value_.collect(stable.value_, here);
+        deadline_.collect(stable.deadline_, here);
     }
 
     expiring retire(const replica_id& here, const expiring& stable) {
@@ -137,12 +146,9 @@ public:
         return delta;
     }
 
-    // --- The requirements of delta_crdt (lattice.hpp).
+    // --- The requirements of delta_crdt and decomposable (lattice.hpp).
 
-    void join(const expiring& theirs) {
-        value_.join(theirs.value_);
-        deadline_.join(theirs.deadline_);
-    }
+    void join(const expiring& theirs);
 
     [[nodiscard]] expiring delta_and_merge(const expiring& theirs) {
         expiring fresh;
@@ -156,6 +162,34 @@ public:
     }
 
     [[nodiscard]] bool is_bottom() const { return crdt::is_bottom(value_) && deadline_.is_bottom(); }
+
+    [[nodiscard]] digest_type digest(std::uint64_t seed = 0) const
+        requires decomposable<T>
+    {
+        return {crdt::digest(value_, seed), deadline_.digest(seed)};
+    }
+
+    [[nodiscard]] expiring delta_since(const digest_type& theirs) const
+        requires decomposable<T>
+    {
+        expiring delta;
+        delta.value_ = value_.delta_since(theirs.first);
+        delta.deadline_ = deadline_.delta_since(theirs.second);
+        return delta;
+    }
+
+    [[nodiscard]] std::vector<expiring> decompose() const
+        requires decomposable<T>
+    {
+        std::vector<expiring> parts;
+        for (T& part : value_.decompose()) {
+            parts.emplace_back().value_ = std::move(part);
+        }
+        for (auto& part : deadline_.decompose()) {
+            parts.emplace_back().deadline_ = std::move(part);
+        }
+        return parts;
+    }
 
     friend bool operator==(const expiring&, const expiring&) = default;
 
@@ -188,8 +222,29 @@ public:
     }
 
 private:
+    void start_anew(const replica_id& here, expiring& delta);
+
     T value_;
     mv_register<std::uint64_t> deadline_;
 };
+
+template <removable T>
+expiring<T> expiring<T>::expire_at(const replica_id& here, std::uint64_t time) {
+    expiring delta;
+    delta.deadline_ = deadline_.set(here, time);
+    return delta;
+}
+
+template <removable T>
+void expiring<T>::join(const expiring& theirs) {
+    value_.join(theirs.value_);
+    deadline_.join(theirs.deadline_);
+}
+
+template <removable T>
+void expiring<T>::start_anew(const replica_id& here, expiring& delta) {
+    delta.join(remove_all(here));
+    delta.join(expire_at(here, never));
+}
 
 } // namespace phoenix::crdt

@@ -2,6 +2,9 @@
 
 #include <phoenix/crdt/causal_context.hpp>
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <charconv>
 #include <iterator>
 #include <utility>
@@ -9,8 +12,6 @@
 namespace phoenix::crdt {
 
 namespace {
-
-constexpr char hex_digits[] = "0123456789abcdef";
 
 std::string joined(const std::vector<std::string>& parts) {
     std::string text;
@@ -22,7 +23,7 @@ std::string joined(const std::vector<std::string>& parts) {
 
 } // namespace
 
-const char* to_text(explanation::verdict outcome) noexcept {
+const char* to_string(explanation::verdict outcome) noexcept {
     switch (outcome) {
     case explanation::verdict::stands:
         return "stands";
@@ -45,20 +46,19 @@ void explanation::add_gone(const causal_context& context, const causal_context& 
             if (last > first) {
                 run.push_back({replica, last});
             }
-            add(verdict::gone, {}, "writes removed or superseded: " + std::to_string(last - first + 1),
+            add(verdict::gone, {}, fmt::format("writes removed or superseded: {}", last - first + 1),
                 std::move(run));
         });
 }
 
-std::string to_text(const dot& d) {
-    return std::to_string(d.replica.node) + "." + std::to_string(d.replica.incarnation) + ":" +
-           std::to_string(d.counter);
+std::string to_string(const dot& d) {
+    return fmt::format("{}.{}:{}", d.replica.node, d.replica.incarnation, d.counter);
 }
 
-std::string to_text(const explanation& facts) {
+std::string to_string(const explanation& facts) {
     std::string text;
     for (const explanation::entry& each : facts.entries) {
-        text += to_text(each.outcome);
+        text += to_string(each.outcome);
         if (!each.where.empty()) {
             text += " " + each.where;
         }
@@ -68,7 +68,7 @@ std::string to_text(const explanation& facts) {
         if (!each.dots.empty()) {
             text += each.value.empty() ? ":" : " by";
             for (const dot& by : each.dots) {
-                text += " " + to_text(by);
+                text += " " + to_string(by);
             }
         }
         if (!each.why.empty()) {
@@ -82,14 +82,14 @@ std::string to_text(const explanation& facts) {
 std::string to_json(const explanation& facts) {
     std::string text;
     for (const explanation::entry& each : facts.entries) {
-        text += "{\"where\":" + quoted_text(each.where) + ",\"outcome\":\"" + to_text(each.outcome) +
-                "\",\"value\":" + quoted_text(each.value) + ",\"why\":" + quoted_text(each.why) +
-                ",\"dots\":[";
+        text += fmt::format("{{\"where\":{},\"outcome\":\"{}\",\"value\":{},\"why\":{},\"dots\":[",
+                            quoted_text(each.where), to_string(each.outcome), quoted_text(each.value),
+                            quoted_text(each.why));
         for (std::size_t i = 0; i < each.dots.size(); ++i) {
             const dot& by = each.dots[i];
-            text += (i > 0 ? "," : "") + ("{\"node\":" + std::to_string(by.replica.node)) +
-                    ",\"incarnation\":" + std::to_string(by.replica.incarnation) +
-                    ",\"counter\":" + std::to_string(by.counter) + "}";
+            text += fmt::format("{}{},\"incarnation\":{},\"counter\":{}}}", i > 0 ? "," : "",
+                                fmt::format("{{\"node\":{}", by.replica.node), by.replica.incarnation,
+                                by.counter);
         }
         text += "]}\n";
     }
@@ -104,9 +104,7 @@ std::string quoted_text(std::string_view value) {
             text += '\\';
             text += each;
         } else if (code < 0x20 || code == 0x7f) {
-            text += "\\u00";
-            text += hex_digits[code >> 4];
-            text += hex_digits[code & 15];
+            text += fmt::format("\\u{:04x}", code);
         } else {
             text += each;
         }
@@ -160,12 +158,8 @@ std::string real_text(float number) {
 }
 
 std::string hex_text(std::span<const std::byte> bytes) {
-    std::string text = "0x";
-    for (const std::byte each : bytes) {
-        text += hex_digits[static_cast<unsigned>(each) >> 4];
-        text += hex_digits[static_cast<unsigned>(each) & 15];
-    }
-    return text;
+    const std::span numbers(reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size());
+    return fmt::format("0x{:02x}", fmt::join(numbers, ""));
 }
 
 } // namespace phoenix::crdt

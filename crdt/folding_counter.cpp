@@ -2,7 +2,8 @@
 
 #include <phoenix/crdt/core/replica_totals.hpp>
 
-#include <string>
+#include <fmt/format.h>
+
 #include <utility>
 
 namespace phoenix::crdt {
@@ -32,8 +33,8 @@ folding_counter folding_counter::count(const char* call, const replica_id& here,
     folding_counter delta;
     if (units > 0 && shares_.add(here, lane, units, above_, delta.shares_) == 0) {
         throw_error(errc::counter_overflow,
-                    std::string(call) + " by " + std::to_string(amount) +
-                        ": expected a total of at most 2^64 - 1: count in a larger unit");
+                    fmt::format("{} by {}: expected a total of at most 2^64 - 1: count in a larger unit",
+                                call, amount));
     }
     return delta;
 }
@@ -49,8 +50,8 @@ folding_counter folding_counter::remove_all(const replica_id& /*here*/) {
     return delta;
 }
 
-void folding_counter::forget(const folding_counter& stable, const replica_id& here) {
-    start_above({.totals = shares_.forget(stable.shares_, here, above_)});
+void folding_counter::collect(const folding_counter& stable, const replica_id& here) {
+    start_above({.totals = shares_.collect(stable.shares_, here, above_)});
 }
 
 folding_counter folding_counter::prepare_fold(const replica_id& here) {

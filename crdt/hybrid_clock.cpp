@@ -2,23 +2,24 @@
 
 #include <phoenix/config.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <limits>
 
 namespace phoenix::crdt {
 
-std::string to_text(const timestamp& when) {
+std::string to_string(const timestamp& when) {
     constexpr std::uint64_t second_us = 1'000'000;
-    const std::string fraction = std::to_string(when.wall_us % second_us);
-    return std::to_string(when.wall_us / second_us) + "." + std::string(6 - fraction.size(), '0') + fraction +
-           "+" + std::to_string(when.logical);
+    return fmt::format("{}.{:06}+{}", when.wall_us / second_us, when.wall_us % second_us, when.logical);
 }
 
 void hybrid_clock_options::validate() const {
     if (future_max.count() <= 0) {
-        throw_error(errc::invalid_operation, "hybrid_clock_options.future_max: expected more than 0, found " +
-                                                 std::to_string(future_max.count()) +
-                                                 " us: use at least the clock skew between the machines");
+        throw_error(errc::invalid_operation,
+                    fmt::format("hybrid_clock_options.future_max: expected more than 0, found {} us: use at "
+                                "least the clock skew between the machines",
+                                future_max.count()));
     }
 }
 
@@ -29,11 +30,11 @@ hybrid_clock::hybrid_clock(const hybrid_clock_options& options, const timestamp&
 
 timestamp hybrid_clock::receive(const timestamp& remote, std::uint64_t wall_us) {
     if (!accepts(remote, wall_us)) {
-        throw_error(errc::clock_too_far_ahead, "hybrid_clock: expected a timestamp at most " +
-                                                   std::to_string(options_.future_max.count()) +
-                                                   " us after " + to_text(timestamp{wall_us}) + ", found " +
-                                                   to_text(remote) +
-                                                   ": correct the clock of the sender or of this machine");
+        throw_error(errc::clock_too_far_ahead,
+                    fmt::format("hybrid_clock: expected a timestamp at most {} us after {}, found {}: "
+                                "correct the clock of the sender or of this machine",
+                                options_.future_max.count(), to_string(timestamp{wall_us}),
+                                to_string(remote)));
     }
     return advance(std::max(last_, remote), wall_us);
 }
@@ -53,7 +54,7 @@ bool hybrid_clock::accepts(const timestamp& remote, std::uint64_t wall_us) const
 }
 
 timestamp hybrid_clock::after(const timestamp& latest, std::uint64_t wall_us) {
-    if (wall_us > latest.wall_us || PHOENIX_PLANTED(violates_clock_order)) {
+    if (wall_us > latest.wall_us) {
         return {wall_us, 0};
     }
     if (latest.logical < std::numeric_limits<std::uint32_t>::max()) {

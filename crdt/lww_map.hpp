@@ -27,7 +27,7 @@
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/core/write_stamp.hpp>
 #include <phoenix/crdt/explain.hpp>
-#include <phoenix/crdt/forgetting.hpp>
+#include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/lww_register.hpp>
 
@@ -162,7 +162,7 @@ public:
     /// Otherwise, replicas that still have the tombstone hide the new value, but the other replicas show it.
     void compact(const lww_map& stable) {
         entries_.erase_if([&](const entry& each) {
-            if (each.value && !PHOENIX_PLANTED(violates_compaction)) {
+            if (each.value) {
                 return false;
             }
             const entry* const known = &stable == this ? &each : stable.entries_.find(each.key);
@@ -173,8 +173,8 @@ public:
 
     [[nodiscard]] bool has_garbage() const noexcept { return tombstones() > 0; }
 
-    /// The same as compact(): see forgetting.hpp.
-    void forget(const lww_map& stable, const replica_id& /*here*/) { compact(stable); }
+    /// The same as compact(): see gc.hpp.
+    void collect(const lww_map& stable, const replica_id& /*here*/) { compact(stable); }
 
     void write_content(byte_writer& out) const {
         out.write_varint(live_);
@@ -269,9 +269,9 @@ public:
             facts.path.push_back(value_text(each->key));
             if (each->value) {
                 facts.add(explanation::verdict::stands, value_text(*each->value),
-                          "last put " + to_text(each->stamp));
+                          "last put " + to_string(each->stamp));
             } else {
-                facts.add(explanation::verdict::gone, {}, "removed " + to_text(each->stamp));
+                facts.add(explanation::verdict::gone, {}, "removed " + to_string(each->stamp));
             }
             facts.path.pop_back();
         }

@@ -17,7 +17,6 @@
 #include <phoenix/crdt/lattice.hpp>
 
 #include <cstddef>
-#include <functional>
 #include <map>
 #include <string>
 #include <system_error>
@@ -61,7 +60,7 @@ public:
 
     operation_batch() = default;
 
-    explicit operation_batch(const options& how) : options_(how) { options_.validate(); }
+    explicit operation_batch(const options& settings) : options_(settings) { options_.validate(); }
 
     /// Throws errc::limit_exceeded if the batch is full.
     template <class Type>

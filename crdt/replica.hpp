@@ -5,14 +5,42 @@
 #pragma once
 
 #include <compare>
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 
 namespace phoenix::crdt {
 
+/// The id of a node, which stays the same when the node restarts. The value 0 stands for no node.
+///
+/// An `int`, such as a literal, converts implicitly. Wider numbers need `node_id(number)`, so that an incarnation or a
+/// count cannot be passed by mistake. An id converts to its number, for comparing, printing and encoding.
+class node_id {
+public:
+    constexpr node_id() noexcept = default;
+
+    template <std::integral Number>
+    constexpr explicit(sizeof(Number) > sizeof(int)) node_id(Number number) noexcept
+        : number_(static_cast<std::uint64_t>(number)) {}
+
+    constexpr operator std::uint64_t() const noexcept { return number_; }
+
+    /// Advances to the next id, for loops over the nodes 1 to n.
+    constexpr node_id& operator++() noexcept {
+        ++number_;
+        return *this;
+    }
+
+    /// Lets fmt print an id.
+    friend constexpr std::uint64_t format_as(std::same_as<node_id> auto id) noexcept { return id; }
+
+private:
+    std::uint64_t number_ = 0;
+};
+
 struct replica_id {
-    std::uint64_t node = 0;
+    node_id node = {};
     std::uint64_t incarnation = 0;
 
     friend auto operator<=>(const replica_id&, const replica_id&) = default;
@@ -27,6 +55,13 @@ struct dot {
 };
 
 } // namespace phoenix::crdt
+
+namespace phoenix {
+using crdt::node_id;
+}
+
+template <>
+struct std::hash<phoenix::node_id> : std::hash<std::uint64_t> {};
 
 template <>
 struct std::hash<phoenix::crdt::replica_id> {

@@ -1,8 +1,11 @@
 #include <phoenix/crdt/resettable_counter.hpp>
 
+#include <phoenix/crdt/core/replica_totals.hpp>
+
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <limits>
-#include <string>
 #include <type_traits>
 #include <utility>
 
@@ -30,7 +33,7 @@ counter_share counter_share::read(byte_reader& in) {
     constexpr auto most = static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max());
     counter_share made;
     const std::size_t at = in.position();
-    made.replica.node = in.read_varint();
+    made.replica.node = node_id(in.read_varint());
     made.replica.incarnation = in.read_varint();
     made.birth = in.read_varint(max_counter, "the number of a dot");
     made.plus = static_cast<std::int64_t>(in.read_varint(most, "a total"));
@@ -73,14 +76,12 @@ counter_share resettable_counter_store::unreset(const counter_share& share) cons
 }
 
 std::int64_t resettable_counter_store::value() const noexcept {
-    __extension__ using wide = __int128;
-    wide sum = 0;
+    detail::wide_sum sum = 0;
     for_each_share([&](compact_dot, const counter_share& share) {
         const counter_share rest = unreset(share);
-        sum += wide(rest.plus) - rest.minus;
+        sum += detail::wide_sum(rest.plus) - rest.minus;
     });
-    return static_cast<std::int64_t>(std::clamp(sum, wide(std::numeric_limits<std::int64_t>::min()),
-                                                wide(std::numeric_limits<std::int64_t>::max())));
+    return detail::saturated(sum);
 }
 
 bool resettable_counter_store::is_reset(const counter_share& share) const noexcept {
@@ -161,14 +162,13 @@ void resettable_counter_store::explain(explanation& facts, const causal_context&
     for_each_share([&](compact_dot under, const counter_share& share) {
         const counter_share rest = unreset(share);
         facts.add(is_reset(share) ? explanation::verdict::loses : explanation::verdict::stands,
-                  "+" + std::to_string(rest.plus) + " -" + std::to_string(rest.minus),
-                  "the part of +" + std::to_string(share.plus) + " -" + std::to_string(share.minus) +
-                      " that was not reset",
+                  fmt::format("+{} -{}", rest.plus, rest.minus),
+                  fmt::format("the part of +{} -{} that was not reset", share.plus, share.minus),
                   {context.expand(under)});
     });
     for (const auto& [under, floors] : floors_) {
         facts.add(explanation::verdict::stands, {},
-                  "a reset (replicas whose totals it has seen: " + std::to_string(floors.all.size()) + ")",
+                  fmt::format("a reset (replicas whose totals it has seen: {})", floors.all.size()),
                   {context.expand(under)});
     }
 }
@@ -176,8 +176,8 @@ void resettable_counter_store::explain(explanation& facts, const causal_context&
 void resettable_counter_store::editor::count(const char* what, std::int64_t amount,
                                              std::int64_t counter_share::* side) {
     if (amount < 0) {
-        throw_error(errc::negative_amount, std::string(what) + ": expected an amount of at least 0, found " +
-                                               std::to_string(amount));
+        throw_error(errc::negative_amount,
+                    fmt::format("{}: expected an amount of at least 0, found {}", what, amount));
     }
     if (amount == 0) {
         return;
@@ -195,9 +195,9 @@ void resettable_counter_store::editor::count(const char* what, std::int64_t amou
         }
     }
     if (amount > std::numeric_limits<std::int64_t>::max() - share.*side) {
-        throw_error(errc::counter_overflow, std::string(what) + " by " + std::to_string(amount) +
-                                                ": the total would exceed 2^63 - 1; it is " +
-                                                std::to_string(share.*side) + " now");
+        throw_error(errc::counter_overflow,
+                    fmt::format("{} by {}: the total would exceed 2^63 - 1; it is {} now", what, amount,
+                                share.*side));
     }
     share.*side += amount;
 

@@ -2,8 +2,8 @@
 // All three nodes run in this process, on loopback. In a real program, each process has one `server`.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/raft/group/group.hpp>
-#include <phoenix/replication/state_node.hpp>
+#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/node.hpp>
 
 #include <cstdlib>
 #include <filesystem>
@@ -15,9 +15,9 @@ namespace example {
 
 using namespace phoenix;
 using namespace std::chrono_literals;
-using namespace replication::state;
-using replication::level;
-using replication::state::log; // hides the logarithm
+using namespace replication::agents;
+using replication::consistency_level;
+using replication::agents::log; // hides the logarithm
 
 struct configuration {
     static constexpr bool is_memberwise = true; // lets Phoenix serialize the struct
@@ -25,9 +25,9 @@ struct configuration {
     int threads = 1;
 };
 
-// Each field declares its policy once. replication/state/README.md lists the possible policies.
+// Each field declares its policy once. docs/guides/agents.md lists the possible policies.
 struct worker_state {
-    field<pn_counter> request_count{policy::request_count};            // may lag
+    field<counter> request_count{policy::request_count};               // may lag
     field<configuration> settings{policy::configuration};              // must be agreed on
     field<log<std::string>> audit{policy::audit_log};                  // must be on disk
     field<std::string> last_result{policy::cache_data.with_ttl(5min)}; // stays on its node
@@ -35,17 +35,18 @@ struct worker_state {
 };
 
 struct server {
-    server(net::loop& loop, const replication::node_options& how)
-        : self(loop, schema().add<worker_state>("worker"), how), worker(self.open<worker_state>("7")) {}
+    server(net::loop& loop, const replication::node_options& options)
+        : node(loop, options, schema().add<worker_state>("worker")),
+          worker(node.open_agent<worker_state>("7")) {}
 
-    replication::state_node self;
+    replication::node node;
     agent<worker_state> worker;
 };
 
-void report(const std::string& action, const update_result& result) {
+void report(const std::string& action, const replication::result<>& result) {
     std::cout << "  " << action << ": " << (result ? "done" : "not done") << std::endl;
     if (!result) {
-        std::cerr << "    " << to_text(result) << std::endl;
+        std::cerr << "    " << to_string(result) << std::endl;
     }
 }
 
@@ -57,7 +58,7 @@ net::task<> work(agent<worker_state>* worker, std::string job) {
     const auto record = [&](auto entries) {
         entries.append(job);
     };
-    update_result result = co_await worker->request_count.update(count);
+    replication::result<> result = co_await worker->request_count.update(count);
     if (result) {
         result = co_await worker->last_result.set(job);
     }
@@ -72,25 +73,27 @@ net::task<> move_to(agent<worker_state>* worker, std::string region) {
         next.region = region;
     };
     // The first update waits until a new cluster has formed its Raft group, which can take several seconds.
-    const update_result result = co_await worker->settings.update(change, level::local, 30s);
+    const replication::result<> result =
+        co_await worker->settings.update(change, consistency_level::local, 30s);
     report("move " + region, result);
 }
 
 net::task<> cache_prices(agent<worker_state>* worker, std::string prices) {
-    const update_result result = co_await worker->price_list.set(prices);
+    const replication::result<> result = co_await worker->price_list.set(prices);
     report("cache " + prices, result);
 }
 
 net::task<> count_everywhere(server* at) {
     // A call can ask for more than the field's policy promises.
-    const pn_counter requests = co_await at->worker.request_count.read(level::all, 20s);
-    std::cout << "  node " << at->self.base().self().node << " asks all nodes: requests " << requests.value()
-              << std::endl;
+    const auto requests = co_await at->worker.request_count.read(consistency_level::all, 20s);
+    std::cout << "  node " << at->node.self().node << " asks all nodes: requests "
+              << requests.value_or_throw().value() << std::endl;
 }
 
 net::task<> show(server* at) {
-    const snapshot<worker_state> seen = co_await at->worker.snapshot();
-    std::cout << "  node " << at->self.base().self().node << " holds: requests "
+    const auto taken = co_await at->worker.snapshot();
+    const snapshot<worker_state>& seen = taken.value_or_throw();
+    std::cout << "  node " << at->node.self().node << " holds: requests "
               << seen[&worker_state::request_count].value() << ", region "
               << seen[&worker_state::settings].region << ", audit entries "
               << seen[&worker_state::audit].size() << ", last result \"" << seen[&worker_state::last_result]
@@ -106,17 +109,17 @@ net::task<> until_all_vote(replication::raft::group group) {
 
 net::task<> partition(server* one, server* three) {
     std::cout << "Three nodes start." << std::endl;
-    co_await one->self.found(); // or set state_options::raft.bootstrap_expect
+    co_await one->node.bootstrap(); // or set node_options::bootstrap_expect
     co_await move_to(&three->worker, "north");
     co_await cache_prices(&one->worker, "tea 3");
     co_await work(&one->worker, "brew");
     co_await count_everywhere(three);
-    co_await until_all_vote(one->self.group());
+    co_await until_all_vote(one->node.agents().group());
 
     std::cout << "Node 3 is cut off. It can work, but only the majority can change the settings."
               << std::endl;
-    three->self.base().cut(1);
-    three->self.base().cut(2);
+    three->node.cut(1);
+    three->node.cut(2);
     co_await work(&three->worker, "pour");
     co_await move_to(&one->worker, "south");
     co_await move_to(&three->worker, "west");
@@ -124,43 +127,43 @@ net::task<> partition(server* one, server* three) {
     co_await show(three);
 
     std::cout << "The partition heals." << std::endl;
-    three->self.base().heal(1);
-    three->self.base().heal(2);
+    three->node.heal(1);
+    three->node.heal(2);
     co_await count_everywhere(one);
 }
 
 net::task<> restart(server* one, server* three) {
     std::cout << "Node 3 restarts." << std::endl;
-    const configuration settings = co_await three->worker.settings.read();
-    std::cout << "  node 3 reads: region " << settings.region << std::endl;
+    const auto settings = co_await three->worker.settings.read();
+    std::cout << "  node 3 reads: region " << settings.value_or_throw().region << std::endl;
     co_await show(three);
     co_await cache_prices(&three->worker, "tea 4");
-    const std::string prices = co_await one->worker.price_list.read();
-    std::cout << "  node 1 reads: prices " << prices << std::endl;
+    const auto prices = co_await one->worker.price_list.read();
+    std::cout << "  node 1 reads: prices " << prices.value_or_throw() << std::endl;
 }
 
 using port_list = std::vector<std::string>;
 
 replication::node_options options_for(int id, const port_list& ports, const std::filesystem::path& folder) {
-    replication::node_options how;
-    how.id = id;
-    how.cluster = "agents";
-    how.secret = "a real cluster reads this from a file";
-    how.members = {1, 2, 3};
+    replication::node_options options;
+    options.id = id;
+    options.cluster = "agents";
+    options.secret = "a real cluster reads this from a file";
+    options.members = {1, 2, 3};
     for (const std::string& port : ports) {
-        how.peers.push_back("127.0.0.1:" + port);
+        options.peers.push_back("127.0.0.1:" + port);
     }
-    how.listen = net::endpoint::parse(how.peers[id - 1]);
-    how.directory = folder / std::to_string(id);
-    std::filesystem::create_directories(how.directory);
-    return how;
+    options.listen = options.peers[id - 1];
+    options.directory = folder / std::to_string(id);
+    std::filesystem::create_directories(options.directory);
+    return options;
 }
 
-net::task<> run_node_3_twice(server* one, replication::node_options how) {
+net::task<> run_node_3_twice(server* one, replication::node_options options) {
     net::loop& loop = co_await net::this_loop();
     for (const auto chapter : {partition, restart}) {
-        server three(loop, how);
-        co_await net::when_any(three.self.run(), chapter(one, &three));
+        server three(loop, options);
+        co_await net::when_any(three.node.run(), chapter(one, &three));
     }
 }
 
@@ -171,7 +174,7 @@ void run(const port_list& ports, const std::filesystem::path& folder) {
     server one(loop, options_for(1, ports, folder));
     server two(loop, options_for(2, ports, folder));
     loop.run(
-        net::when_any(one.self.run(), two.self.run(), run_node_3_twice(&one, options_for(3, ports, folder))));
+        net::when_any(one.node.run(), two.node.run(), run_node_3_twice(&one, options_for(3, ports, folder))));
 }
 
 } // namespace example

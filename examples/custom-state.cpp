@@ -3,7 +3,6 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/laws.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/level.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <chrono>
@@ -22,14 +21,14 @@ struct lap_times {
     }
 
     lap_times delta_and_merge(const lap_times& other) {
-        lap_times news;
+        lap_times delta;
         for (const auto& [driver, lap_ms] : other.best_ms) {
             const auto [at, is_new] = best_ms.try_emplace(driver, lap_ms);
             if (is_new || lap_ms < at->second) {
-                news.best_ms[driver] = at->second = lap_ms;
+                delta.best_ms[driver] = at->second = lap_ms;
             }
         }
-        return news;
+        return delta;
     }
 
     void join(const lap_times& other) { delta_and_merge(other); }
@@ -46,21 +45,22 @@ struct lap_times {
 };
 
 replication::node_options options(std::uint64_t id) {
-    replication::node_options how;
-    how.id = id;
-    how.cluster = "racing";
-    how.secret = "a real cluster reads this from a file";
-    how.listen = {net::endpoint::loopback_v4(0)};
-    return how;
+    replication::node_options settings;
+    settings.id = node_id(id);
+    settings.cluster = "racing";
+    settings.secret = "a real cluster reads this from a file";
+    settings.listen = {net::endpoint::loopback_v4(0)};
+    return settings;
 }
 
 net::task<> race(replication::node& pit, replication::node& track) {
-    pit.open<lap_times>("spa").change([](auto& laps, auto&) { return laps.drive("bob", 108'100); });
+    pit.open<lap_times>("spa").update([](auto& laps, auto&) { return laps.drive("bob", 108'100); });
     const auto drive = [](auto& laps, auto&) {
         return laps.drive("ann", 107'300);
     };
     auto spa = track.open<lap_times>("spa");
-    const auto sent = co_await spa.change(drive, replication::level::others(1), std::chrono::seconds(5));
+    const auto sent =
+        co_await spa.update(drive, replication::consistency_level::others(1), std::chrono::seconds(5));
     std::cout << (sent ? "" : "the pit has not answered\n");
     std::cout << "drivers with a time: " << pit.open<lap_times>("spa")->best_ms.size() << '\n';
 }

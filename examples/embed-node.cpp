@@ -3,10 +3,7 @@
 //   embed-node 2 7902 7901
 // Each process adds one visit per second to a shared counter, and writes the new count into a shared map. When the peer
 // changes these objects, the process prints them. After Ctrl-C, it waits up to 8 s until the peer has all changes.
-#include <phoenix/crdt/lww_map.hpp>
-#include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/net/asio/asio_driver.hpp>
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/replication/node.hpp>
 
@@ -23,14 +20,14 @@
 #include <system_error>
 
 using namespace phoenix;
-using counter = crdt::pn_counter;
-using last_visits = crdt::lww_map<std::string, std::int64_t>;
+using replication::counter;
+using last_visits = replication::map<std::string, std::int64_t>;
 
 /// The program's own periodic work, on an Asio timer.
 class visitor {
 public:
-    visitor(asio::io_context& host, replication::node& self)
-        : self_(self), visits_(self.open<counter>("visits")), last_(self.open<last_visits>("last")),
+    visitor(asio::io_context& host, replication::node& node)
+        : node_(node), visits_(node.open<counter>("visits")), last_(node.open<last_visits>("last")),
           timer_(host) {
         visit_later();
     }
@@ -49,14 +46,12 @@ private:
     }
 
     void visit() {
-        visits_.edit([](auto count) { count.increment(); });
-        // The write with the latest timestamp wins. stamp() is later than all timestamps that the node has received.
-        last_.change([&](auto& map, auto& me) {
-            return map.put(me, "node " + std::to_string(me.node), visits_->value(), self_.stamp());
-        });
+        visits_.update([](auto count) { count.increment(); });
+        last_.update(
+            [&](auto map) { map.put("node " + std::to_string(node_.self().node), visits_->value()); });
     }
 
-    replication::node& self_;
+    replication::node& node_;
     replication::object<counter> visits_;
     replication::object<last_visits> last_;
     asio::steady_timer timer_;
@@ -67,33 +62,29 @@ int main(int argc, char** argv) try {
         std::cerr << "usage: embed-node ID PORT PEER_PORT\n";
         return 2;
     }
-    replication::type_registry types;
-    types.add<counter>("counter");
-    types.add<last_visits>("last visits");
-
-    replication::node_options how;
-    how.id = net::parse_number<std::uint64_t>(argv[1]);
-    how.cluster = "hello";
-    how.secret = "a real cluster reads this from a file";
-    how.listen = {net::endpoint::parse(std::string("127.0.0.1:") + argv[2])};
-    how.peers = {std::string("127.0.0.1:") + argv[3]};
+    replication::node_options options;
+    options.id = node_id(net::parse_number<std::uint64_t>(argv[1]));
+    options.cluster = "hello";
+    options.secret = "a real cluster reads this from a file";
+    options.listen = std::string("127.0.0.1:") + argv[2];
+    options.peers = {std::string("127.0.0.1:") + argv[3]};
 
     asio::io_context host;
     net::loop loop(net::make_asio_driver(host));
-    replication::node self(loop, std::move(types), how);
-    visitor visits(host, self);
-    const auto watching = self.on_change_elsewhere([&](const replication::change& seen) {
+    replication::node node(loop, options);
+    visitor visits(host, node);
+    const auto watching = node.on_remote_change([&](const replication::change& seen) {
         if (seen.object.key() != "last") {
             return; // each visit changes both objects, so print once
         }
-        std::cout << self.open<counter>("visits")->value() << " visits; each node's latest:";
-        for (const auto& [who, count] : *self.open<last_visits>("last")) {
+        std::cout << node.open<counter>("visits")->value() << " visits; each node's latest:";
+        for (const auto& [who, count] : *node.open<last_visits>("last")) {
             std::cout << ' ' << who << ": visit " << count << ';';
         }
         std::cout << std::endl;
     });
 
-    loop.spawn(self.run());
+    loop.spawn(node.run());
     asio::signal_set signals(host, SIGINT, SIGTERM);
     const auto end = [&] {
         visits.stop();

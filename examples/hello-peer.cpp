@@ -4,9 +4,6 @@
 // Each line that you type adds a name to the set and increments the counter. After Ctrl-D, a process waits up to 8 s
 // until its peer has all changes, and then exits. Type more names into the remaining process, then restart the stopped
 // one: it receives the new names.
-#include <phoenix/crdt/or_set.hpp>
-#include <phoenix/crdt/pn_counter.hpp>
-#include <phoenix/net/loop.hpp>
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/replication/node.hpp>
 
@@ -16,30 +13,26 @@
 #include <thread>
 
 using namespace phoenix;
-using counter = crdt::pn_counter;
-using names = crdt::or_set<std::string>;
+using replication::counter;
+using names = replication::set<std::string>;
 
 int main(int argc, char** argv) try {
     if (argc != 4) {
         std::cerr << "usage: hello-peer ID PORT PEER_PORT\n";
         return 2;
     }
-    replication::type_registry types;
-    types.add<counter>("counter");
-    types.add<names>("names");
-
-    const replication::node_options how{
-        .id = net::parse_number<std::uint64_t>(argv[1]),
+    const replication::node_options options{
+        .id = node_id(net::parse_number<std::uint64_t>(argv[1])),
         .cluster = "hello",
         .secret = "a real cluster reads this from a file",
-        .listen = net::endpoint::parse(std::string("127.0.0.1:") + argv[2]),
+        .listen = std::string("127.0.0.1:") + argv[2],
         .peers = {std::string("127.0.0.1:") + argv[3]},
     };
 
     net::loop loop;
-    replication::node self(loop, std::move(types), how);
-    auto hits = self.open<counter>("hits");
-    auto guests = self.open<names>("guests");
+    replication::node node(loop, options);
+    auto hits = node.open<counter>("hits");
+    auto guests = node.open<names>("guests");
 
     const auto watching = guests.on_change([&](const names& all) {
         std::cout << hits->value() << " greetings from";
@@ -49,11 +42,11 @@ int main(int argc, char** argv) try {
         std::cout << std::endl;
     });
 
-    std::thread running([&] { loop.run(self.run()); });
+    std::thread running([&] { loop.run(node.run()); });
     for (std::string name; std::getline(std::cin, name);) {
         loop.post([&, name] {
-            hits.edit([](auto count) { count.increment(); });
-            guests.edit([&](auto set) { set.add(name); });
+            hits.update([](auto count) { count.increment(); });
+            guests.update([&](auto set) { set.add(name); });
         });
     }
     loop.stop();

@@ -6,12 +6,9 @@ foreach source : fs.read('sources.txt').strip().split('\n')
       dependencies: [phoenix_replication_dep, phoenix_sim_runner_dep, phoenix_tls_dep, asio])}
   endif
 endforeach
-subdir('resp')
-subdir('resp_client')
-subdir('bench')
-subdir('diff')
-subdir('frames')
-subdir('journal')
+subdir('peer')
+subdir('tools/resp_client')
+subdir('tools/bench')
+subdir('tools/admin')
 subdir('python')
-subdir('raft')
-subdir('top')
+subdir('tools/top')

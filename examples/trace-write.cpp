@@ -1,13 +1,11 @@
 // Follows one write through three nodes in a line, 1 - 2 - 3, and prints the write's span on each node.
 //
 // The machines are simulated, so the program needs no arguments, and prints the same times in each run. The calls of
-// on_trace() and traced() are the same on real machines. replication/telemetry/TRACING.md explains the events.
-#include <phoenix/crdt/pn_counter.hpp>
+// on_trace() and traced() are the same on real machines. docs/guides/tracing.md explains the events.
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/node.hpp>
-#include <phoenix/replication/telemetry/trace_event.hpp>
 
 #include <array>
 #include <iomanip>
@@ -27,7 +25,7 @@ public:
         if (event.step == trace_step::changed || event.step == trace_step::joined) {
             of.parent = event.context.traceparent();
         }
-        std::string text(to_text(event.step));
+        std::string text(to_string(event.step));
         if (event.step == trace_step::batched) {
             text += ", batch " + std::to_string(event.batch);
         }
@@ -35,7 +33,7 @@ public:
             text += ", peer " + std::to_string(event.peer);
         }
         if (event.step == trace_step::abandoned || event.step == trace_step::ended) {
-            text.append(", ").append(to_text(event.outcome));
+            text.append(", ").append(to_string(event.outcome));
         }
         of.events.emplace_back(event.time, text);
     }
@@ -59,37 +57,35 @@ private:
 };
 
 /// Handles a request that has arrived with a `traceparent` header.
-net::task<> handle_request(net::loop* here, replication::node* self, net::wall_time* began) {
+net::task<> handle_request(net::loop* here, replication::node* node, net::wall_time* began) {
     co_await net::sleep_for(5s); // the links are up by then
     *began = here->wall_now();
-    const auto count = [self] {
-        self->open<crdt::pn_counter>("hits").edit([](auto counter) { counter.increment(); });
+    const auto count = [node] {
+        node->open<replication::counter>("hits").update([](auto counter) { counter.increment(); });
     };
     const std::string_view header = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     if (const auto context = replication::trace_context::parse(header)) {
-        self->traced(*context, count);
+        node->traced(*context, count);
     } else {
         count();
     }
 }
 
 net::task<> serve(net::sim::node* machine, span_recorder* spans, net::wall_time* began) {
-    replication::type_registry types;
-    types.add<crdt::pn_counter>("counter");
-    replication::node_options how;
-    how.id = machine->number();
-    how.cluster = "tea";
-    how.secret = "read it from a file in your own program";
-    how.listen = net::endpoint::any_v4(7000);
-    if (how.id > 1) {
-        how.peers = {"10.0.0." + std::to_string(how.id - 1) + ":7000"}; // machine N is at 10.0.0.N
+    replication::node_options options;
+    options.id = machine->number();
+    options.cluster = "tea";
+    options.secret = "read it from a file in your own program";
+    options.listen = net::endpoint::any_v4(7000);
+    if (options.id > 1) {
+        options.peers = {"10.0.0." + std::to_string(options.id - 1) + ":7000"}; // machine N is at 10.0.0.N
     }
-    replication::node self(machine->here(), types, how);
-    const auto tracing = self.on_trace([spans](const auto& event) { spans->add(event); });
-    if (how.id == 1) {
-        co_await net::when_all(self.run(), handle_request(&machine->here(), &self, began));
+    replication::node node(machine->here(), options);
+    const auto tracing = node.on_trace([spans](const auto& event) { spans->add(event); });
+    if (options.id == 1) {
+        co_await net::when_all(node.run(), handle_request(&machine->here(), &node, began));
     } else {
-        co_await self.run();
+        co_await node.run();
     }
 }
 

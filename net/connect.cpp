@@ -7,6 +7,8 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/service.hpp>
 
+#include <fmt/format.h>
+
 #include <cerrno>
 #include <charconv>
 #include <exception>
@@ -42,7 +44,7 @@ task<std::vector<endpoint>> resolve(std::string host, std::uint16_t port) {
 
 host_and_port host_and_port::parse(std::string_view text) {
     const auto refuse = [&](const char* expected) {
-        throw_error(errc::invalid_endpoint, "\"" + std::string(text) + "\": expected " + expected);
+        throw_error(errc::invalid_endpoint, fmt::format("\"{}\": expected {}", text, expected));
     };
     const std::size_t colon = text.rfind(':');
     if (colon == std::string_view::npos || colon == 0) {

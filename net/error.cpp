@@ -1,5 +1,6 @@
 #include <phoenix/net/error.hpp>
 
+#include <algorithm>
 #include <cerrno>
 
 namespace phoenix::net {
@@ -97,12 +98,8 @@ constexpr row table[] = {
 };
 
 const row* find(int value) noexcept {
-    for (const row& r : table) {
-        if (r.number == value) {
-            return &r;
-        }
-    }
-    return nullptr;
+    const row* const found = std::ranges::find(table, value, &row::number);
+    return found != std::end(table) ? found : nullptr;
 }
 
 class net_category final : public std::error_category {
@@ -154,9 +151,6 @@ const std::error_category& category() noexcept {
 }
 
 retry retry_advice(std::error_code code) noexcept {
-    if (!code) {
-        return retry::never;
-    }
     const row* found = nullptr;
     if (code.category() == category()) {
         found = find(code.value());

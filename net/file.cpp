@@ -4,11 +4,12 @@
 #include <phoenix/net/detail/op_awaiter.hpp>
 #include <phoenix/net/detail/path_argument.hpp>
 #include <phoenix/net/detail/uninterrupted.hpp>
-#include <phoenix/net/driver.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file_op.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/semaphore.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -63,21 +64,21 @@ void expect_open(const shared_core& file) {
 void expect_writable(const shared_core& file, const char* what) {
     expect_open(file);
     if (file->sync_failure) {
-        throw_error(file->sync_failure, std::string(what) + " " + file->path +
-                                            ": an earlier synchronization failed, so earlier data may be "
-                                            "lost although it can still be read: "
-                                            "write the data to a new file");
+        throw_error(file->sync_failure,
+                    fmt::format("{} {}: an earlier synchronization failed, so earlier data may be lost "
+                                "although it can still be read: write the data to a new file",
+                                what, file->path));
     }
 }
 
 [[noreturn]] void fail(const shared_core& file, int result, const char* what) {
-    throw_error(detail::result_error(result), std::string(what) + " " + file->path);
+    throw_error(detail::result_error(result), fmt::format("{} {}", what, file->path));
 }
 
 [[noreturn]] void fail(const shared_core& file, int result, const char* what, std::uint64_t offset,
                        std::uint64_t bytes) {
-    throw_error(detail::result_error(result), std::string(what) + " " + std::to_string(bytes) + " bytes at " +
-                                                  std::to_string(offset) + " of " + file->path);
+    throw_error(detail::result_error(result),
+                fmt::format("{} {} bytes at {} of {}", what, bytes, offset, file->path));
 }
 
 /// Rejects ranges beyond `offset_max`. The kernel's offsets are signed, so it would misinterpret such a range.
@@ -156,7 +157,7 @@ task<> synchronize(shared_core file) {
     syncing.target = &file->opened;
     const int result = co_await detail::uninterrupted(syncing);
     if (result < 0) {
-        if (result != -ECANCELED && !PHOENIX_PLANTED(unsynced_write_trusted)) {
+        if (result != -ECANCELED) {
             file->sync_failure = detail::result_error(result);
         }
         fail(file, result, what);

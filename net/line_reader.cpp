@@ -3,6 +3,8 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 
+#include <fmt/format.h>
+
 #include <cerrno>
 #include <span>
 
@@ -15,8 +17,7 @@ task<std::optional<std::string_view>> line_reader::next() {
         const std::size_t end = rest_.find('\n');
         const std::string_view part = rest_.substr(0, end);
         if (part.size() > bytes_max_ - begun_.size()) {
-            throw_error(make_error(EMSGSIZE),
-                        "read a line of at most " + std::to_string(bytes_max_) + " bytes");
+            throw_error(make_error(EMSGSIZE), fmt::format("read a line of at most {} bytes", bytes_max_));
         }
         if (end != std::string_view::npos) {
             rest_.remove_prefix(end + 1);

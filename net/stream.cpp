@@ -3,6 +3,8 @@
 #include <phoenix/net/detail/op_awaiter.hpp>
 #include <phoenix/net/error.hpp>
 
+#include <fmt/format.h>
+
 #include <system_error>
 
 namespace phoenix::net {
@@ -32,7 +34,7 @@ task<> stream::read_exactly(std::span<std::byte> out) {
             const std::span<std::byte> rest = out.subspan(filled);
             const std::size_t taken = co_await read(rest);
             if (taken == 0) {
-                throw_error(errc::end_of_stream, "expected " + std::to_string(rest.size()) + " more bytes");
+                throw_error(errc::end_of_stream, fmt::format("expected {} more bytes", rest.size()));
             }
             filled += taken;
         }

@@ -3,8 +3,9 @@
 #include <phoenix/replication/causal_token.hpp>
 
 #include <phoenix/codec/crc32c.hpp>
-#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/core/error.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <iterator>
@@ -46,8 +47,8 @@ constexpr std::string_view base64_digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghij
     for (std::size_t at = 0; at < text.size(); ++at) {
         const std::size_t digit = base64_digits.find(text[at]);
         if (digit == std::string_view::npos) {
-            refuse_token("expected only letters, digits, - and _, found another character at offset " +
-                         std::to_string(at));
+            refuse_token(fmt::format(
+                "expected only letters, digits, - and _, found another character at offset {}", at));
         }
         bits = bits << 6 | static_cast<std::uint32_t>(digit);
         count += 6;
@@ -63,7 +64,7 @@ constexpr std::string_view base64_digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghij
 
 causal_token::causal_token() noexcept = default;
 
-std::string causal_token::to_text() const {
+std::string causal_token::to_string() const {
     crdt::byte_writer out;
     out.write_byte(token_format);
     out.write_fixed64(cluster_);
@@ -85,8 +86,7 @@ std::string causal_token::to_text() const {
 
 causal_token causal_token::parse(std::string_view text) {
     if (text.size() > text_bytes_max) {
-        refuse_token("expected at most " + std::to_string(text_bytes_max) + " characters, found " +
-                     std::to_string(text.size()));
+        refuse_token(fmt::format("expected at most {} characters, found {}", text_bytes_max, text.size()));
     }
     const std::vector<std::byte> bytes = from_base64(text);
     const auto content = std::span(bytes).first(bytes.size() - std::min(bytes.size(), token_checksum_bytes));
@@ -105,21 +105,21 @@ causal_token causal_token::parse(std::string_view text) {
 
 causal_token causal_token::read(crdt::byte_reader& in) {
     if (const std::uint8_t format = in.read_byte(); format != token_format) {
-        refuse_token("expected format " + std::to_string(token_format) + ", found " + std::to_string(format) +
-                     ": the token may be from a later release");
+        refuse_token(fmt::format("expected format {}, found {}: the token may be from a later release",
+                                 token_format, format));
     }
     causal_token token;
     token.cluster_ = in.read_fixed64();
     crdt::replica_id last;
     for (std::size_t left = in.read_count(3, "entries"); left > 0; --left) {
-        const crdt::replica_id origin{in.read_varint(), in.read_varint()};
+        const crdt::replica_id origin{node_id(in.read_varint()), in.read_varint()};
         if (origin <= std::exchange(last, origin)) {
             in.fail("ascending entries");
         }
         token.batches_.advance(origin, in.read_varint());
     }
     for (std::size_t left = in.read_count(10, "hashes"); left > 0; --left) {
-        const former_entries each{in.read_varint(), in.read_varint(), in.read_fixed64()};
+        const former_entries each{node_id(in.read_varint()), in.read_varint(), in.read_fixed64()};
         if (!token.former_.empty() && each <= token.former_.back()) {
             in.fail("ascending hashes");
         }

@@ -1,17 +1,19 @@
 // A causal token names everything that a client has read or written, so the client can move to another node.
 //
-//   hits.edit([](auto counter) { counter.increment(); });
-//   const std::string cookie = self.token().to_text();             // after each request of the client
+//   hits.update([](auto counter) { counter.increment(); });
+//   const std::string cookie = self.token().to_string();             // after each request of the client
 //
 //   co_await other.reach(causal_token::parse(cookie), 50ms);       // before its next request, on any node
 //
 // A token is a version vector. Each start of a node adds an entry to that vector. To keep tokens short, one hash
-// replaces the entries of a node's former incarnations, once all members agree on these entries (CONSISTENCY.md).
+// replaces the entries of a node's former incarnations, once all members agree on these entries
+// (docs/guides/consistency.md).
 //
 // The text has a checksum against accidents, but no signature. A client that forges a token can only weaken its own
 // guarantees, or make its request wait until the timeout. Tokens are values, and belong to no thread.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 
 #include <compare>
@@ -35,11 +37,11 @@ public:
     /// The token of a new client. Every node of every cluster has reached it.
     causal_token() noexcept;
 
-    /// Reads a result of to_text(). Throws errc::invalid_token for any other text.
+    /// Reads a result of to_string(). Throws errc::invalid_token for any other text.
     [[nodiscard]] static causal_token parse(std::string_view text);
 
     /// Returns a text of letters, digits, `-` and `_`, which is safe in URLs and cookies.
-    [[nodiscard]] std::string to_text() const;
+    [[nodiscard]] std::string to_string() const;
 
     /// Adds everything that `other` names. Throws errc::invalid_token if the tokens are from different clusters.
     void merge(const causal_token& other);
@@ -51,7 +53,7 @@ private:
 
     /// The hash of a vector's entries for the incarnations of `node` below `below`.
     struct former_entries {
-        std::uint64_t node = 0;
+        node_id node = 0;
         std::uint64_t below = 0;
         std::uint64_t hash = 0;
 

@@ -1,26 +1,28 @@
 // A client: a process that keeps a live copy of a cluster's objects and can change them, but is not a member.
 //
-//   replication::client self(loop, types, {.cluster = "tea", .secret = secret, .members = {"peers.internal:7001"}});
+//   replication::client self(loop, {.cluster = "tea", .secret = secret, .members = {"peers.internal:7001"}});
 //   children.spawn(self.run());
 //   co_await self.caught_up();
-//   const auto hits = self.open<crdt::pn_counter>("hits");
+//   const auto hits = self.open<counter>("hits");
 //   const crdt::counter_operations::increment three{3};
-//   const client_write_result written = co_await hits.apply(three);
+//   const result<> written = co_await hits.update(three);
 //   if (written) { std::cout << hits->value(); }         // includes the write
 //
-// A client needs no id, and nobody waits for it. CLIENTS.md describes the guarantees. Use it only on its loop's thread.
-// Destroy it before the loop, but only after run() and its other tasks have ended.
+// A client needs no id, and nobody waits for it. docs/guides/clients.md describes the guarantees. Use it only on its
+// loop's thread. Destroy it before the loop, but only after run() and its other tasks have ended.
 #pragma once
 
 #include <phoenix/codec/client_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/anti_entropy/repair_options.hpp>
 #include <phoenix/replication/change.hpp>
-#include <phoenix/replication/level.hpp>
-#include <phoenix/replication/session/security_options.hpp>
-#include <phoenix/replication/session/session_options.hpp>
-#include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/shard/repair/repair_options.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/transport/security_options.hpp>
+#include <phoenix/replication/transport/session_options.hpp>
+#include <phoenix/replication/types.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -28,7 +30,6 @@
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -77,32 +78,15 @@ struct client_options {
 };
 
 struct client_write_options {
-    /// The members that must acknowledge the write. level::local is the member that applies it.
-    level wanted = level::local;
+    /// The members that must acknowledge the write. consistency_level::local is the member that applies it.
+    consistency_level wanted = consistency_level::local;
     /// The time to wait for a link and for the level. The member's answer may take session_options::silence_max longer.
     net::nanoseconds timeout = std::chrono::seconds(5);
 };
 
-enum class client_write_outcome : std::uint8_t {
-    ok,
-    unconfirmed, ///< the write was applied, but has not met its level in time
-    rejected,    ///< nothing was changed
-    unknown,     ///< the write was sent, but no answer has arrived; repeating it may apply it twice
-};
-
-struct [[nodiscard]] client_write_result {
-    client_write_outcome outcome = client_write_outcome::ok;
-    /// For a rejected write: errc::unavailable if it may succeed later, and errc::invalid_request otherwise.
-    /// For an unconfirmed or unknown one: net::errc::timed_out or errc::closed.
-    std::error_code error = {};
-    std::string reason = {};
-
-    explicit operator bool() const noexcept { return outcome == client_write_outcome::ok; }
-};
-
 struct client_status {
     /// The id of the linked member; 0 if there is none.
-    std::uint64_t member = 0;
+    node_id member = 0;
     /// True if the copy is complete, and follows that member.
     bool is_current = false;
     std::size_t objects = 0;
@@ -125,6 +109,10 @@ public:
     /// client_options::validate(), or net::tls_errc::invalid_credentials.
     client(net::loop& owner, type_registry types, const client_options& options);
 
+    /// A client with all types that the program opens (type_registry::with_opened_types).
+    client(net::loop& owner, const client_options& options)
+        : client(owner, type_registry().with_opened_types(), options) {}
+
     client(const client&) = delete;
     client& operator=(const client&) = delete;
     ~client();
@@ -138,6 +126,7 @@ public:
     /// Returns a handle that is valid as long as the client. Throws errc::unknown_type if T is not registered.
     template <crdt::delta_crdt T>
     [[nodiscard]] client_object<T> open(std::string key) {
+        type_registry::declare_opened<T>();
         return client_object<T>(*this, std::move(key));
     }
 
@@ -162,8 +151,7 @@ private:
     template <crdt::delta_crdt T>
     friend class client_object;
 
-    [[nodiscard]] net::task<client_write_result> write(codec::client_write message,
-                                                       const client_write_options& options);
+    [[nodiscard]] net::task<result<>> write(codec::client_write message, const client_write_options& options);
     [[nodiscard]] subscription subscribe(const object_type& type, std::string key, change_callback callback);
 
     std::unique_ptr<detail::client_impl> impl_;
@@ -171,7 +159,9 @@ private:
 
 /// A typed handle on one object of a client. For a crdt::expiring<Value>, it reads and changes the inner Value.
 ///
-/// A write is sent when its task is awaited. If the task is cancelled, the write may still be applied.
+/// A write is sent when its task is awaited. If the task is cancelled, the write may still be applied. A rejected
+/// write has the error errc::unavailable if it may succeed later, and errc::invalid_request otherwise. An unconfirmed
+/// one has errc::level_not_met, and an unknown one net::errc::timed_out or errc::closed.
 template <crdt::delta_crdt T>
 class client_object {
 public:
@@ -179,7 +169,8 @@ public:
 
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 
-    /// Returns the state in the copy; bottom if the object is missing or has expired. Valid until the caller is suspended.
+    /// Returns the state in the copy; bottom if the object is missing or has expired. Valid until the caller is
+    /// suspended.
     [[nodiscard]] const value_type& read() const {
         static const value_type bottom;
         const stored_object* const found = owner_->objects().find_object(*type_, key_);
@@ -187,8 +178,8 @@ public:
         if (found == nullptr || found->is_expired(now)) {
             return bottom;
         }
-        const T& state = static_cast<const typed_object<T>*>(found)->state();
-        if constexpr (expirable<T>) {
+        const auto& state = static_cast<const typed_object<stored_type<T>>*>(found)->state();
+        if constexpr (expirable<stored_type<T>>) {
             return state.at(now);
         } else {
             return state;
@@ -209,26 +200,26 @@ public:
 
     /// Lets the member apply an operation. The member replaces its timestamps, so they may be left empty.
     template <class Value = value_type>
-    [[nodiscard]] net::task<client_write_result> apply(const typename Value::operation& operation,
-                                                       const client_write_options& options = {}) const {
+    [[nodiscard]] net::task<result<>> update(const typename Value::operation& operation,
+                                             const client_write_options& options = {}) const {
         return write({.operation = crdt::encode(operation)}, options);
     }
 
     /// These three act like the functions of object.hpp at the member. They succeed if there is no such object, and are
     /// rejected if the type does not support them.
-    [[nodiscard]] net::task<client_write_result> remove(const client_write_options& options = {}) const {
+    [[nodiscard]] net::task<result<>> remove(const client_write_options& options = {}) const {
         return write({.action = codec::client_action::remove}, options);
     }
 
-    [[nodiscard]] net::task<client_write_result>
-    expire_after(std::chrono::microseconds time, const client_write_options& options = {}) const {
+    [[nodiscard]] net::task<result<>> expire_after(std::chrono::microseconds time,
+                                                   const client_write_options& options = {}) const {
         const auto lifetime = std::clamp<std::int64_t>(time.count(), 0, codec::client_write::lifetime_us_max);
         return write(
             {.action = codec::client_action::expire, .lifetime_us = static_cast<std::uint64_t>(lifetime)},
             options);
     }
 
-    [[nodiscard]] net::task<client_write_result> persist(const client_write_options& options = {}) const {
+    [[nodiscard]] net::task<result<>> persist(const client_write_options& options = {}) const {
         return write({.action = codec::client_action::persist}, options);
     }
 
@@ -236,10 +227,10 @@ private:
     friend class client;
 
     client_object(client& owner, std::string key)
-        : owner_(&owner), type_(&owner.objects().types().at<T>()), key_(std::move(key)) {}
+        : owner_(&owner), type_(&owner.objects().types().at<stored_type<T>>()), key_(std::move(key)) {}
 
-    [[nodiscard]] net::task<client_write_result> write(codec::client_write message,
-                                                       const client_write_options& options) const {
+    [[nodiscard]] net::task<result<>> write(codec::client_write message,
+                                            const client_write_options& options) const {
         message.type = type_->id();
         message.key = key_;
         return owner_->write(std::move(message), options);

@@ -1,7 +1,7 @@
 // How far each member is behind a node, in changes and in seconds.
 //
 //   const cluster_lag lag = self.lag();
-//   std::cout << to_text(lag);
+//   std::cout << to_string(lag);
 //   // 2 of 3 other members have everything that node 1 has
 //   // node 2 is up to date
 //   // node 3 is up to date (no direct link)
@@ -11,6 +11,7 @@
 // about 20 ms for each hop. An idle cluster has no lag, and no clock of another machine is used.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 
 #include <cstddef>
@@ -28,14 +29,14 @@ enum class member_route : std::uint8_t {
 };
 
 struct member_lag {
-    std::uint64_t node = 0;
+    node_id node = 0;
     member_route reached = member_route::unreachable;
     /// The number of changes at this node that the member has not acknowledged, as in lag_status::changes. For an
     /// unreachable member, this may be only the changes that were made here.
     std::uint64_t changes = 0;
     /// The time since the oldest of these changes was made or arrived here.
     net::nanoseconds age{0};
-    /// Objects that differed at the last comparison (anti_entropy/convergence.hpp). Only linked members are compared.
+    /// Objects that differed at the last comparison (shard/repair/convergence.hpp). Only linked members are compared.
     std::uint64_t differing_objects = 0;
 
     /// False for an unreachable member, since this node may not know which changes that member has.
@@ -46,7 +47,7 @@ struct member_lag {
 
 struct cluster_lag {
     /// The id of the node from which the cluster is seen.
-    std::uint64_t self = 0;
+    node_id self = 0;
     /// All other members, sorted by id.
     std::vector<member_lag> members = {};
     /// Batches that members have reported and this node lacks. This node cannot know how many changes they contain.
@@ -63,12 +64,12 @@ struct cluster_lag {
 };
 
 /// Returns the enumerator's name.
-[[nodiscard]] std::string_view to_text(member_route route) noexcept;
+[[nodiscard]] std::string_view to_string(member_route route) noexcept;
 
 /// Returns one line, without a line break.
-[[nodiscard]] std::string to_text(const member_lag& lag);
+[[nodiscard]] std::string to_string(const member_lag& lag);
 
 /// Returns a summary and a line for each member. Each line ends with a line break.
-[[nodiscard]] std::string to_text(const cluster_lag& lag);
+[[nodiscard]] std::string to_string(const cluster_lag& lag);
 
 } // namespace phoenix::replication

@@ -1,18 +1,19 @@
 #include <phoenix/replication/member_service.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/cluster/list_rules.hpp>
+#include <phoenix/replication/core/change_signal.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/detail/list_keeper.hpp>
-#include <phoenix/replication/detail/protocol_host.hpp>
-#include <phoenix/replication/detail/quorum.hpp>
-#include <phoenix/replication/membership/list_rules.hpp>
 #include <phoenix/replication/raft/log/record_file.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <functional>
@@ -25,7 +26,7 @@ namespace {
 constexpr record_kind list_record_kind{1};
 
 /// Returns a list with the number 0 if the file does not exist. Throws errc::unreadable_data if it is damaged.
-[[nodiscard]] net::task<codec::agreed_list> read_list_file(std::string path) {
+[[nodiscard]] net::task<codec::raft_member_list> read_list_file(std::string path) {
     try {
         raft::file_records from = co_await raft::file_records::open(std::move(path));
         const std::span<const std::byte> only = co_await from.next();
@@ -35,7 +36,7 @@ constexpr record_kind list_record_kind{1};
             throw;
         }
     }
-    co_return codec::agreed_list();
+    co_return codec::raft_member_list();
 }
 
 [[nodiscard]] net::task<> write_list_file(std::string path, codec::frame list) {
@@ -51,46 +52,39 @@ void member_options::validate() const {
     constexpr options_check expect("member_options");
     expect(is_member_address(address), "address",
            "empty, or HOST:PORT at which other nodes can dial this one (no wildcard, and not port 0)");
-    expect(founding_delay >= net::nanoseconds(0), "founding_delay", "no less than zero");
 }
 
 class member_service::parts {
 public:
     /// Returns an outcome once there is one.
-    using condition = std::function<std::optional<list_outcome>()>;
+    using condition = std::function<std::optional<result<std::uint64_t>>()>;
 
-    parts(net::loop& owner, const member_options& how, raft::raft_service* voting)
-        : loop(owner), options(how), groups(voting),
-          exchange(how.address, can_vote(), founders(), [this] { changed(); }) {
-        how.validate();
+    parts(net::loop& owner, const member_options& settings, raft::raft_service& voting)
+        : loop(owner), options(settings), groups(voting),
+          exchange(settings.address, can_vote(), initial_members(), [this] { changed(); }) {
         if (can_vote()) {
-            constexpr options_check expect("member_options");
-            expect(!how.directory.empty(), "directory", "set on a node that can vote");
-            keeper = std::make_unique<detail::list_keeper>(owner, *voting, exchange);
+            keeper = std::make_unique<detail::list_keeper>(owner, voting, exchange);
         }
     }
 
     [[nodiscard]] static net::task<> serve(net::scope& children, parts* self);
 
     /// Waits until `is_done` returns an outcome. Meanwhile, repeats the request that `wanted` returns, if it is set.
-    [[nodiscard]] net::task<list_outcome> wait(condition is_done, net::nanoseconds timeout,
-                                               std::function<codec::list_row()> wanted = nullptr);
+    [[nodiscard]] net::task<result<std::uint64_t>> wait(condition is_done, net::nanoseconds timeout,
+                                                        std::function<codec::list_row()> wanted = nullptr);
 
-    /// Runs list_keeper::found() or recover(), and waits until this node has adopted the list.
-    [[nodiscard]] net::task<list_outcome> establish(bool recovers, net::nanoseconds timeout);
+    /// Runs list_keeper::bootstrap() or recover(), and waits until this node has adopted the list.
+    [[nodiscard]] net::task<result<std::uint64_t>> establish(bool recovers, net::nanoseconds timeout);
 
     [[nodiscard]] bool can_vote() const noexcept {
-        return groups != nullptr && !groups->options().directory.empty();
+        return options.may_vote && !groups.options().directory.empty();
     }
 
-    [[nodiscard]] std::uint64_t founders() const noexcept {
-        return groups != nullptr ? groups->options().bootstrap_expect : 0;
-    }
+    [[nodiscard]] std::uint64_t initial_members() const noexcept { return groups.options().bootstrap_expect; }
 
     net::loop& loop;
     const member_options options;
-    /// May be null.
-    raft::raft_service* const groups;
+    raft::raft_service& groups;
     list_exchange exchange;
     /// Null unless this node can vote.
     std::unique_ptr<detail::list_keeper> keeper;
@@ -101,16 +95,16 @@ private:
     [[nodiscard]] net::task<> save_lists();
     [[nodiscard]] net::task<> keep_list();
     [[nodiscard]] std::string diagnose() const;
-    /// Waits until `founding_due_`. Returns the reason if this node must not found a list; otherwise, an empty string.
-    [[nodiscard]] net::task<std::string> delay_founding();
+    /// Waits until `bootstrap_due_`. Returns the reason if this node must not found a list; otherwise, an empty string.
+    [[nodiscard]] net::task<std::string> delay_bootstrap();
 
     [[nodiscard]] std::string path() const { return options.directory + "/members"; }
 
-    /// The end of member_options::founding_delay. Unknown until run() begins.
-    net::monotonic_time founding_due_ = net::no_deadline;
+    /// The end of node_options::bootstrap_delay. Unknown until run() begins.
+    net::monotonic_time bootstrap_due_ = net::no_deadline;
     net::event saving_due_;
     net::event keeping_due_;
-    detail::change_signal progress_;
+    change_signal progress_;
 };
 
 void member_service::parts::changed() {
@@ -127,10 +121,10 @@ void member_service::parts::changed() {
 
 // NOLINTNEXTLINE(cppcoreguidelines-avoid-reference-coroutine-parameters): with_scope() keeps the scope alive
 net::task<> member_service::parts::serve(net::scope& children, parts* self) {
-    constexpr options_check expect("service_options");
-    expect(self->can_vote() || !self->exchange.is_founder(), "directory",
+    constexpr options_check expect("node_options");
+    expect(self->can_vote() || !self->exchange.is_initial_member(), "directory",
            "set on the nodes that found the member list");
-    self->founding_due_ = net::later(self->loop.now(), self->options.founding_delay);
+    self->bootstrap_due_ = net::later(self->loop.now(), self->groups.options().bootstrap_delay);
     self->progress_.notify();
     if (self->options.directory.empty()) {
         self->exchange.use(self->exchange.latest());
@@ -146,7 +140,7 @@ net::task<> member_service::parts::serve(net::scope& children, parts* self) {
 }
 
 net::task<> member_service::parts::restore() {
-    codec::agreed_list saved;
+    codec::raft_member_list saved;
     try {
         saved = co_await read_list_file(path());
     } catch (const std::system_error& e) {
@@ -158,8 +152,8 @@ net::task<> member_service::parts::restore() {
                  {{"node", exchange.self()}, {"reason", e.what()}});
     }
     exchange.offer(saved);
-    // The Raft group may have supplied a list first. If that list has another founding, it replaces the saved one.
-    exchange.use(saved.founding == exchange.latest().founding ? saved : codec::agreed_list());
+    // The Raft group may have supplied a list first. If that list has another bootstrapping, it replaces the saved one.
+    exchange.use(saved.cluster_id == exchange.latest().cluster_id ? saved : codec::raft_member_list());
 }
 
 net::task<> member_service::parts::save_lists() {
@@ -171,7 +165,7 @@ net::task<> member_service::parts::save_lists() {
         if (exchange.latest().number <= std::max(saved, exchange.current().number)) {
             continue;
         }
-        const codec::agreed_list list = exchange.latest();
+        const codec::raft_member_list list = exchange.latest();
         try {
             co_await write_list_file(path(), codec::encode(list));
             saved = list.number;
@@ -204,20 +198,21 @@ net::task<> member_service::parts::keep_list() {
 // --- Waiting for changes.
 
 std::string member_service::parts::diagnose() const {
-    const codec::agreed_list& list = exchange.current();
+    const codec::raft_member_list& list = exchange.current();
     if (exchange.latest().number > list.number) {
         return "this node has not saved the latest list yet";
     }
-    if (list.number == 0 && founders() != 0) {
-        return "no linked peer has a member list: check that the nodes 1 to " + std::to_string(founders()) +
-               " run, and see their logs";
+    if (list.number == 0 && initial_members() != 0) {
+        return fmt::format(
+            "no linked peer has a member list: check that the nodes 1 to {} run, and see their logs",
+            initial_members());
     }
     if (list.number == 0) {
         return "no linked peer has a member list: found one, or check the peers of this node";
     }
     std::string missing;
     for (const codec::list_row& each : list.rows) {
-        if (each.is_member() && each.node != exchange.self() && !exchange.list_at(each.node)) {
+        if (each.is_member() && each.node != exchange.self() && !exchange.list_at(node_id(each.node))) {
             missing += (missing.empty() ? "; no link to node " : ", ") + std::to_string(each.node);
         }
     }
@@ -230,15 +225,15 @@ std::string member_service::parts::diagnose() const {
     return "the voters have not agreed on the change" + missing;
 }
 
-net::task<list_outcome> member_service::parts::wait(condition is_done, net::nanoseconds timeout,
-                                                    std::function<codec::list_row()> wanted) {
+net::task<result<std::uint64_t>> member_service::parts::wait(condition is_done, net::nanoseconds timeout,
+                                                             std::function<codec::list_row()> wanted) {
     const net::monotonic_time deadline = net::later(loop.now(), timeout);
     for (net::monotonic_time retry = loop.now();;) {
-        if (std::optional<list_outcome> found = is_done()) {
+        if (std::optional<result<std::uint64_t>> found = is_done()) {
             co_return std::move(*found);
         }
         if (loop.now() >= deadline) {
-            co_return list_outcome::unknown("timed out: " + diagnose());
+            co_return result<>::unknown(net::errc::timed_out, "timed out: " + diagnose());
         }
         if (loop.now() >= retry) {
             retry = net::later(loop.now(), list_exchange::retry_interval);
@@ -250,90 +245,93 @@ net::task<list_outcome> member_service::parts::wait(condition is_done, net::nano
     }
 }
 
-net::task<std::string> member_service::parts::delay_founding() {
+net::task<std::string> member_service::parts::delay_bootstrap() {
     // Other obstacles are checked only once, since a link that is still opening would count as one.
-    std::string obstacle = loop.now() < founding_due_ ? exchange.founding_obstacle() : std::string();
-    while (obstacle.empty() && loop.now() < founding_due_ && exchange.latest().number == 0) {
-        co_await progress_.wait_until(founding_due_);
+    std::string obstacle = loop.now() < bootstrap_due_ ? exchange.bootstrap_obstacle() : std::string();
+    while (obstacle.empty() && loop.now() < bootstrap_due_ && exchange.latest().number == 0) {
+        co_await progress_.wait_until(bootstrap_due_);
     }
     co_return obstacle;
 }
 
-net::task<list_outcome> member_service::parts::establish(bool recovers, net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> member_service::parts::establish(bool recovers, net::nanoseconds timeout) {
     if (!keeper) {
-        co_return list_outcome::rejected("expected a node that can vote, found one without a disk");
+        co_return result<>::rejected(errc::invalid_options,
+                                     "expected a node that can vote, found one without a disk");
     }
     if (recovers && exchange.latest().number == 0) {
-        co_return list_outcome::rejected("this node has no member list");
+        co_return result<>::rejected(errc::invalid_request, "this node has no member list");
     }
     if (!recovers) {
-        std::string obstacle = co_await delay_founding();
+        std::string obstacle = co_await delay_bootstrap();
         if (!obstacle.empty()) {
-            co_return list_outcome::rejected(std::move(obstacle));
+            co_return result<>::rejected(errc::unavailable, std::move(obstacle));
         }
     }
     const net::monotonic_time deadline = net::later(loop.now(), timeout);
-    net::task<list_outcome> work = recovers ? keeper->recover(timeout) : keeper->found(timeout);
-    list_outcome made;
+    net::task<result<std::uint64_t>> work = recovers ? keeper->recover(timeout) : keeper->bootstrap(timeout);
+    result<std::uint64_t> made;
     try {
         made = co_await std::move(work);
     } catch (const std::system_error& e) {
         if (net::is_canceled(e.code())) {
             throw;
         }
-        made = list_outcome::rejected(e.what());
+        made = result<>::rejected(e.code(), e.what());
     }
     const condition is_adopted = [&] {
-        return exchange.current().number >= made.number ? std::optional(made) : std::nullopt;
+        return exchange.current().number >= made.value ? std::optional(made) : std::nullopt;
     };
     co_return co_await wait(is_adopted, deadline - loop.now());
 }
 
 // --- The interface.
 
-member_service::member_service(net::loop& owner, const member_options& how, raft::raft_service* voting)
-    : parts_(std::make_unique<parts>(owner, how, voting)) {}
+member_service::member_service(net::loop& owner, const member_options& options, raft::raft_service& groups)
+    : parts_(std::make_unique<parts>(owner, options, groups)) {}
 
 member_service::~member_service() = default;
 
-protocol& member_service::exchange() noexcept {
-    return parts_->exchange;
+std::vector<protocol*> member_service::protocols() {
+    return {&parts_->exchange};
 }
 
 net::task<> member_service::run() {
-    PHOENIX_ASSERT(parts_->exchange.self() != 0, "the exchange of a member_service is added to a node first");
-    co_await net::with_scope(&parts::serve, parts_.get());
+    return net::with_scope(&parts::serve, parts_.get());
 }
 
-net::task<list_outcome> member_service::found(net::nanoseconds timeout) {
-    return parts_->founders() != 0 ? until_joined(timeout) : parts_->establish(false, timeout);
+net::task<result<std::uint64_t>> member_service::bootstrap(net::nanoseconds timeout) {
+    return parts_->initial_members() != 0 ? until_joined(timeout) : parts_->establish(false, timeout);
 }
 
-net::task<list_outcome> member_service::recover(net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> member_service::recover(net::nanoseconds timeout) {
     return parts_->establish(true, timeout);
 }
 
-net::task<list_outcome> member_service::until_joined(net::nanoseconds timeout) {
-    const auto has_joined = [&with = *parts_]() -> std::optional<list_outcome> {
-        const codec::agreed_list& list = with.exchange.current();
-        const std::uint64_t self = with.exchange.self();
+net::task<result<std::uint64_t>> member_service::until_joined(net::nanoseconds timeout) {
+    const auto has_joined = [&with = *parts_]() -> std::optional<result<std::uint64_t>> {
+        const codec::raft_member_list& list = with.exchange.current();
+        const node_id self = with.exchange.self();
         if (with.exchange.is_leaving()) {
-            return list_outcome::rejected("this node was told to leave: restart it to join again");
+            return result<>::rejected(errc::stopping,
+                                      "this node was told to leave: restart it to join again");
         }
         if (!has_room_for(list, self)) {
-            return list_outcome::rejected("the list is full: it holds at most " +
-                                          std::to_string(list_members_max) + " members, and " +
-                                          std::to_string(list_rows_max) + " nodes with the former members");
+            return result<>::rejected(
+                errc::limit_exceeded,
+                fmt::format(
+                    "the list is full: it holds at most {} members, and {} nodes with the former members",
+                    list_members_max, list_rows_max));
         }
         if (has_member(list, self) && find_row(list, self)->address == with.options.address) {
-            return list_outcome::committed(list.number);
+            return result<std::uint64_t>::ok(list.number);
         }
         return std::nullopt;
     };
     return parts_->wait(has_joined, timeout);
 }
 
-net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> member_service::leave(net::nanoseconds timeout) {
     list_exchange& lists = parts_->exchange;
     const net::monotonic_time deadline = net::later(parts_->loop.now(), timeout);
     if (!lists.is_leaving() && has_other_voter(lists.current(), lists.self())) {
@@ -341,22 +339,23 @@ net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
         if (parts_->options.before_leaving) {
             obstacle = co_await parts_->options.before_leaving(timeout);
         }
-        if (obstacle.empty() && parts_->groups != nullptr) {
-            obstacle = co_await parts_->groups->give_up_votes(deadline - parts_->loop.now());
+        if (obstacle.empty()) {
+            obstacle = co_await parts_->groups.give_up_votes(deadline - parts_->loop.now());
         }
         if (!obstacle.empty()) {
-            co_return list_outcome::rejected(std::move(obstacle));
+            co_return result<>::rejected(errc::unavailable, std::move(obstacle));
         }
         lists.leave();
     }
-    const parts::condition has_left = [&]() -> std::optional<list_outcome> {
+    const parts::condition has_left = [&]() -> std::optional<result<std::uint64_t>> {
         if (!lists.is_leaving()) {
-            return list_outcome::rejected(lists.current().number == 0
-                                              ? "this node has no member list"
-                                              : "no other member can vote: add one with a disk first");
+            return result<>::rejected(errc::invalid_request,
+                                      lists.current().number == 0
+                                          ? "this node has no member list"
+                                          : "no other member can vote: add one with a disk first");
         }
         if (lists.has_left()) {
-            list_outcome left = list_outcome::committed(lists.current().number);
+            result<std::uint64_t> left = result<std::uint64_t>::ok(lists.current().number);
             left.reason = lists.has_left_with_last_disk() ? list_exchange::last_disk_warning : "";
             return left;
         }
@@ -365,32 +364,34 @@ net::task<list_outcome> member_service::leave(net::nanoseconds timeout) {
     co_return co_await parts_->wait(has_left, deadline - parts_->loop.now());
 }
 
-net::task<list_outcome> member_service::remove(std::uint64_t node, departure how, net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> member_service::remove(node_id node, departure kind,
+                                                        net::nanoseconds timeout) {
     const list_exchange& lists = parts_->exchange;
-    const std::string name = "node " + std::to_string(node);
+    const std::string name = fmt::format("node {}", node);
     if (node == lists.self() || lists.list_at(node)) {
-        co_return list_outcome::rejected(name +
-                                         " is running, and would join again: let it leave, or stop it");
+        co_return result<>::rejected(errc::invalid_request,
+                                     name + " is running, and would join again: let it leave, or stop it");
     }
     const codec::list_row* const present = find_row(lists.current(), node);
     if (present == nullptr) {
-        co_return list_outcome::rejected(lists.current().number == 0 ? "this node has no member list"
-                                                                     : "expected the id of a member, but " +
-                                                                           name + " has never been one");
+        co_return result<>::rejected(errc::invalid_request, lists.current().number == 0
+                                                                ? "this node has no member list"
+                                                                : "expected the id of a member, but " + name +
+                                                                      " has never been one");
     }
-    const codec::list_row removed = removing_row(*present, how);
+    const codec::list_row removed = removing_row(*present, kind);
     // A higher listing shows that the node was removed, and has joined again since.
-    const parts::condition is_removed = [&]() -> std::optional<list_outcome> {
+    const parts::condition is_removed = [&]() -> std::optional<result<std::uint64_t>> {
         // A recovered list may lack the row. `wanted` is called only after this check.
         const codec::list_row* const now = find_row(lists.current(), node);
         if (now == nullptr ||
             std::pair(now->listing, now->is_dismissed) >= std::pair(removed.listing, removed.is_dismissed)) {
-            return list_outcome::committed(lists.current().number);
+            return result<std::uint64_t>::ok(lists.current().number);
         }
         return std::nullopt;
     };
     const std::function<codec::list_row()> wanted = [&] {
-        return removing_row(*find_row(lists.current(), node), how);
+        return removing_row(*find_row(lists.current(), node), kind);
     };
     co_return co_await parts_->wait(is_removed, timeout, wanted);
 }
@@ -403,8 +404,9 @@ members_status member_service::status() const {
     now.is_leaving = lists.is_leaving();
     for (const codec::list_row& each : lists.current().rows) {
         if (each.is_member()) {
-            now.members.push_back({each.node, each.address, each.can_vote,
-                                   each.node == lists.self() ? now.number : lists.list_at(each.node)});
+            now.members.push_back(
+                {node_id(each.node), each.address, each.can_vote,
+                 each.node == lists.self() ? now.number : lists.list_at(node_id(each.node))});
         }
     }
     const raft::group_status group = parts_->keeper ? parts_->keeper->status() : raft::group_status();

@@ -3,8 +3,9 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
-#include <phoenix/replication/detail/memory_shares.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
+#include <phoenix/replication/detail/service_host.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include <algorithm>
 #include <utility>
@@ -13,14 +14,14 @@ namespace phoenix::replication {
 
 namespace detail {
 
-handshake_options handshake_of(const node_options& how, const type_registry& types,
+handshake_options handshake_of(const node_options& options, const type_registry& types,
                                const crdt::replica_id& self) {
     handshake_options made;
-    made.packing_window_bytes = how.session.packing_window_bytes;
+    made.compression_window_bytes = options.session.compression_window_bytes;
     made.self = self;
-    made.cluster = how.cluster;
-    made.secret = how.secret;
-    made.secret_fallbacks = how.secret_fallbacks;
+    made.cluster = options.cluster;
+    made.secret = options.secret;
+    made.secret_fallbacks = options.secret_fallbacks;
     for (const auto& each : types.all()) {
         made.types.push_back({each->name(), each->fingerprint()});
     }
@@ -31,16 +32,17 @@ handshake_options handshake_of(const node_options& how, const type_registry& typ
                 {each->name(), type_fingerprint(each->name(), each->version() - 1)});
         }
     }
-    made.window_bytes = how.delta.window_bytes;
-    made.frames = how.delta.frames;
-    made.software = how.software;
-    made.accepts_traces = how.tracing.writes_max > 0;
-    made.security = how.security;
+    made.window_bytes = options.delta.window_bytes;
+    made.frames = options.delta.frames;
+    made.software = options.software;
+    made.accepts_traces = options.tracing.writes_max > 0;
+    made.security = options.security;
     return made;
 }
 
-net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta, const level& wanted,
-                                               net::nanoseconds timeout) {
+net::task<result<acknowledgements>> acknowledge_writes(node* owner, bool has_own_delta,
+                                                       const consistency_level& wanted,
+                                                       net::nanoseconds timeout) {
     PHOENIX_ASSERT(owner != nullptr, "a write with a level needs a handle from node::open()");
     // A write without a delta relies on an earlier write with the same effect, and any node may have made that one.
     return has_own_delta ? owner->until_acknowledged(owner->mark(), wanted, timeout)
@@ -52,13 +54,17 @@ net::task<acknowledgements> acknowledge_writes(node* owner, bool has_own_delta, 
 void node_options::validate() const {
     constexpr options_check expect("node_options");
     expect(id > 0, "id", "at least 1");
-    expect(!codec::is_visitor(id), "id", "at most 2^64 - 3");
+    expect(!codec::is_admin_client(id), "id", "at most 2^64 - 3");
     expect(members.empty() || std::ranges::find(members, id) != members.end(), "members",
            "empty, or to contain this node's id");
-    expect(std::ranges::find(members, 0U) == members.end(), "members", "ids above 0");
+    expect(std::ranges::find(members, node_id()) == members.end(), "members", "ids above 0");
     constexpr std::size_t memory_min = 16UL * 1024 * 1024;
     expect(memory_max == 0 || memory_max >= memory_min, "memory_max", "0, or at least 16 MiB");
     expect(updates_kept <= 100'000, "updates_kept", "at most 100,000");
+    expect(bootstrap_expect <= raft::configuration::members_max, "bootstrap_expect", "at most 32");
+    expect(members.empty() || bootstrap_expect <= members.size(), "bootstrap_expect",
+           "at most the number of `members`");
+    expect(bootstrap_delay >= net::nanoseconds(0), "bootstrap_delay", "no less than zero");
     const handshake_options greeting = detail::handshake_of(*this, type_registry(), {id, 1});
     greeting.validate();
     static_cast<void>(credentials_of(greeting));
@@ -66,26 +72,60 @@ void node_options::validate() const {
     delta.validate();
     repair.validate();
     durability.validate();
-    forgetting.validate();
+    gc.validate();
     life.validate();
     tracing.validate();
     detector.validate();
     presence.validate();
     recording.validate();
+    raft.validate();
+    if (raft_members) {
+        raft_members->validate();
+    }
 }
 
-node::node(net::loop& owner, type_registry types, const node_options& how)
-    : impl_(std::make_unique<detail::node_impl>(owner, std::move(types), detail::with_memory_shares(how))),
-      objects_(impl_->objects()), changes_(impl_->changes()) {}
+node::node(net::loop& owner, type_registry types, const node_options& options)
+    : services_(std::make_unique<detail::service_host>(owner, options)),
+      impl_(
+          std::make_unique<detail::node_impl>(owner, std::move(types), detail::with_memory_shares(options))),
+      objects_(impl_->data().objects()), changes_(impl_->data().subscribers().changes()) {
+    services_->attach(*impl_);
+}
 
 node::~node() = default;
 
 crdt::buffer_allocator& node::buffers() noexcept {
-    return impl_->buffers();
+    return impl_->data().buffers();
 }
 
-void node::add(protocol& added) {
-    impl_->add(added);
+void node::add(const std::shared_ptr<service>& added) {
+    services_->keep(added);
+    services_->add(*added);
+}
+
+void node::add(service& added) {
+    services_->add(added);
+}
+
+raft::group node::open_group(const std::string& name, const std::shared_ptr<raft::state_machine>& machine) {
+    services_->keep(machine);
+    return services_->groups().open(name, *machine);
+}
+
+raft::kv node::open_kv(const std::string& name) {
+    if (!services_->maps.contains(name)) {
+        const auto machine = std::make_shared<raft::kv_machine>();
+        services_->maps.try_emplace(name, open_group(name, machine), machine);
+    }
+    return services_->maps.at(name);
+}
+
+member_service* node::members() noexcept {
+    return services_->members();
+}
+
+const node_options& node::options() const noexcept {
+    return services_->options();
 }
 
 void node::set_client_handler(const object_type& type,
@@ -102,55 +142,63 @@ bool node::stop_dialling(std::string_view address) {
 }
 
 net::task<> node::run() {
-    return impl_->run();
+    return services_->run();
+}
+
+net::task<> node::bootstrap(net::nanoseconds timeout) {
+    return services_->bootstrap(timeout);
+}
+
+net::task<> node::until_rejoined(net::nanoseconds timeout) {
+    return services_->groups().until_rejoined(timeout);
 }
 
 bool node::is_loading() const noexcept {
-    return impl_->is_loading();
+    return impl_->data().is_loading();
 }
 
 net::task<> node::caught_up() {
-    return impl_->caught_up();
+    return impl_->data().caught_up();
 }
 
 std::uint64_t node::cluster_time() const {
     return impl_->cluster_time();
 }
 
-std::vector<std::uint64_t> node::absent_members() const {
-    return impl_->absences().absent();
+std::vector<node_id> node::absent_members() const {
+    return impl_->data().absences().absent();
 }
 
 void node::set_memory_gauge(std::function<std::size_t()> gauge) {
-    impl_->absences().set_memory_gauge(std::move(gauge));
+    impl_->data().absences().set_memory_gauge(std::move(gauge));
 }
 
 bool node::is_time_provisional() const noexcept {
-    return impl_->objects().is_time_provisional();
+    return impl_->data().objects().is_time_provisional();
 }
 
-std::uint64_t node::settled_until() const noexcept {
-    return impl_->others().settled_until();
+std::uint64_t node::stable_time() const noexcept {
+    return impl_->data().progress().stable_time();
 }
 
-subscription node::on_change(change_callback told) {
-    return changes_.subscribe(std::move(told));
+subscription node::on_change(change_callback callback) {
+    return changes_.subscribe(std::move(callback));
 }
 
-subscription node::on_change_elsewhere(change_callback told) {
-    return changes_.subscribe(std::move(told), false);
+subscription node::on_remote_change(change_callback callback) {
+    return changes_.subscribe(std::move(callback), false);
 }
 
-subscription node::on_peer(std::function<void(const peer_event&)> told) {
-    return impl_->peer_events().subscribe(std::move(told));
+subscription node::on_peer(std::function<void(const peer_event&)> callback) {
+    return impl_->data().subscribers().peers().subscribe(std::move(callback));
 }
 
 subscription node::on_trace(std::function<void(const trace_event&)> hook) {
-    return impl_->tracing().subscribe(std::move(hook));
+    return impl_->data().tracing().subscribe(std::move(hook));
 }
 
 void node::trace(const trace_context& context, const std::function<void()>& change) {
-    impl_->tracing().trace(context, change);
+    impl_->data().tracing().trace(context, change);
 }
 
 std::optional<net::endpoint> node::local_endpoint() const {
@@ -159,67 +207,69 @@ std::optional<net::endpoint> node::local_endpoint() const {
 }
 
 write_mark node::mark() {
-    return impl_->mark();
+    return impl_->data().mark();
 }
 
-acknowledgements node::acknowledged(const write_mark& mark, const level& wanted) const {
-    return impl_->writes().acknowledged(mark, wanted);
+result<acknowledgements> node::acknowledged(const write_mark& mark, const consistency_level& wanted) const {
+    return wanted.check(impl_->data().writes().acknowledged(mark, wanted));
 }
 
-net::task<acknowledgements> node::until_acknowledged(write_mark mark, const level& wanted,
-                                                     net::nanoseconds timeout) {
-    return impl_->writes().until_acknowledged(mark, wanted, timeout);
+net::task<result<acknowledgements>> node::until_acknowledged(write_mark mark, const consistency_level& wanted,
+                                                             net::nanoseconds timeout) {
+    return impl_->data().writes().until_acknowledged(mark, wanted, timeout);
 }
 
-net::task<acknowledgements> node::write_barrier(const level& wanted, net::nanoseconds timeout) {
-    return impl_->writes().write_barrier(mark(), wanted, timeout);
+net::task<result<acknowledgements>> node::write_barrier(const consistency_level& wanted,
+                                                        net::nanoseconds timeout) {
+    return impl_->data().writes().write_barrier(mark(), wanted, timeout);
 }
 
-net::task<acknowledgements> node::read_barrier(const level& wanted, net::nanoseconds timeout) {
-    return impl_->reads().read_barrier(wanted, timeout);
+net::task<result<acknowledgements>> node::read_barrier(const consistency_level& wanted,
+                                                       net::nanoseconds timeout) {
+    return impl_->data().reads().read_barrier(wanted, timeout);
 }
 
 causal_token node::token() {
-    return impl_->token();
+    return impl_->data().token();
 }
 
 bool node::has_reached(const causal_token& token) const {
-    return impl_->tokens().has_reached(token);
+    return impl_->data().tokens().has_reached(token);
 }
 
 net::task<> node::reach(const causal_token& token, net::nanoseconds timeout) {
-    return impl_->tokens().reach(token, timeout);
+    return impl_->data().tokens().reach(token, timeout);
 }
 
 net::task<> node::until_durable() {
-    return impl_->until_durable();
+    return impl_->data().until_durable();
 }
 
 bool node::is_disk_behind() const noexcept {
-    return impl_->is_disk_behind();
+    return impl_->data().is_disk_behind();
 }
 
-net::task<full_sync_result> node::request_full_sync(std::uint64_t peer) {
-    return impl_->request_full_sync(peer);
+net::task<result<transfer_status>> node::request_full_sync(node_id peer) {
+    return impl_->data().request_full_sync(peer);
 }
 
 void node::repair_now() {
-    impl_->repairs().repair_now();
+    impl_->data().repairs().repair_now();
 }
 
-bool node::repair_now(std::uint64_t peer) {
-    return impl_->repairs().repair_now(peer);
+bool node::repair_now(node_id peer) {
+    return impl_->data().repairs().repair_now(peer);
 }
 
-bool node::forget(std::uint64_t node, departure how) {
-    return impl_->forget(node, how);
+bool node::remove_member(node_id node, departure kind) {
+    return impl_->remove_member(node, kind);
 }
 
 std::shared_ptr<presence_registry> node::rooms() noexcept {
     return impl_->rooms();
 }
 
-bool node::is_suspected(std::uint64_t node) const noexcept {
+bool node::is_suspected(node_id node) const noexcept {
     return impl_->is_suspected(node);
 }
 
@@ -227,16 +277,16 @@ void node::replace_credentials(const net::tls_credentials& credentials) {
     impl_->sessions().replace_credentials(credentials);
 }
 
-void node::cut(std::uint64_t node) {
+void node::cut(node_id node) {
     impl_->sessions().cut(node);
 }
 
-void node::heal(std::uint64_t node) {
+void node::heal(node_id node) {
     impl_->sessions().heal(node);
 }
 
-bool node::is_overtaken() const noexcept {
-    return impl_->is_overtaken();
+bool node::is_fenced() const noexcept {
+    return impl_->is_fenced();
 }
 
 node_status node::status() const {
@@ -252,11 +302,15 @@ cluster_lag node::lag() const {
 }
 
 std::vector<logged_update> node::recent_updates(std::size_t count) const {
-    return impl_->recent_updates(count);
+    return impl_->data().recent_updates(count);
 }
 
 update_log& node::updates() noexcept {
-    return impl_->updates();
+    return impl_->data().updates();
+}
+
+replication::rpc& node::rpc() noexcept {
+    return impl_->calls();
 }
 
 telemetry::registry& node::metrics() noexcept {

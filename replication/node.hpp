@@ -1,27 +1,25 @@
 // A node: the entry point for programs that share objects with other processes.
 //
 //   net::loop loop;
-//   replication::type_registry types;
-//   types.add<crdt::pn_counter>("counter");
-//   replication::node_options how;
-//   how.id = 1;                                          // 1 to 2^64 - 3, unique in the cluster
-//   how.cluster = "tea";
-//   how.secret = read_secret();                          // the same on all nodes
-//   how.listen = net::endpoint::parse("127.0.0.1:7001");
-//   how.peers = {"127.0.0.1:7002", "127.0.0.1:7003"};    // all other nodes; a node ignores its own address
-//   replication::node self(loop, std::move(types), how);
-//   auto hits = self.open<crdt::pn_counter>("hits");
-//   hits.edit([](auto counter) { counter.increment(); });
-//   loop.run(self.run());                                // until the loop stops
+//   replication::node_options options;
+//   options.id = 1;                                          // 1 to 2^64 - 3, unique in the cluster
+//   options.cluster = "tea";
+//   options.secret = read_secret();                          // the same on all nodes
+//   options.listen = "127.0.0.1:7001";
+//   options.peers = {"127.0.0.1:7002", "127.0.0.1:7003"};    // all other nodes; a node ignores its own address
+//   replication::node node(loop, options);
+//   auto hits = node.open<replication::counter>("hits");
+//   hits.update([](auto counter) { counter.increment(); });
+//   loop.run(node.run());                                // until the loop stops
 //
 // Objects are read and changed locally, without waiting. Changes are sent within milliseconds, and reach all other
 // nodes, directly or through peers. After a node has started, its reads may miss data of other nodes until
-// `co_await self.caught_up()` returns. When a node is stopped, it waits (at most 8 s by default) until a peer has a
+// `co_await node.caught_up()` returns. When a node is stopped, it waits (at most 8 s by default) until a peer has a
 // copy of its data. With node_options::directory, a node also keeps its data on disk. Without a directory, a crash
 // loses changes that have not reached another node. List all other nodes in `peers` on every node.
 //
 // A write or a read can also wait for other nodes, and a client can move to another node without missing writes that it
-// has seen. CONSISTENCY.md describes both.
+// has seen. docs/guides/consistency.md describes both.
 //
 // If untrusted clients can choose keys, seed the hash function first (crdt/hash_seed.hpp).
 //
@@ -30,26 +28,47 @@
 // waiting itself, even if a handler throws: see examples/embed-node.cpp.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/anti_entropy/repair_options.hpp>
+#include <phoenix/replication/agents/cache/cache_options.hpp>
+#include <phoenix/replication/causal/causal_service.hpp>
+#include <phoenix/replication/causal_token.hpp>
 #include <phoenix/replication/change.hpp>
-#include <phoenix/replication/delta/delta_options.hpp>
-#include <phoenix/replication/durability/durability_options.hpp>
-#include <phoenix/replication/forgetting/forgetting_options.hpp>
-#include <phoenix/replication/membership/departure.hpp>
-#include <phoenix/replication/membership/failure_detector_options.hpp>
-#include <phoenix/replication/membership/life_cycle_options.hpp>
+#include <phoenix/replication/cluster/departure.hpp>
+#include <phoenix/replication/cluster/failure_detector_options.hpp>
+#include <phoenix/replication/cluster_lag.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/keyspace/keyspace.hpp>
+#include <phoenix/replication/member_service.hpp>
+#include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/peer_event.hpp>
+#include <phoenix/replication/presence.hpp>
 #include <phoenix/replication/presence/presence_options.hpp>
-#include <phoenix/replication/session/security_options.hpp>
-#include <phoenix/replication/session/session_options.hpp>
-#include <phoenix/replication/store/object_store.hpp>
-#include <phoenix/replication/store/type_registry.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/raft/group/service_options.hpp>
+#include <phoenix/replication/raft/group/state_machine.hpp>
+#include <phoenix/replication/raft/kv.hpp>
+#include <phoenix/replication/result.hpp>
+#include <phoenix/replication/rpc.hpp>
+#include <phoenix/replication/shard/delta/delta_options.hpp>
+#include <phoenix/replication/shard/delta/delta_status.hpp>
+#include <phoenix/replication/shard/gc/gc_options.hpp>
+#include <phoenix/replication/shard/persistence/durability_options.hpp>
+#include <phoenix/replication/shard/progress/progress_options.hpp>
+#include <phoenix/replication/shard/repair/repair_options.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/shard/store/type_registry.hpp>
 #include <phoenix/replication/telemetry/recording_options.hpp>
+#include <phoenix/replication/telemetry/registry.hpp>
+#include <phoenix/replication/telemetry/trace_event.hpp>
 #include <phoenix/replication/telemetry/trace_options.hpp>
+#include <phoenix/replication/transport/security_options.hpp>
+#include <phoenix/replication/transport/session_options.hpp>
+#include <phoenix/replication/update_log.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -70,46 +89,36 @@ namespace phoenix::crdt {
 class buffer_allocator;
 }
 
-namespace phoenix::net {
-class loop;
-}
-
 namespace phoenix::replication {
 
-class causal_token;
-template <class T>
-class presence;
-class presence_registry;
-class protocol;
-class trace_context;
-class update_log;
-struct cluster_lag;
-struct full_sync_result;
-struct logged_update;
-struct node_status;
-struct trace_event;
-
-namespace telemetry {
-class registry;
-}
+namespace agents {
+template <class State>
+class agent;
+class agent_service;
+class schema;
+} // namespace agents
 
 namespace detail {
 class node_impl;
-}
+class service_host;
+} // namespace detail
 
-/// One address or several: `how.listen = net::endpoint::parse("127.0.0.1:7001")`.
+/// One address or several: `options.listen = "127.0.0.1:7001"`. Invalid text throws net::errc::invalid_endpoint.
 class listen_addresses : public std::vector<net::endpoint> {
 public:
     using std::vector<net::endpoint>::vector;
 
     listen_addresses(const net::endpoint& only) : vector{only} {}
 
+    template <std::convertible_to<std::string_view>... Text>
+    listen_addresses(const Text&... addresses) : vector{net::endpoint::parse(addresses)...} {}
+
     listen_addresses(std::vector<net::endpoint> all) noexcept : vector(std::move(all)) {}
 };
 
 struct node_options {
     /// Id of this node, unique in the cluster; 1 to 2^64 - 3.
-    std::uint64_t id = 0;
+    node_id id = {};
     /// Must increase with each start of the node. The value 0 selects the wall-clock time, in microseconds since 1970.
     std::uint64_t incarnation = 0;
     /// Name of the cluster, not empty. Nodes of other clusters are refused.
@@ -128,8 +137,9 @@ struct node_options {
     /// node waits only for the peers in its list. All nodes may have the same list: a node ignores its own addresses.
     std::vector<std::string> peers = {};
     /// Ids of all nodes of the cluster, this one included. If the list is empty, every node that becomes known is a
-    /// member until forget() removes it. New object types and higher limits are used once all members support them.
-    std::vector<std::uint64_t> members = {};
+    /// member until remove_member() removes it. New object types and higher limits are used once all members support
+    /// them.
+    std::vector<node_id> members = {};
     /// An existing directory for this node's data, not shared with other nodes. If no directory is given, the node
     /// keeps everything in memory, and gets its data from its peers after a restart.
     std::string directory = {};
@@ -142,52 +152,75 @@ struct node_options {
     /// Name and version of the program, shown in the status of peers.
     std::string software = "phoenix";
     /// Admits newcomers that lack a type that all members have, or that have lower limits. Such a node restricts the
-    /// writes of all members until it is upgraded or forgotten (BEHAVIOUR.md, "Newcomers").
+    /// writes of all members until it is upgraded or forgotten (docs/reference/guarantees.md, "Newcomers").
     bool admits_restrictive_nodes = false;
+    /// Set this for a member list on which the nodes agree: see node::members().
+    std::optional<member_options> raft_members = {};
+    /// If not 0, the nodes with the ids 1 to this number (at most 32) create that list and every Raft group, as soon as
+    /// they are linked to each other and have all opened the group. They never create a group again while one of them
+    /// keeps its directory. Use the same value on all nodes. With 0, call node::bootstrap().
+    std::size_t bootstrap_expect = 0;
+    /// The wait before an automatic bootstrap, and before any bootstrap of the member list. If the nodes have merely
+    /// lost their disks, the other members dial them meanwhile. So the delay must exceed the time between two such
+    /// attempts (session_options::longest_pause plus connect_deadline).
+    net::nanoseconds bootstrap_delay = std::chrono::seconds(5);
 
     session_options session = {};
     store_options store = {};
     delta_options delta = {};
     repair_options repair = {};
     durability_options durability = {};
-    forgetting_options forgetting = {};
+    gc_options gc = {};
     life_cycle_options life = {};
     trace_options tracing = {};
     failure_detector_options detector = {};
     presence_options presence = {};
     security_options security = {};
     recording_options recording = {};
+    raft::service_options raft = {};
+    /// The next three are validated only by a node that uses them.
+    agents::cache_options cache = {};
+    placement::placement_options placement = {};
+    causal::causal_options causal = {};
 
     /// Throws errc::invalid_options with the name of the invalid field. Does not check addresses and types. Throws
     /// net::tls_errc::invalid_credentials if the TLS credentials are malformed, or are not those of this node.
     void validate() const;
 };
 
-/// Identifies the writes that a node made before a call of node::mark().
-struct write_mark {
-    crdt::replica_id origin;
-    std::uint64_t number = 0;
-};
-
 class node {
 public:
     /// Binds the listen addresses. Sends nothing before run(). Throws std::system_error for an invalid option
     /// (errc::invalid_options, net::errc::invalid_endpoint) or an unavailable address.
-    node(net::loop& owner, type_registry types, const node_options& how);
+    node(net::loop& owner, type_registry types, const node_options& options);
+
+    /// A node with all types that the program opens (type_registry::with_opened_types).
+    node(net::loop& owner, const node_options& options)
+        : node(owner, type_registry().with_opened_types(), options) {}
+
+    /// Constructs a node with agents. Also throws errc::invalid_options with the field's name if a policy needs a disk
+    /// and `options` has no directory, or if it needs more nodes than `options.members` lists.
+    node(net::loop& owner, const node_options& options, const agents::schema& schema);
 
     node(const node&) = delete;
     node& operator=(const node&) = delete;
     ~node();
 
-    /// Adds a protocol of your own (core/protocol.hpp), which uses the authenticated links of this node. Nodes without
-    /// this protocol skip its frames. Call before run(). `added` must outlive the node. Throws errc::invalid_options if
-    /// one of its frame kinds is in use already, or would be refused by peers. If the protocol is also a
-    /// telemetry::metric_source, its metrics become part of metrics().
-    void add(protocol& added);
+    /// Adds a service (core/service.hpp) or a protocol (core/protocol.hpp) of your own, which uses the authenticated
+    /// links of this node. Nodes without a protocol skip its frames. Throws errc::invalid_options if run() has begun,
+    /// or if one of the frame kinds is in use already, or would be refused by peers. The node releases `added` last, so
+    /// its destructor must not use the node. The same holds for state machines and handlers.
+    void add(const std::shared_ptr<service>& added);
 
-    /// Lets clients (CLIENTS.md) change objects of a type; client_writes.hpp does this with the usual handler. `handler`
-    /// makes the write, or rejects it by throwing std::system_error before any change. Another exception closes the
-    /// client's link. An empty handler makes the type read-only again.
+    /// Like the function above, but the caller owns `added`, which must outlive the node.
+    void add(service& added);
+
+    /// Remote procedure calls between this node and the other members.
+    [[nodiscard]] replication::rpc& rpc() noexcept;
+
+    /// Lets clients (docs/guides/clients.md) change objects of a type; client_writes.hpp does this with the usual
+    /// handler. `handler` makes the write, or rejects it by throwing std::system_error before any change. Another
+    /// exception closes the client's link. An empty handler makes the type read-only again.
     void set_client_handler(const object_type& type, std::function<void(const codec::client_write&)> handler);
 
     /// Adds a peer to dial, like node_options::peers, at any time. Returns false if it is dialled already.
@@ -200,48 +233,105 @@ public:
     /// Listens, dials and synchronizes until loop::stop() or the enclosing scope stops it. From then on, changing an
     /// object throws errc::stopping, and run() waits at most node_options::life.handover_max for a peer to take over
     /// everything that this node has. Throws std::system_error if a listener fails, or if the data in
-    /// node_options::directory cannot be used. Call once.
+    /// node_options::directory cannot be used. Also runs all services, and throws their errors, such as
+    /// errc::not_durable if the disk of the Raft groups fails. Call once.
     [[nodiscard]] net::task<> run();
 
+    /// Creates the member list (node_options::raft_members) and the open Raft groups, as far as no node has them. The
+    /// other members then join by themselves. Any number of nodes may call this at any time, but only the lowest node
+    /// that can vote creates the list. Throws errc::unavailable with the reason if run() is not active, if the list
+    /// cannot be created, or if a peer or a member does not confirm that it lacks a group. `timeout` applies to each
+    /// group.
+    [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = raft::default_timeout);
+
     /// True until this node has caught up or is stopped. Objects can be changed during this time, too. Becomes true
-    /// again if the node has missed removals that the other nodes have forgotten (BEHAVIOUR.md). In that case, writes
-    /// throw errc::reloading until a peer has all earlier changes of this node.
+    /// again if the node has missed removals that the other nodes have collected (docs/reference/guarantees.md). In
+    /// that case, writes throw errc::reloading until a peer has all earlier changes of this node.
     [[nodiscard]] bool is_loading() const noexcept;
 
     /// Waits until this node has everything that its peers had when they were linked. node_options::life limits the
     /// wait for an unreachable peer. Throws errc::stopping if the node stops first. run() must be active.
     [[nodiscard]] net::task<> caught_up();
 
-    /// Returns the cluster time, in microseconds since 1970 (see BEHAVIOUR.md).
+    /// Waits until a node with a new directory, or without one, has the state of its open Raft groups and its votes
+    /// again. Await this after caught_up(), before the program reports that it is ready. Otherwise, a rolling
+    /// replacement can take the next voter away too early. Gives up on a group if no leader adds this node within 15
+    /// election timeouts, and on all groups after `timeout`.
+    [[nodiscard]] net::task<> until_rejoined(net::nanoseconds timeout = std::chrono::minutes(10));
+
+    /// Returns the cluster time, in microseconds since 1970 (see docs/reference/guarantees.md).
     [[nodiscard]] std::uint64_t cluster_time() const;
 
     /// True until enough members have confirmed cluster_time(), which can still jump in either direction. Meanwhile,
     /// expired objects are hidden but not deleted, and changing one of them may throw errc::provisional_time.
     [[nodiscard]] bool is_time_provisional() const noexcept;
 
-    /// Returns a cluster time such that all earlier changes have reached every member that is not excluded; 0 if unknown.
-    /// May decrease when a node restarts or returns.
-    [[nodiscard]] std::uint64_t settled_until() const noexcept;
+    /// Returns a cluster time such that all earlier changes have reached every member that is not excluded; 0 if
+    /// unknown. May decrease when a node restarts or returns.
+    [[nodiscard]] std::uint64_t stable_time() const noexcept;
 
     /// Returns the ids of the unreachable members that keep this node from freeing expired and removed data, ascending.
-    [[nodiscard]] std::vector<std::uint64_t> absent_members() const;
+    [[nodiscard]] std::vector<node_id> absent_members() const;
 
     /// Sets a function that returns the bytes in use, for a program that enforces node_options::memory_max. Above three
-    /// quarters of the limit, a majority then excludes absent members early. A minority leaves it to the program to refuse
-    /// writes. The function is called on the loop's thread, about once a second while a member is absent.
+    /// quarters of the limit, a majority then excludes absent members early. A minority leaves it to the program to
+    /// refuse writes. The function is called on the loop's thread, about once a second while a member is absent.
     void set_memory_gauge(std::function<std::size_t()> gauge);
 
-    /// Opens an object. Throws errc::unknown_type if T is not registered.
+    /// Opens an object; types.hpp has the usual types. Throws errc::unknown_type if the node's registry lacks T.
     template <crdt::delta_crdt T>
     [[nodiscard]] object<T> open(std::string key) {
+        type_registry::declare_opened<T>();
         return object<T>(objects_, changes_, std::move(key), this);
     }
 
-    /// Opens a room of entries that disappear with the node that made them. Include presence.hpp.
+    /// Opens a room of entries that disappear with the node that made them.
     template <class T>
     [[nodiscard]] presence<T> open_presence(std::string room) {
         return presence<T>(rooms(), std::move(room));
     }
+
+    /// Opens the agent with this id, which may be any text of 1 to 256 bytes. Needs no other node. Destroy the agent
+    /// before the node. Throws errc::unknown_type if State is not in the schema, and errc::invalid_options for an
+    /// invalid id or a node without a schema.
+    template <class State>
+    [[nodiscard]] agents::agent<State> open_agent(std::string_view id) {
+        return agents::agent<State>(agents(), id);
+    }
+
+    /// Opens a Raft group, before or during run(). It stays open as long as the node exists. Open it on all members,
+    /// with machines in the same initial state. Until then, a node keeps the group's data on disk, but counts as a
+    /// member that is down. Throws errc::invalid_options if the group is open already.
+    [[nodiscard]] raft::group open_group(const std::string& name,
+                                         const std::shared_ptr<raft::state_machine>& machine);
+
+    /// Opens a Raft group that holds a map of strings. Like open_group(), but may be called again for the same name.
+    [[nodiscard]] raft::kv open_kv(const std::string& name);
+
+    /// Opens a keyspace, which lives as long as the node. Call this before run(), with equal layouts on all members.
+    /// Throws errc::invalid_options if the node runs, if an option is invalid, or if the name is in use.
+    [[nodiscard]] placement::keyspace& open_keyspace(const placement::space_options& layout);
+
+    /// Opens the causal broadcast, which lives as long as the node. Call this once, before run(), on all members.
+    /// Throws errc::invalid_options otherwise, or if node_options::causal is invalid.
+    causal::causal_service& open_causal(const std::shared_ptr<causal::handler>& handler);
+
+    /// Like the function above, for a causal::pure_store. The optional argument is a causal::pure_callbacks.
+    template <class Store, class... Callbacks>
+    [[nodiscard]] Store& open_causal(Callbacks... callbacks) {
+        const auto store = std::make_shared<Store>(options().causal, std::move(callbacks)...);
+        add(std::shared_ptr<service>(store, &store->service()));
+        return *store;
+    }
+
+    /// The member list on which the nodes agree; null unless node_options::raft_members is set.
+    [[nodiscard]] member_service* members() noexcept;
+
+    /// The conflicts, the cache and the Raft group of all agents. Throws errc::invalid_options without a schema.
+    [[nodiscard]] agents::agent_service& agents();
+
+    /// The options that the constructor was given.
+    [[nodiscard]] const node_options& options() const noexcept;
 
     /// The presence entries of all rooms, with their values as bytes.
     [[nodiscard]] std::shared_ptr<presence_registry> rooms() noexcept;
@@ -253,17 +343,17 @@ public:
     /// The allocator for large values (crdt/buffer_builder.hpp). A running node releases unused buffers in steps.
     [[nodiscard]] crdt::buffer_allocator& buffers() noexcept;
 
-    /// Returns a timestamp later than any that this node has issued or accepted. Use it for types ordered by write
-    /// time: `prices.edit([&](auto map) { map.put("tea", 3, self.stamp()); })`. If you used a clock of your own, a
+    /// Returns a timestamp later than any that this node has issued or accepted. Use it for crdt types that take a
+    /// time: `prices.update([&](auto map) { map.put("tea", 3, node.stamp()); })`. If you used a clock of your own, a
     /// write could get an earlier timestamp than the value that it replaces, and would be lost silently.
     [[nodiscard]] crdt::timestamp stamp() { return objects_.stamp(); }
 
     /// Calls change(), which may change any number of objects. Other nodes see either all of these changes or none:
-    /// `self.change_together([&] { from.change(...); to.change(...); })`. However, a partial result can be visible if
+    /// `node.batch([&] { from.update(...); to.update(...); })`. However, a partial result can be visible if
     /// the changes together exceed delta_options::group_bytes_max or a member's size limit for objects, or if they
     /// arrive in a state transfer.
     template <class Change>
-    void change_together(Change&& change) {
+    void batch(Change&& change) {
         struct keeper {
             ~keeper() { objects.keep_together(); }
 
@@ -275,9 +365,9 @@ public:
         std::forward<Change>(change)();
     }
 
-    /// Calls change(), and traces its changes as one write: `self.traced(context, [&] { hits.edit(...); })`. The trace
-    /// hooks of all nodes are told the steps of this write (telemetry/TRACING.md). Nothing is traced if the context is
-    /// not sampled, or if change() changes no object. Propagates the exceptions of change().
+    /// Calls change(), and traces its changes as one write: `node.traced(context, [&] { hits.update(...); })`. The
+    /// trace hooks of all nodes are told the steps of this write (docs/guides/tracing.md). Nothing is traced if the
+    /// context is not sampled, or if change() changes no object. Propagates the exceptions of change().
     template <class Change>
     void traced(const trace_context& context, Change&& change) {
         trace(context, [&change] { std::forward<Change>(change)(); });
@@ -287,14 +377,14 @@ public:
     /// at the end of a turn, and when the node stops. The hook may use the node. If it throws, the exception is logged.
     [[nodiscard]] subscription on_trace(std::function<void(const trace_event&)> hook);
 
-    /// Calls `told` for every object that changes, here or on another node.
-    [[nodiscard]] subscription on_change(change_callback told);
+    /// Calls `callback` for every object that changes, here or on another node.
+    [[nodiscard]] subscription on_change(change_callback callback);
 
-    /// Calls `told` for every object that another node changes, and not for local writes.
-    [[nodiscard]] subscription on_change_elsewhere(change_callback told);
+    /// Calls `callback` for every object that another node changes, and not for local writes.
+    [[nodiscard]] subscription on_remote_change(change_callback callback);
 
-    /// Calls `told` whenever a link to a peer comes up or goes down.
-    [[nodiscard]] subscription on_peer(std::function<void(const peer_event&)> told);
+    /// Calls `callback` whenever a link to a peer comes up or goes down.
+    [[nodiscard]] subscription on_peer(std::function<void(const peer_event&)> callback);
 
     /// The identity of this node: its id and current incarnation.
     [[nodiscard]] const crdt::replica_id& self() const noexcept { return objects_.self(); }
@@ -303,29 +393,33 @@ public:
     [[nodiscard]] std::optional<net::endpoint> local_endpoint() const;
 
     /// Sends all local changes without further delay, and returns a mark that identifies them. If one of the changes is
-    /// withheld (BEHAVIOUR.md, "Withheld changes"), no other node and no disk ever acknowledges the mark.
+    /// withheld (docs/reference/guarantees.md, "Withheld changes"), no other node and no disk ever acknowledges the
+    /// mark.
     [[nodiscard]] write_mark mark();
 
-    /// Returns the members that are known to have all writes up to `mark`. Include level.hpp. Copies lost in a restart
+    /// Returns the members that are known to have all writes up to `mark`. Copies lost in a restart
     /// do not count, and durable copies count only while their node is linked to this one.
-    [[nodiscard]] acknowledgements acknowledged(const write_mark& mark, const level& wanted) const;
+    [[nodiscard]] result<acknowledgements> acknowledged(const write_mark& mark,
+                                                        const consistency_level& wanted) const;
 
     /// Waits until the writes up to `mark` meet a level, or until `timeout` has passed. The writes stay in either case.
-    /// For a durable level, the nodes sync their disks at once. object::edit() does this for a single write.
-    [[nodiscard]] net::task<acknowledgements> until_acknowledged(write_mark mark, const level& wanted,
-                                                                 net::nanoseconds timeout);
+    /// For a durable level, the nodes sync their disks at once. object::update() does this for a single write.
+    [[nodiscard]] net::task<result<acknowledgements>>
+    until_acknowledged(write_mark mark, const consistency_level& wanted, net::nanoseconds timeout);
 
     /// Like until_acknowledged(mark(), ...), but also waits for all writes that this node has received from others.
-    [[nodiscard]] net::task<acknowledgements> write_barrier(const level& wanted, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<acknowledgements>> write_barrier(const consistency_level& wanted,
+                                                                    net::nanoseconds timeout);
 
     /// Waits until this node has everything that enough members had when the wait began, or until `timeout` has passed.
-    /// Once level::majority is met, local reads see every write that a majority had acknowledged before the wait. Nodes
-    /// that are loading do not count. Include level.hpp. Throws errc::invalid_options for a durable level.
-    [[nodiscard]] net::task<acknowledgements> read_barrier(const level& wanted, net::nanoseconds timeout);
+    /// Once consistency_level::majority is met, local reads see every write that a majority had acknowledged before the
+    /// wait. Nodes that are loading do not count. Throws errc::invalid_options for a durable level.
+    [[nodiscard]] net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
+                                                                   net::nanoseconds timeout);
 
-    /// Returns a token for everything that was written or could be read on this node so far. Include causal_token.hpp.
+    /// Returns a token for everything that was written or could be read on this node so far.
     /// It covers only ordinary objects: no placed objects, causal operations, presence or Raft groups.
-    /// Never call it within change_together(). Throws errc::limit_exceeded while a change is too large to be sent,
+    /// Never call it within batch(). Throws errc::limit_exceeded while a change is too large to be sent,
     /// and errc::unsupported_type while one needs a version of its type that a member lacks.
     [[nodiscard]] causal_token token();
 
@@ -339,7 +433,7 @@ public:
     /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Concurrent
     /// callers share one disk sync. Throws errc::not_durable if the disk is full or fails, and errc::invalid_options if
     /// node_options::directory is empty. In both cases, the changes stay in memory and are sent to the peers.
-    /// Also throws errc::not_durable while a change is withheld (BEHAVIOUR.md, "Withheld changes").
+    /// Also throws errc::not_durable while a change is withheld (docs/reference/guarantees.md, "Withheld changes").
     [[nodiscard]] net::task<> until_durable();
 
     /// True while changes are made faster than the disk can write them. Await until_durable() before making more. Once
@@ -352,21 +446,23 @@ public:
 
     /// Like repair_now(), but with a single peer. Does nothing and returns false if that peer is not linked.
     /// If objects are repaired, a comparison with all peers follows.
-    bool repair_now(std::uint64_t peer);
+    bool repair_now(node_id peer);
 
-    /// Fetches all ordinary objects of a linked peer and joins them, even if the nodes seem to be equal (BEHAVIOUR.md,
-    /// "Full sync"). Local changes are kept, and both nodes go on serving. Failures are results: include
-    /// delta/full_sync.hpp. Cancelling the task ends only the wait, not the transfer. The node must outlive the task.
-    [[nodiscard]] net::task<full_sync_result> request_full_sync(std::uint64_t peer);
+    /// Fetches all ordinary objects of a linked peer and joins them, even if the nodes seem to be equal
+    /// (docs/reference/guarantees.md, "Full sync"). Local changes are kept, and both nodes go on serving. The value
+    /// counts the objects that have arrived; they stay joined after a failure, whose outcome is then `unknown`. The
+    /// errors are errc::not_linked, `busy`, `not_ready`, `stale`, `incomplete`, `closed` and `interrupted`. Cancelling
+    /// the task ends only the wait, not the transfer. The node must outlive the task.
+    [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
 
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the
     /// node returns, it becomes a member again, and may have to reload its data. Returns false if the node is linked to
-    /// this node or to a peer, if it is unknown, if it was already removed with the same `how`, or if
+    /// this node or to a peer, if it is unknown, if it was already removed with the same `options`, or if
     /// node_options::members is set or the list is agreed (member_service.hpp).
-    bool forget(std::uint64_t node, departure how = departure::for_now);
+    bool remove_member(node_id node, departure kind = departure::for_now);
 
-    /// True if the heartbeats of a node are overdue (membership/failure_detector.hpp). False if it was never linked.
-    [[nodiscard]] bool is_suspected(std::uint64_t node) const noexcept;
+    /// True if the heartbeats of a node are overdue (cluster/failure_detector.hpp). False if it was never linked.
+    [[nodiscard]] bool is_suspected(node_id node) const noexcept;
 
     /// Uses other TLS credentials for new links. Within security_options::check_interval, links whose peers they revoke
     /// or no longer trust are closed. After a change of the certificate, the links are opened again, one at a time.
@@ -374,15 +470,15 @@ public:
     void replace_credentials(const net::tls_credentials& credentials);
 
     /// Ends the link to a node and refuses new ones until heal(). Simulates a partition.
-    void cut(std::uint64_t node);
+    void cut(node_id node);
 
-    void heal(std::uint64_t node);
+    void heal(node_id node);
 
-    /// True while a later process runs with this node's id. Changing an object then throws errc::overtaken. Give
+    /// True while a later process runs with this node's id. Changing an object then throws errc::fenced. Give
     /// each process an id of its own.
-    [[nodiscard]] bool is_overtaken() const noexcept;
+    [[nodiscard]] bool is_fenced() const noexcept;
 
-    /// Include node_status.hpp to use the result.
+    /// Returns the state of this node, of its links and of its peers.
     [[nodiscard]] node_status status() const;
 
     /// Like status(), but stays small if the cluster has had thousands of nodes. It leaves out the version vectors and
@@ -390,22 +486,24 @@ public:
     /// those whose links ended most recently, then those that started most recently.
     [[nodiscard]] node_status brief_status() const;
 
-    /// Returns how far each member is behind this node, in changes and in seconds. Include cluster_lag.hpp. Like a
+    /// Returns how far each member is behind this node, in changes and in seconds. Like a
     /// token, this covers only ordinary objects.
     [[nodiscard]] cluster_lag lag() const;
 
-    /// Returns the last `count` writes of this node, newest first. Include update_log.hpp.
+    /// Returns the last `count` writes of this node, newest first.
     [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
 
     /// The log behind recent_updates(). Pass it to an operation_label (update_log.hpp) to name writes.
     [[nodiscard]] update_log& updates() noexcept;
 
-    /// The metrics of this node (telemetry/METRICS.md), to which you can add your own. Include telemetry/registry.hpp.
+    /// The metrics of this node (docs/reference/metrics.md), to which you can add your own.
     [[nodiscard]] telemetry::registry& metrics() noexcept;
 
 private:
     void trace(const trace_context& context, const std::function<void()>& change);
 
+    /// Declared first, because `impl_` refers to the services until it is destroyed.
+    std::unique_ptr<detail::service_host> services_;
     std::unique_ptr<detail::node_impl> impl_;
     object_store& objects_;
     change_feed& changes_;

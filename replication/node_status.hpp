@@ -6,18 +6,14 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/endpoint.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/anti_entropy/convergence.hpp>
-#include <phoenix/replication/delta/delta_counters.hpp>
-#include <phoenix/replication/delta/transfer_status.hpp>
-#include <phoenix/replication/durability/durability_status.hpp>
-#include <phoenix/replication/forgetting/forgetting_status.hpp>
 #include <phoenix/replication/lag_status.hpp>
-#include <phoenix/replication/session/link_compression.hpp>
-#include <phoenix/replication/session/link_totals.hpp>
-#include <phoenix/replication/session/mesh_counters.hpp>
-#include <phoenix/replication/session/refusal_status.hpp>
-#include <phoenix/replication/session/security_options.hpp>
-#include <phoenix/replication/session/target_status.hpp>
+#include <phoenix/replication/shard/delta/delta_status.hpp>
+#include <phoenix/replication/shard/gc/gc_status.hpp>
+#include <phoenix/replication/shard/persistence/durability_status.hpp>
+#include <phoenix/replication/shard/repair/convergence.hpp>
+#include <phoenix/replication/transport/link_compression.hpp>
+#include <phoenix/replication/transport/mesh_status.hpp>
+#include <phoenix/replication/transport/security_options.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -39,7 +35,7 @@ struct link_status {
     std::uint64_t sent_bytes = 0;
     std::size_t queued_bytes = 0;
     /// Compression statistics for the frames that this node has sent.
-    packing_figures packing;
+    compression_figures packing;
     /// Totals over all links to the peer's node id, including links to its earlier incarnations.
     link_totals totals;
     /// The send window: the size of the batches that were sent and are not acknowledged yet, and its limit.
@@ -59,7 +55,7 @@ struct peer_status {
     /// True if the link was cut by node::cut().
     bool is_cut = false;
     bool is_member = true;
-    /// The verdict of the failure detector (membership/failure_detector.hpp).
+    /// The verdict of the failure detector (cluster/failure_detector.hpp).
     double phi = 0;
     bool is_suspected = false;
     /// Number of batches that this node has and the peer may lack.
@@ -90,8 +86,8 @@ struct memory_status {
     buffer_status batches;
     /// The backlog of changes not yet written to disk. The share is 0 without node_options::directory.
     buffer_status journal;
-    /// Temporary copies of objects, made in order to drop their tombstones (forgetting/collector.hpp).
-    buffer_status forgetting;
+    /// Temporary copies of objects, made in order to drop their tombstones (shard/gc/tombstone_collector.hpp).
+    buffer_status gc;
     /// The rest of the limit, less the buffer of a recording, for the objects and the links; 0 without a limit.
     std::size_t objects_share = 0;
 };
@@ -114,9 +110,9 @@ struct node_status {
     std::string driver;
     /// The listen addresses, with the ports that the kernel chose.
     std::vector<net::endpoint> listens;
-    /// Phase of the node's life cycle (membership/life_cycle.hpp).
+    /// Phase of the node's life cycle (shard/progress/life_cycle.hpp).
     codec::node_phase phase = codec::node_phase::loading;
-    bool is_overtaken = false;
+    bool is_fenced = false;
     /// In microseconds since 1970.
     std::uint64_t cluster_time = 0;
     /// See node::is_time_provisional().
@@ -141,7 +137,7 @@ struct node_status {
     std::uint64_t evicted_batches = 0;
     bool receives_transfer = false;
     convergence_status convergence;
-    forgetting_status forgetting;
+    gc_status gc;
     memory_status memory;
     /// Empty without node_options::directory.
     std::optional<durability_status> durability;

@@ -6,7 +6,7 @@
 //   for (const auto& each : lobby.entries()) { ... each.owner.node, each.value ... }
 //
 // An entry is hidden while no member has heard from its node for 5 s, and is shown again if the node returns. Presence
-// is not a lock: nodes that are cut off from each other see different entries. presence/README.md has the details.
+// is not a lock: nodes that are cut off from each other see different entries. docs/guides/presence.md has the details.
 //
 // T needs an encoding (crdt/bytes.hpp), but no registration. Use the same T for a room on all nodes: entries that
 // cannot be decoded are left out. Use all handles only on the loop's thread. They may outlive the node.
@@ -109,7 +109,7 @@ public:
     /// Adds an entry, which this node shows at once. Throws errc::limit_exceeded if the room's name and the encoded
     /// value exceed 4 KiB together, or if this node's entries would exceed presence_options::own_bytes_max. Throws
     /// errc::invalid_options if the room's name is empty, or if the node's limit for frames is below 8 KiB. Throws
-    /// errc::stopping and errc::overtaken.
+    /// errc::stopping and errc::fenced.
     presence_handle<T> join(const T& value) {
         return presence_handle<T>(registry_, registry_->join(room_, crdt::encode(value)));
     }
@@ -128,14 +128,14 @@ public:
     /// Returns the number of visible entries, without decoding them. So it also counts entries of another type.
     [[nodiscard]] std::size_t size() const noexcept { return registry_->size(room_); }
 
-    /// Calls `told` with presence_event::joined for each entry that is visible now, and then for every change, here or
-    /// on another node. Applying the events in order therefore gives the result of entries(). Calls come at the end of
-    /// a turn while the node runs, never from join() or on_change(). The callback may use the node and all handles. Its
-    /// exceptions are logged.
-    [[nodiscard]] subscription on_change(callback told) {
-        return registry_->subscribe(room_, [told = std::move(told)](const encoded_change& change) {
+    /// Calls `callback` with presence_event::joined for each entry that is visible now, and then for every change, here
+    /// or on another node. Applying the events in order therefore gives the result of entries(). Calls come at the end
+    /// of a turn while the node runs, never from join() or on_change(). The callback may use the node and all handles.
+    /// Its exceptions are logged.
+    [[nodiscard]] subscription on_change(callback handler) {
+        return registry_->subscribe(room_, [handler = std::move(handler)](const encoded_change& change) {
             if (const auto decoded = presence_entry<T>::decode(change.entry)) {
-                told(change.what, *decoded);
+                handler(change.what, *decoded);
             }
         });
     }

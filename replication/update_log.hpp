@@ -2,7 +2,7 @@
 //
 //   {
 //       const operation_label label(self.updates(), "checkout");      // optional
-//       basket.edit(...);
+//       basket.update(...);
 //   }
 //   for (const logged_update& each : self.recent_updates(10)) {
 //       std::cout << each.operation << ' ' << each.key << ' ' << each.time_us << ' ' << each.batch << '\n';
@@ -15,7 +15,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
-#include <phoenix/replication/store/stored_object.hpp>
+#include <phoenix/replication/shard/store/stored_object.hpp>
 
 #include <array>
 #include <cstddef>
@@ -81,7 +81,7 @@ public:
 
     /// Returns the last `count` writes, newest first. `node` and `joined` are the id and the version vector of the
     /// node. `now` and `cluster_time` are the same moment on two clocks.
-    [[nodiscard]] std::vector<logged_update> last(std::size_t count, std::uint64_t node,
+    [[nodiscard]] std::vector<logged_update> last(std::size_t count, node_id node,
                                                   const crdt::version_vector& joined, net::monotonic_time now,
                                                   std::uint64_t cluster_time) const;
 

@@ -22,10 +22,10 @@ from peers.processes import ROOT, Failed, build
 
 FOLDER = ROOT / "build" / "matrix"
 RELEASE = ROOT / "build" / "release"
-PEER = "examples/resp/phoenix-peer"
+PEER = "examples/peer/phoenix-peer"
 TOOLS = "cmake ninja meson pkg-config"
-LIBRARIES = "asio flatbuffers libboost-devel liburing openssl cli11 tomlplusplus xxhash zlib lz4-c snappy zstd ncurses rapidcheck"
-ARM_LIBRARIES = "liburing-dev libxxhash-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev"
+LIBRARIES = "asio flatbuffers fmt libboost-devel liburing openssl cli11 tomlplusplus xxhash zlib lz4-c snappy zstd ncurses rapidcheck"
+ARM_LIBRARIES = "libfmt-dev liburing-dev libxxhash-dev libssl-dev zlib1g-dev liblz4-dev libsnappy-dev libzstd-dev"
 
 
 @dataclass(frozen=True)
@@ -35,7 +35,7 @@ class Scope:
 
 
 # The other end-to-end tests have time limits that need an optimized build.
-UNIT_TESTS = Scope("all", "^(net|codec|crdt|replication|resp)/|^house/(mistakes|char|package|service)"
+UNIT_TESTS = Scope("all", "^(net|codec|crdt|replication|resp)/|^lint/(mistakes|char|package|service)"
                           "|^peers/(config|arguments)")
 RUNTIME = Scope("phoenix_tests_net phoenix_tests_codec", "^(net|codec)/")
 CODEC = Scope("phoenix_tests_codec", "^codec/")
@@ -96,7 +96,7 @@ class Job:
 
 def with_cmake(job, packages, standard, scope, flags=""):
     job.use_toolchain(packages, flags)
-    job.test_with_cmake(scope, f"-DCMAKE_CXX_STANDARD={standard}", f"-DPHOENIX_PROMETHEUS={'prometheus' in packages}")
+    job.test_with_cmake(scope, f"-DCMAKE_CXX_STANDARD={standard}")
     job.compare_peers()
 
 
@@ -111,7 +111,7 @@ def with_meson(job, packages, standard):
 
 def in_a_service(job):
     headers = job.download(job.folder / "packages", "asio libboost-headers") / "include"
-    job.run("testing", sys.executable, "-B", "tests/house/service/try_service.py", RELEASE, f"-DSERVICE_ASIO={headers}",
+    job.run("testing", sys.executable, "-B", "tests/lint/service/try_service.py", RELEASE, f"-DSERVICE_ASIO={headers}",
             f"-DSERVICE_BOOST={headers}")
 
 
@@ -148,7 +148,7 @@ def on_aarch64(job):
     job.env.update(CC="aarch64-linux-gnu-gcc", CXX="aarch64-linux-gnu-g++",
                    CXXFLAGS=f"-idirafter {root}/usr/include/aarch64-linux-gnu {job.env.get('CXXFLAGS', '')}")
     job.test_with_cmake(CODEC, "-DCMAKE_SYSTEM_NAME=Linux", "-DCMAKE_SYSTEM_PROCESSOR=aarch64", f"-DCMAKE_FIND_ROOT_PATH={root}",
-                        f"-DCMAKE_CROSSCOMPILING_EMULATOR={';'.join(emulator)}", "-DPHOENIX_PROMETHEUS=OFF",
+                        f"-DCMAKE_CROSSCOMPILING_EMULATOR={';'.join(emulator)}",
                         "-DPHOENIX_NCURSES=OFF", "-DPHOENIX_CRDT_TESTS=OFF")
     wrapper = job.folder / "phoenix-peer"
     wrapper.write_text(f'#!/bin/sh\nexec {shlex.join([*emulator, str(job.build / PEER)])} "$@"\n')
@@ -156,15 +156,15 @@ def on_aarch64(job):
     job.compare_peers(wrapper)
 
 
-# For each row: a description, a function, and its arguments. conda-forge's prometheus-cpp needs OpenSSL 3. Like its
-# Boost.Test, it also needs libstdc++.
+# For each row: a description, a function, and its arguments. conda-forge's Boost.Test needs libstdc++.
 ROWS = {
     "gcc13": ("C++20; the tests of net and codec", with_cmake, "gxx=13", 20, RUNTIME),
     "gcc14": ("C++23; the tests of codec", with_cmake, "gxx=14", 23, CODEC),
     "gcc15": ("C++20, OpenSSL 4; the tests of net and codec", with_cmake, "gxx=15 openssl>=4", 20, RUNTIME),
-    "gcc16": ("C++23; all programs and unit tests", with_cmake, "gxx=16 prometheus-cpp", 23, UNIT_TESTS),
-    "clang": ("libstdc++, C++23, Meson; the tests of codec", with_meson, "clangxx prometheus-cpp", 23),
-    "libc++": ("clang, C++20; simulated clusters", with_cmake, "clangxx libcxx-devel", 20, SIMULATION, "-stdlib=libc++"),
+    "gcc16": ("C++23; all programs and unit tests", with_cmake, "gxx=16", 23, UNIT_TESTS),
+    "clang": ("libstdc++, C++23, Meson; the tests of codec", with_meson, "clangxx", 23),
+    "libc++": ("clang, C++20; simulated clusters", with_cmake, "clangxx libcxx-devel", 20, SIMULATION,
+               "-stdlib=libc++ -DFMT_HEADER_ONLY"),
     "aarch64": ("cross-compiled, under QEMU; the tests of codec", on_aarch64),
     "service": ("the release build, inside services with the newest Asio and Boost.Asio", in_a_service),
 }

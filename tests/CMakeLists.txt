@@ -1,15 +1,5 @@
 include(phoenix_tests)
 
-if(PHOENIX_PLANTS)
-  # A build with planted bugs has only the programs that simulation/planted_violations.py runs.
-  add_subdirectory(simulation)
-  add_subdirectory(codec)
-  add_subdirectory(replication)
-  phoenix_command_test(simulation/planted_violations
-    "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/simulation/planted_violations.py" "$<TARGET_FILE:phoenix_sim>"
-    "$<TARGET_FILE:phoenix_tests_codec>" "$<TARGET_FILE:phoenix_tests_replication>")
-  return()
-endif()
 if(PHOENIX_TESTS)
   add_subdirectory(net)
   set(folders net)
@@ -41,17 +31,20 @@ if(PHOENIX_TESTS)
     endforeach()
     if(PHOENIX_EXAMPLES AND PHOENIX_SANITIZE MATCHES "address")
       get_property(programs DIRECTORY "${PROJECT_SOURCE_DIR}/examples" PROPERTY BUILDSYSTEM_TARGETS)
-      foreach(program IN ITEMS ${programs} example_resp example_resp_client example_bench example_phoenix_bench
+      foreach(program IN ITEMS ${programs} example_peer example_resp_client example_bench example_phoenix_bench
               example_phoenix_peer phoenix_sim phoenix_sim_runner)
         target_compile_options(${program} PRIVATE -O0)
       endforeach()
     endif()
   endif()
   # The static checks do not depend on the build, and the end-to-end tests measure times, so neither runs under sanitizers.
+  # Nor does the code of the guides, which uses nothing that other tests leave out.
   if(NOT PHOENIX_SANITIZE)
-    add_subdirectory(house)
+    add_subdirectory(guides)
+    add_subdirectory(lint)
     add_subdirectory(peers)
-    phoenix_command_test(models/forgetting "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/models/forgetting.py")
+    phoenix_command_test(mutations/apply "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/mutations/run.py" --check)
+    phoenix_command_test(models/garbage_collection "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/models/garbage_collection.py")
     phoenix_command_test(models/absence "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/models/absence.py")
     phoenix_command_test(models/cluster_time "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/models/cluster_time.py")
   endif()

@@ -11,6 +11,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include <flatbuffers/flatbuffers.h>
 
@@ -53,8 +54,13 @@ public:
         return column(std::span(reinterpret_cast<const std::uint8_t*>(values.data()), values.size()));
     }
 
-    template <class Struct, class Row>
-    [[nodiscard]] flatbuffers::Offset<flatbuffers::Vector<const Struct*>> rows(std::span<const Row> values) {
+    template <class Element>
+    [[nodiscard]] auto column(const std::vector<Element>& values) {
+        return column(std::span(values));
+    }
+
+    template <class Struct, class Rows, class Row = typename Rows::value_type>
+    [[nodiscard]] flatbuffers::Offset<flatbuffers::Vector<const Struct*>> rows(const Rows& values) {
         static_assert(sizeof(Struct) == sizeof(Row) && alignof(Struct) == alignof(Row));
         return values.empty() ? 0
                               : builder_.CreateVectorOfStructs(reinterpret_cast<const Struct*>(values.data()),
@@ -99,31 +105,83 @@ template <class Table>
 
 /// Checks the alignment of a vector's elements. FlatBuffers' verifier checks only the alignment of the vector's length.
 /// Empty vectors are exempt, since many builders do not align them.
-void require_aligned(std::string_view place, const void* at, std::size_t alignment);
+void require_aligned(std::string_view where, const void* at, std::size_t alignment);
 
 template <class Number>
-[[nodiscard]] std::span<const Number> column(std::string_view place,
+[[nodiscard]] std::span<const Number> column(std::string_view where,
                                              const flatbuffers::Vector<Number>* values) {
     if (values == nullptr || values->size() == 0) {
         return {};
     }
-    require_aligned(place, values->Data(), alignof(Number));
+    require_aligned(where, values->Data(), alignof(Number));
     return {reinterpret_cast<const Number*>(values->Data()), values->size()};
 }
 
 template <class Row, class Struct>
-[[nodiscard]] std::span<const Row> rows(std::string_view place,
+[[nodiscard]] std::span<const Row> rows(std::string_view where,
                                         const flatbuffers::Vector<const Struct*>* values) {
     static_assert(sizeof(Struct) == sizeof(Row) && alignof(Struct) == alignof(Row));
     if (values == nullptr || values->size() == 0) {
         return {};
     }
-    require_aligned(place, values->Data(), alignof(Row));
+    require_aligned(where, values->Data(), alignof(Row));
     return {reinterpret_cast<const Row*>(values->Data()), values->size()};
 }
 
 [[nodiscard]] std::span<const std::byte> bytes(const flatbuffers::Vector<std::uint8_t>* values) noexcept;
 
 [[nodiscard]] std::string_view text(const flatbuffers::String* value) noexcept;
+
+[[nodiscard]] inline std::string_view text(std::span<const std::byte> value) noexcept {
+    return {reinterpret_cast<const char*>(value.data()), value.size()};
+}
+
+template <class Element>
+[[nodiscard]] std::vector<Element> owned(std::span<const Element> values) {
+    return {values.begin(), values.end()};
+}
+
+/// A list for each row of a message, in two columns: the end position of each list, and the elements of all lists.
+template <class Element>
+struct lists {
+    std::span<const std::uint32_t> ends;
+    std::span<const Element> values;
+
+    /// `where` names the column of end positions.
+    void check(std::string_view where, std::size_t row_count) const {
+        require_rows(where, row_count, ends.size());
+        require_ends(where, ends, values.size());
+    }
+
+    /// Precondition: check() has passed.
+    [[nodiscard]] std::span<const Element> operator[](std::size_t row) const noexcept {
+        return values.first(ends[row]).subspan(row == 0 ? 0 : ends[row - 1]);
+    }
+};
+
+/// Returns checked lists. `where` names the column of end positions.
+template <class Element>
+[[nodiscard]] lists<Element> read_lists(std::string_view where, std::size_t row_count,
+                                        const flatbuffers::Vector<std::uint32_t>* ends,
+                                        std::span<const Element> values) {
+    const lists<Element> all{column(where, ends), values};
+    all.check(where, row_count);
+    return all;
+}
+
+template <class Element>
+struct lists_writer {
+    std::vector<std::uint32_t> ends = {};
+    std::vector<Element> values = {};
+
+    void add(std::span<const Element> list) {
+        values.insert(values.end(), list.begin(), list.end());
+        ends.push_back(static_cast<std::uint32_t>(values.size()));
+    }
+
+    void add_text(std::string_view value) { add(std::as_bytes(std::span(value))); }
+
+    [[nodiscard]] lists<Element> view() const noexcept { return {ends, values}; }
+};
 
 } // namespace phoenix::codec::detail

@@ -2,6 +2,8 @@
 #include <phoenix/codec/detail/methods.hpp>
 #include <phoenix/config.hpp>
 
+#include <fmt/format.h>
+
 #if PHOENIX_HAS_LZ4
 
 #include <algorithm>
@@ -21,7 +23,7 @@ constexpr std::uint32_t lz4_window_max = 64 * 1024;
 class lz4_history {
 public:
     explicit lz4_history(std::uint32_t window_bytes)
-        : window_(std::min(window_bytes, lz4_window_max)), bytes_(window_ + 2 * packed_bytes_max) {}
+        : window_(std::min(window_bytes, lz4_window_max)), bytes_(window_ + 2 * compressed_block_max) {}
 
     [[nodiscard]] bool has_room(std::size_t size) const noexcept { return used_ + size <= bytes_.size(); }
 
@@ -87,7 +89,7 @@ public:
             static_cast<int>(raw_length), history_.begin(), static_cast<int>(history_.used()));
         if (size != static_cast<int>(raw_length)) {
             refuse_block(compression::lz4, raw_length,
-                         size < 0 ? "damaged or longer data" : std::to_string(size) + " bytes");
+                         size < 0 ? "damaged or longer data" : fmt::format("{} bytes", size));
         }
         history_.set_used(history_.used() + raw_length);
         return {reinterpret_cast<const std::byte*>(to), raw_length};

@@ -2,6 +2,8 @@
 #include <phoenix/codec/detail/methods.hpp>
 #include <phoenix/config.hpp>
 
+#include <fmt/format.h>
+
 #if PHOENIX_HAS_SNAPPY
 
 #include <algorithm>
@@ -32,7 +34,7 @@ public:
         const auto* const from = reinterpret_cast<const char*>(packed.data());
         std::size_t size = 0;
         if (!::snappy::GetUncompressedLength(from, packed.size(), &size) || size != raw_length) {
-            refuse_block(compression::snappy, raw_length, std::to_string(size) + " bytes");
+            refuse_block(compression::snappy, raw_length, fmt::format("{} bytes", size));
         }
         out_.resize(std::max<std::size_t>(out_.size(), raw_length));
         if (!::snappy::RawUncompress(from, packed.size(), reinterpret_cast<char*>(out_.data()))) {
@@ -47,11 +49,11 @@ private:
 
 } // namespace
 
-std::unique_ptr<compressor> make_snappy_compressor() {
+std::unique_ptr<compressor> make_snappy_compressor(std::uint32_t /*window_bytes*/) {
     return std::make_unique<snappy_compressor>();
 }
 
-std::unique_ptr<decompressor> make_snappy_decompressor() {
+std::unique_ptr<decompressor> make_snappy_decompressor(std::uint32_t /*window_bytes*/) {
     return std::make_unique<snappy_decompressor>();
 }
 

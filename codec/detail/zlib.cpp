@@ -5,6 +5,8 @@
 #include <phoenix/codec/detail/methods.hpp>
 #include <phoenix/config.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <new>
@@ -37,9 +39,6 @@ public:
         }
     }
 
-    zlib_compressor(const zlib_compressor&) = delete;
-    zlib_compressor& operator=(const zlib_compressor&) = delete;
-
     ~zlib_compressor() override { deflateEnd(&state_); }
 
     [[nodiscard]] std::size_t compress(std::span<const std::byte> raw, std::span<std::byte> out) override {
@@ -64,9 +63,6 @@ public:
         }
     }
 
-    zlib_decompressor(const zlib_decompressor&) = delete;
-    zlib_decompressor& operator=(const zlib_decompressor&) = delete;
-
     ~zlib_decompressor() override { inflateEnd(&state_); }
 
     [[nodiscard]] std::span<const std::byte> decompress(std::span<const std::byte> packed,
@@ -84,7 +80,7 @@ public:
         }
         if (state_.avail_out != spare_bytes) {
             refuse_block(compression::zlib, raw_length,
-                         std::to_string(raw_length + spare_bytes - state_.avail_out) + " bytes");
+                         fmt::format("{} bytes", raw_length + spare_bytes - state_.avail_out));
         }
         return {out_.data(), raw_length};
     }

@@ -2,6 +2,8 @@
 #include <phoenix/codec/detail/methods.hpp>
 #include <phoenix/config.hpp>
 
+#include <fmt/format.h>
+
 #if PHOENIX_HAS_ZSTD
 
 #include <algorithm>
@@ -75,7 +77,7 @@ public:
         }
         if (from.pos != from.size || to.pos != raw_length) {
             refuse_block(compression::zstd, raw_length,
-                         from.pos != from.size ? "a longer block" : std::to_string(to.pos) + " bytes");
+                         from.pos != from.size ? "a longer block" : fmt::format("{} bytes", to.pos));
         }
         return {out_.data(), raw_length};
     }

@@ -4,6 +4,8 @@
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/explain.hpp>
 
+#include <fmt/format.h>
+
 #include <charconv>
 #include <limits>
 #include <utility>
@@ -22,16 +24,17 @@ void add(std::int64_t& total, std::int64_t amount) {
 
 void expect_positive(const std::string& name, std::int64_t amount) {
     if (amount < 1) {
-        throw_error(errc::invalid_operation, "expected claims of 1 or more, found " + std::to_string(amount) +
-                                                 " for " + quoted_text(name) +
-                                                 ": omit names that claim nothing");
+        throw_error(
+            errc::invalid_operation,
+            fmt::format("expected claims of 1 or more, found {} for {}: omit names that claim nothing",
+                        amount, quoted_text(name)));
     }
 }
 
 void expect_available(std::int64_t available) {
     if (available < 0) {
         throw_error(errc::negative_amount,
-                    "expected 0 or more units to be available, found " + std::to_string(available));
+                    fmt::format("expected 0 or more units to be available, found {}", available));
     }
 }
 
@@ -89,10 +92,10 @@ claims claims::read(byte_reader& in) {
     return made;
 }
 
-std::string to_text(const claims& shown) {
+std::string to_string(const claims& shown) {
     std::string text;
     for (const auto& [name, amount] : shown.amounts) {
-        text += (text.empty() ? "" : ", ") + name + " " + std::to_string(amount);
+        text += fmt::format("{}{} {}", text.empty() ? "" : ", ", name, amount);
     }
     return text;
 }
@@ -100,8 +103,8 @@ std::string to_text(const claims& shown) {
 void resource_options::validate() const {
     if (available && *available < 0) {
         throw_error(errc::negative_amount,
-                    "resource_options: expected the field `available` to be at least 0, found " +
-                        std::to_string(*available));
+                    fmt::format("resource_options: expected the field `available` to be at least 0, found {}",
+                                *available));
     }
 }
 
@@ -125,19 +128,18 @@ claims share(const claims& asked, std::int64_t available) {
 
 strategy<claims> resource_allocation(const resource_options& options) {
     options.validate();
-    return {"resource_allocation", [options](const context<claims>& about) {
-                const claims asked = total_of(latest(about.siblings));
-                const std::int64_t sum = sum_of(asked);
-                const auto given = about.metadata.find("available");
-                const std::int64_t available = given != about.metadata.end()
-                                                   ? number_from(given->second)
-                                                   : options.available.value_or(sum);
-                claims granted = share(asked, available);
-                return outcome<claims>::resolved(
-                    std::move(granted),
-                    std::to_string(sum) + " asked for, " + std::to_string(available) +
-                        " available: " + (sum <= available ? "all granted" : "scaled in proportion"));
-            }};
+    return {
+        "resource_allocation", [options](const context<claims>& about) {
+            const claims asked = total_of(latest(about.siblings));
+            const std::int64_t sum = sum_of(asked);
+            const auto given = about.metadata.find("available");
+            const std::int64_t available =
+                given != about.metadata.end() ? number_from(given->second) : options.available.value_or(sum);
+            claims granted = share(asked, available);
+            return outcome<claims>::resolved(
+                std::move(granted), fmt::format("{} asked for, {} available: {}", sum, available,
+                                                sum <= available ? "all granted" : "scaled in proportion"));
+        }};
 }
 
 } // namespace phoenix::crdt::conflict

@@ -3,7 +3,10 @@
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/explain.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <array>
 #include <limits>
 #include <utility>
 
@@ -33,8 +36,7 @@ std::string joined(const Items& items, Show show) {
 void value::expect_signed(std::uint64_t number) {
     if (number > static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max())) {
         throw_error(errc::invalid_operation,
-                    "conflict::value: expected a number of at most 2^63 - 1, found " +
-                        std::to_string(number));
+                    fmt::format("conflict::value: expected a number of at most 2^63 - 1, found {}", number));
     }
 }
 
@@ -44,9 +46,11 @@ value::value(Items items, std::size_t deepest) : depth_(static_cast<std::uint8_t
         depth_ = std::max(depth_, static_cast<std::uint8_t>(held_by(each).depth_ + 1));
     }
     if (depth_ > depth_max) {
-        throw_error(errc::limit_exceeded,
-                    "expected at most " + std::to_string(depth_max) +
-                        " levels of nesting, found one more: store the parts as separate values");
+        throw_error(
+            errc::limit_exceeded,
+            fmt::format(
+                "expected at most {} levels of nesting, found one more: store the parts as separate values",
+                depth_max));
     }
     held_ = std::make_shared<const Items>(std::move(items));
 }
@@ -107,7 +111,7 @@ value value::read(byte_reader& in, std::size_t depth) {
     const auto found =
         static_cast<kind>(in.read_varint(static_cast<std::uint64_t>(kind::map), "a kind number"));
     if (found >= kind::list && depth == depth_max) {
-        byte_reader::fail_at(start, "at most " + std::to_string(depth_max) + " levels of nesting");
+        byte_reader::fail_at(start, fmt::format("at most {} levels of nesting", depth_max));
     }
     switch (found) {
     case kind::integer:
@@ -156,28 +160,15 @@ value value::read(byte_reader& in, std::size_t depth) {
 }
 
 const char* name(value::kind kind) noexcept {
-    switch (kind) {
-    case value::kind::integer:
-        return "integer";
-    case value::kind::real:
-        return "real";
-    case value::kind::text:
-        return "text";
-    case value::kind::bytes:
-        return "bytes";
-    case value::kind::list:
-        return "list";
-    case value::kind::set:
-        return "set";
-    case value::kind::map:
-        return "map";
-    }
-    return "unknown";
+    static constexpr std::array names{"integer", "real", "text", "bytes", "list", "set", "map"};
+    static_assert(names.size() == static_cast<std::size_t>(value::kind::map) + 1);
+    const auto index = static_cast<std::size_t>(kind);
+    return index < names.size() ? names[index] : "unknown";
 }
 
-std::string to_text(const value& shown) {
+std::string to_string(const value& shown) {
     const auto plain = [](const value& each) {
-        return to_text(each);
+        return to_string(each);
     };
     if (const auto* const number = shown.as<std::int64_t>()) {
         return std::to_string(*number);
@@ -199,7 +190,7 @@ std::string to_text(const value& shown) {
     }
     return "{" +
            joined(*shown.as<value::map>(),
-                  [](const auto& each) { return quoted_text(each.first) + ": " + to_text(each.second); }) +
+                  [](const auto& each) { return quoted_text(each.first) + ": " + to_string(each.second); }) +
            "}";
 }
 

@@ -4,8 +4,6 @@
 // A slot is a replica's number in one state's causal context. A dot that moves to another state must be translated.
 #pragma once
 
-#include <phoenix/config.hpp>
-
 #include <compare>
 #include <cstdint>
 

@@ -4,7 +4,6 @@
 #include <phoenix/crdt/core/dot_store.hpp>
 
 #include <cstdint>
-#include <memory>
 #include <utility>
 #include <vector>
 

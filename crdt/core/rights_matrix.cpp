@@ -1,5 +1,7 @@
 #include <phoenix/crdt/core/rights_matrix.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <limits>
 
@@ -88,13 +90,13 @@ void rights_matrix::write(byte_writer& out) const {
         out.write_varint(total[spent]);
         previous = &each;
     }
-    const auto place = [&](const replica_id& replica) {
+    const auto index = [&](const replica_id& replica) {
         return static_cast<std::uint64_t>(std::ranges::lower_bound(all, replica) - all.begin());
     };
     out.write_varint(given_.size());
     for (const auto& each : given_) {
-        out.write_varint(place(each.key.first));
-        out.write_varint(place(each.key.second));
+        out.write_varint(index(each.key.first));
+        out.write_varint(index(each.key.second));
         out.write_varint(each.total[0]);
     }
 }
@@ -140,9 +142,8 @@ void rights_matrix::explain(explanation& facts) const {
         const auto [received, given] = flow_of(each);
         facts.path.push_back(replica_text(each));
         facts.add(explanation::verdict::stands, std::to_string(rights(each)),
-                  "rights: minted " + std::to_string(total[minted]) + ", received " +
-                      std::to_string(saturated(received)) + ", gave " + std::to_string(saturated(given)) +
-                      ", spent " + std::to_string(total[spent]));
+                  fmt::format("rights: minted {}, received {}, gave {}, spent {}", total[minted],
+                              saturated(received), saturated(given), total[spent]));
         facts.path.pop_back();
     }
 }
@@ -176,9 +177,9 @@ std::vector<replica_id> rights_matrix::replicas() const {
 
 void rights_matrix::require(const char* call, const replica_id& here, std::uint64_t amount) const {
     if (const std::uint64_t held = rights(here); amount > held) {
-        throw_error(errc::insufficient_rights, std::string(call) + ": expected an amount of at most " +
-                                                   std::to_string(held) + " (the rights of replica " +
-                                                   replica_text(here) + "), found " + std::to_string(amount));
+        throw_error(errc::insufficient_rights,
+                    fmt::format("{}: expected an amount of at most {} (the rights of replica {}), found {}",
+                                call, held, replica_text(here), amount));
     }
 }
 

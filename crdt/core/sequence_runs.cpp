@@ -1,7 +1,8 @@
 #include <phoenix/crdt/core/sequence_tree.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
-#include <string>
 
 namespace phoenix::crdt::detail {
 
@@ -85,13 +86,13 @@ std::vector<bool> read_replicas(byte_reader& in, causal_context& context) {
     const std::size_t start = in.position();
     const std::size_t count = in.read_count(3, "replicas");
     if (count > max_replicas) {
-        byte_reader::fail_at(start, "at most 65535 replicas, found " + std::to_string(count));
+        byte_reader::fail_at(start, fmt::format("at most 65535 replicas, found {}", count));
     }
     replica_id previous;
     for (std::size_t i = 0; i < count; ++i) {
         const std::size_t at = in.position();
         replica_id replica;
-        replica.node = in.read_varint();
+        replica.node = node_id(in.read_varint());
         replica.incarnation = in.read_varint();
         if (i > 0 && replica <= previous) {
             byte_reader::fail_at(at, "replicas in ascending order, each once");
@@ -139,8 +140,8 @@ sequence_run read_run(byte_reader& in, replica_slot slot, std::uint64_t before, 
         return run;
     }
     run.stretches.push_back(in.read_varint(length - 1, "a length of live elements"));
-    for (std::uint64_t told = run.stretches[0]; told < length; told += run.stretches.back()) {
-        run.stretches.push_back(1 + in.read_varint(length - told - 1, "a length of the next stretch"));
+    for (std::uint64_t covered = run.stretches[0]; covered < length; covered += run.stretches.back()) {
+        run.stretches.push_back(1 + in.read_varint(length - covered - 1, "a length of the next stretch"));
     }
     return run;
 }

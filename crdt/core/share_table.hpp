@@ -1,4 +1,4 @@
-// The per-replica shares of a counter that supports resetting, forgetting and folding (forgetting.hpp).
+// The per-replica shares of a counter that supports resetting, forgetting and folding (gc.hpp).
 //
 // Each replica has a share, with one total for its increments and one for its decrements. Think of a total `n` as `n`
 // units, numbered from 1 to `n`. Two more numbers determine which units count towards the value:
@@ -17,7 +17,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/explain.hpp>
-#include <phoenix/crdt/forgetting.hpp>
+#include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/max_map.hpp>
 #include <phoenix/crdt/replica.hpp>
 
@@ -103,7 +103,7 @@ public:
         }
     }
 
-    // --- Forgetting (forgetting.hpp).
+    // --- Forgetting (gc.hpp).
 
     [[nodiscard]] bool has_garbage() const noexcept { return std::ranges::any_of(shares_, is_reset); }
 
@@ -113,7 +113,7 @@ public:
 
     /// Drops each share that is reset in `stable` and has not changed since. New shares of `here` start counting from
     /// `above` (see add()). Returns the highest total in the dropped share of `here`, or 0 if none was dropped.
-    std::uint64_t forget(const share_table& stable, const replica_id& here, std::uint64_t above);
+    std::uint64_t collect(const share_table& stable, const replica_id& here, std::uint64_t above);
 
     void keep_only(std::span<const replica_id> writers);
 
@@ -252,22 +252,22 @@ std::uint64_t share_table<Lanes>::add(const replica_id& here, std::size_t lane, 
     if (before > highest - units) {
         return 0;
     }
-    numbers& told = delta.shares_.all_of(here);
+    numbers& in_delta = delta.shares_.all_of(here);
     numbers& mine = shares_.all_of(here);
-    told[total_of(lane)] = mine[total_of(lane)] = before + units;
-    told[floor_of(lane)] = mine[floor_of(lane)] = begins ? before : known[floor_of(lane)];
+    in_delta[total_of(lane)] = mine[total_of(lane)] = before + units;
+    in_delta[floor_of(lane)] = mine[floor_of(lane)] = begins ? before : known[floor_of(lane)];
     if (lane <= down) {
         // If the floor covers all earlier units, the start can be 0, which takes no space when it is encoded.
         const std::uint64_t inverted = begins ? highest : ~before;
-        told[start_of(lane)] = std::max(told[start_of(lane)], inverted);
+        in_delta[start_of(lane)] = std::max(in_delta[start_of(lane)], inverted);
         mine[start_of(lane)] = std::max(mine[start_of(lane)], inverted);
     }
     return before + units;
 }
 
 template <std::size_t Lanes>
-std::uint64_t share_table<Lanes>::forget(const share_table& stable, const replica_id& here,
-                                         std::uint64_t above) {
+std::uint64_t share_table<Lanes>::collect(const share_table& stable, const replica_id& here,
+                                          std::uint64_t above) {
     // Once this replica drops one of its own totals, its new shares in all counters start above that total. Dropping a
     // few huge totals would thus exhaust the 64-bit range everywhere, so they are kept until this incarnation ends.
     constexpr std::uint64_t step_max = std::uint64_t{1} << 40;
@@ -406,17 +406,17 @@ void share_table<Lanes>::write(byte_writer& out) const {
         const numbers& all = each.total;
         write_value(out, each.key);
         std::uint64_t flags = 0;
-        for (std::size_t place = 0; place < 2 * Lanes; ++place) {
-            flags |= std::uint64_t(all[place] > 0) << place;
+        for (std::size_t index = 0; index < 2 * Lanes; ++index) {
+            flags |= std::uint64_t(all[index] > 0) << index;
         }
         for (const std::size_t lane : {up, down}) {
             flags |= all[total_of(lane)] > 0 && start(all, lane) != 0 ? starts_flag : 0;
             flags |= all[total_of(lane)] == 0 && start(all, lane) == 0 ? bare_start_flag << lane : 0;
         }
         out.write_varint(flags);
-        for (std::size_t place = 0; place < 2 * Lanes; ++place) {
-            if (all[place] > 0) {
-                out.write_varint(all[place]);
+        for (std::size_t index = 0; index < 2 * Lanes; ++index) {
+            if (all[index] > 0) {
+                out.write_varint(all[index]);
             }
         }
         for (const std::size_t lane : {up, down}) {
@@ -435,13 +435,13 @@ typename share_table<Lanes>::numbers share_table<Lanes>::read_numbers(byte_reade
         byte_reader::fail_at(at, "a total above zero");
     }
     numbers found{};
-    for (std::size_t place = 0; place < 2 * Lanes; ++place) {
-        if ((flags >> place & 1) == 0) {
+    for (std::size_t index = 0; index < 2 * Lanes; ++index) {
+        if ((flags >> index & 1) == 0) {
             continue;
         }
         const std::size_t number_at = in.position();
-        found[place] = place % 2 == 0 ? in.read_varint() : in.read_varint(found[place - 1], "a floor");
-        if (found[place] == 0) {
+        found[index] = index % 2 == 0 ? in.read_varint() : in.read_varint(found[index - 1], "a floor");
+        if (found[index] == 0) {
             byte_reader::fail_at(number_at, "a number above 0, since its flag is set");
         }
     }

@@ -1,4 +1,4 @@
-"""The hashes of objects, and their Merkle tree. See "Repairs" in codec/WIRE.md."""
+"""The hashes of objects, and their Merkle tree. See "Repairs" in docs/reference/wire.md."""
 
 import ctypes
 import hmac

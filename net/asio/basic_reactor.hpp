@@ -13,7 +13,6 @@
 #include <optional>
 #include <span>
 #include <system_error>
-#include <utility>
 
 namespace phoenix::net::detail {
 

@@ -3,6 +3,8 @@
 #include <phoenix/config.hpp>
 #include <phoenix/net/error.hpp>
 
+#include <fmt/format.h>
+
 #include <cerrno>
 #include <string>
 
@@ -16,7 +18,7 @@ namespace {
 
 void set(int fd, int level, int option, int value, const char* name) {
     if (::setsockopt(fd, level, option, &value, sizeof value) != 0) {
-        throw_error(make_error(errno), std::string("setsockopt ") + name + " to " + std::to_string(value));
+        throw_error(make_error(errno), fmt::format("setsockopt {} to {}", name, value));
     }
 }
 
@@ -213,10 +215,10 @@ std::error_code socket_error(int fd) noexcept {
 }
 
 std::error_code shutdown(int fd, shutdown_side side) noexcept {
-    const int how = side == shutdown_side::receive ? SHUT_RD
-                    : side == shutdown_side::send  ? SHUT_WR
-                                                   : SHUT_RDWR;
-    return make_error(::shutdown(fd, how) == 0 ? 0 : errno);
+    const int direction = side == shutdown_side::receive ? SHUT_RD
+                          : side == shutdown_side::send  ? SHUT_WR
+                                                         : SHUT_RDWR;
+    return make_error(::shutdown(fd, direction) == 0 ? 0 : errno);
 }
 
 } // namespace phoenix::net::detail

@@ -3,8 +3,9 @@
 #include <phoenix/net/detail/require_option.hpp>
 #include <phoenix/net/sim/random.hpp>
 
+#include <fmt/format.h>
+
 #include <initializer_list>
-#include <string>
 #include <string_view>
 #include <utility>
 
@@ -42,7 +43,7 @@ void disk_plan::validate() const {
                                       {"tail", tail},
                                       {"stall", stall}}) {
         if (value < nanoseconds(0) || value > longest) {
-            detail::refuse_option(owner, name, std::to_string(value.count()) + " ns", "0 to 1 h");
+            detail::refuse_option(owner, name, fmt::format("{} ns", value.count()), "0 to 1 h");
         }
     }
     constexpr std::uint64_t all = 1'000'000;

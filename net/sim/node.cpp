@@ -4,6 +4,8 @@
 #include <phoenix/net/sim/detail/sim_driver.hpp>
 #include <phoenix/net/sim/detail/world_core.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <exception>
 #include <functional>
@@ -52,15 +54,15 @@ void node::start() {
     }
 }
 
-void node::end(ending how, bool by_itself) {
-    around_.tell({.what = how == ending::killed       ? happening::killed
-                          : how == ending::lost_power ? happening::lost_power
-                                                      : happening::stopped,
+void node::end(ending kind, bool by_itself) {
+    around_.tell({.what = kind == ending::killed       ? happening::killed
+                          : kind == ending::lost_power ? happening::lost_power
+                                                       : happening::stopped,
                   .node = number_});
-    if (how == ending::lost_power) {
+    if (kind == ending::lost_power) {
         around_.lose_power(number_);
     }
-    if (how != ending::stopped) {
+    if (kind != ending::stopped) {
         driver_->end_process();
     }
     starts_anew_ = by_itself && starts_anew_;
@@ -101,7 +103,7 @@ void node::fail(const std::exception_ptr& error) {
     }
     std::string why = message_of(error);
     around_.tell({.what = happening::failed, .node = number_, .text = why});
-    if (around_.how().restart_after > nanoseconds(0)) {
+    if (around_.options().restart_after > nanoseconds(0)) {
         crash();
     } else if (failure_.empty()) {
         failure_ = std::move(why);
@@ -129,7 +131,7 @@ void node::crash() {
         ++around_.counted().crashes;
         end(ending::crashed);
         comes_back_ = true;
-        at(around_.now() + around_.how().restart_after, [this, process = starts()] {
+        at(around_.now() + around_.options().restart_after, [this, process = starts()] {
             if (starts() == process && comes_back_) {
                 start();
             }
@@ -137,11 +139,11 @@ void node::crash() {
     });
 }
 
-void node::end_soon(std::function<void()> how) {
+void node::end_soon(std::function<void()> action) {
     // The process ends in a separate event, since the program may return while start() still uses the loop.
-    at(around_.now(), [this, process = starts(), how = std::move(how)] {
+    at(around_.now(), [this, process = starts(), action = std::move(action)] {
         if (is_up() && !is_ending_ && starts() == process) {
-            how();
+            action();
         }
     });
 }
@@ -164,18 +166,18 @@ loop_options node::adapted(loop_options options) {
     return options;
 }
 
-void node::journal(log_options& said) {
-    if (!said.sink) {
+void node::journal(log_options& options) {
+    if (!options.sink) {
         // Without a sink, the log goes only to the journal, so everything can be logged.
-        said.level = log_level::trace;
-        said.messages_per_window = std::max(said.messages_per_window, 10'000U);
+        options.level = log_level::trace;
+        options.messages_per_window = std::max(options.messages_per_window, 10'000U);
     }
-    said.sink = [this, own = std::move(said.sink)](const log_record& record) {
+    options.sink = [this, own = std::move(options.sink)](const log_record& record) {
         if (own) {
             own(record);
         }
-        const std::string text = std::string(to_string(record.level)) + " " + std::string(record.component) +
-                                 ": " + std::string(record.message);
+        const std::string text =
+            fmt::format("{} {}: {}", to_string(record.level), record.component, record.message);
         around_.tell({.what = happening::logged, .node = number_, .text = text});
     };
 }

@@ -1,11 +1,12 @@
 #include <phoenix/net/tls/stream.hpp>
 
-#include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/tls/detail/connection.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <new>
@@ -85,8 +86,7 @@ tls_connection& opened(const shared_connection& connection) {
         while (filled < out.size()) {
             const std::size_t taken = co_await read_into(from, out.subspan(filled));
             if (taken == 0) {
-                throw_error(errc::end_of_stream,
-                            "expected " + std::to_string(out.size() - filled) + " more bytes");
+                throw_error(errc::end_of_stream, fmt::format("expected {} more bytes", out.size() - filled));
             }
             filled += taken;
         }
@@ -269,7 +269,8 @@ task<tls_stream> tls_stream::shake_hands(stream socket, std::shared_ptr<detail::
         if (e.code() == errc::timed_out) {
             throw_error(tls_errc::handshake_timed_out, "TLS handshake with " + peer);
         }
-        throw_error(e.code(), "TLS handshake with " + peer + (cause.empty() ? "" : ": ") + cause);
+        throw_error(e.code(),
+                    fmt::format("TLS handshake with {}{}{}", peer, cause.empty() ? "" : ": ", cause));
     }
     co_return made;
 }

@@ -7,9 +7,12 @@
 #include <phoenix/replication/causal/detail/progress_exchange.hpp>
 #include <phoenix/replication/causal/detail/publish_queue.hpp>
 #include <phoenix/replication/causal/detail/stability_tracker.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/number_max.hpp>
+#include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/membership/membership.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
@@ -21,7 +24,7 @@
 namespace phoenix::replication::causal {
 
 struct causal_service::parts {
-    parts(handler& receiver, const causal_options& how) : shared(receiver, how) {}
+    parts(handler& receiver, const causal_options& options) : shared(receiver, options) {}
 
     detail::shared_state shared;
     detail::delivery_order order{shared};
@@ -40,28 +43,28 @@ struct causal_service::parts {
     std::optional<std::tuple<std::uint64_t, std::uint64_t, codec::node_phase>> handled;
 };
 
-causal_service::causal_service(handler& receiver, const causal_options& how)
-    : parts_(std::make_unique<parts>(receiver, how)), frame_bytes_max_(codec::limits{}.frame_bytes_max) {
-    how.validate();
+causal_service::causal_service(handler& receiver, const causal_options& options)
+    : parts_(std::make_unique<parts>(receiver, options)), frame_bytes_max_(codec::limits{}.frame_bytes_max) {
+    options.validate();
 }
 
 causal_service::~causal_service() = default;
 
 // --- Publishing.
 
-publish_result causal_service::publish(std::vector<std::byte> payload, const crdt::version_vector& after) {
+result<> causal_service::publish(std::vector<std::byte> payload, const crdt::version_vector& after) {
     expect_writable();
     expect_fits(payload.size());
     schedule_tick();
     if (!has_loaded_ || is_busy_ || !after.leq(delivered()) || parts_->queue.has_ready(delivered())) {
         parts_->queue.push(std::move(payload), after);
-        return publish_result::queued;
+        return result<>::unknown(errc::queued, "the operation waits for earlier ones");
     }
     is_busy_ = true;
     const scope_exit idle([this] { is_busy_ = false; });
     deliver_own(payload);
     parts_->order.check();
-    return publish_result::delivered;
+    return {};
 }
 
 void causal_service::schedule_tick() {
@@ -74,8 +77,8 @@ void causal_service::expect_writable() const {
         throw_error(errc::stopping, std::string("publishing an operation: the node is ") +
                                         (is_stopping_ ? "stopping" : "leaving"));
     }
-    if (has_loaded_ && is_overtaken_) {
-        throw_error(errc::overtaken, "publishing an operation: a later process runs with this node's id");
+    if (has_loaded_ && is_fenced_) {
+        throw_error(errc::fenced, "publishing an operation: a later process runs with this node's id");
     }
     if (!has_loaded_ && !parts_->fetcher.failure().empty()) {
         throw_error(errc::compacted, "publishing an operation: " + parts_->fetcher.failure());
@@ -88,14 +91,14 @@ void causal_service::expect_fits(std::size_t payload_bytes) const {
     const std::size_t bytes =
         codec::causal_overhead_bytes + codec::causal_operation::bytes(entries, payload_bytes);
     if (bytes > frame_bytes_max_) {
-        throw_error(errc::limit_exceeded, "publishing an operation: expected a message of at most " +
-                                              std::to_string(frame_bytes_max_) + " bytes, found " +
-                                              std::to_string(bytes));
+        throw_error(errc::limit_exceeded,
+                    fmt::format("publishing an operation: expected a message of at most {} bytes, found {}",
+                                frame_bytes_max_, bytes));
     }
     if (constexpr std::size_t entries_max = codec::limits{}.vector_entries_max; entries > entries_max) {
-        throw_error(errc::limit_exceeded, "publishing an operation: expected at most " +
-                                              std::to_string(entries_max) + " origins, found " +
-                                              std::to_string(entries));
+        throw_error(errc::limit_exceeded,
+                    fmt::format("publishing an operation: expected at most {} origins, found {}", entries_max,
+                                entries));
     }
 }
 
@@ -146,7 +149,7 @@ std::span<const codec::frame_kind> causal_service::kinds() const noexcept {
     return all;
 }
 
-void causal_service::attach(const crdt::replica_id& self, const membership& others) {
+void causal_service::observe(const crdt::replica_id& self, const membership& others) {
     PHOENIX_ASSERT(others_ == nullptr, "a causal_service is added to only one node");
     node_self_ = &self;
     others_ = &others;
@@ -158,14 +161,15 @@ void causal_service::observe_node() {
     parts_->stability.observe(listed);
     frame_bytes_max_ = listed.lowest_limits({}).frame_bytes_max;
     const auto own = listed.rows().find(node_self_->node);
-    is_overtaken_ = own != listed.rows().end() && own->second.incarnation > node_self_->incarnation;
+    is_fenced_ = own != listed.rows().end() && own->second.incarnation > node_self_->incarnation;
     is_stopping_ = others_->phase() == codec::node_phase::stopping;
 }
 
 void causal_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
     ++parts_->events;
     parts_->shared.links.emplace(
-        link, detail::causal_link{peer.replica, lowered({}, peer.abilities).frame_bytes_max, peer.backlog});
+        link,
+        detail::causal_link{peer.replica, lowered({}, peer.capabilities).frame_bytes_max, peer.backlog});
 }
 
 void causal_service::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
@@ -185,7 +189,7 @@ void causal_service::receive(net::monotonic_time now, link_id link, const codec:
         parts_->reports.receive(link, codec::decode<codec::causal_report>(frame.payload(), {}));
     } else if (!parts_->shared.links.at(link).report) {
         throw_error(errc::protocol_violation,
-                    "expected a causal_report first, found " + std::string(codec::to_text(frame.kind())));
+                    "expected a causal_report first, found " + std::string(codec::to_string(frame.kind())));
     } else if (frame.kind() == codec::frame_kind::causal_operations) {
         parts_->fetcher.receive(now, link, codec::decode<codec::causal_operations>(frame.payload(), {}));
     } else if (frame.kind() == codec::frame_kind::causal_state) {
@@ -216,7 +220,7 @@ void causal_service::tick(net::monotonic_time now, protocol_output& out) {
         }
     }
     // Reports go first, because a peer accepts no other message before the first one.
-    parts_->reports.tick(now, delivered(), has_loaded_ && !is_overtaken_, out);
+    parts_->reports.tick(now, delivered(), has_loaded_ && !is_fenced_, out);
     parts_->sender.tick(now, out);
     parts_->fetcher.tick(now, out);
     for (auto& [key, record] : std::exchange(parts_->shared.records, {})) {
@@ -227,7 +231,7 @@ void causal_service::tick(net::monotonic_time now, protocol_output& out) {
 }
 
 void causal_service::advance_loading(net::monotonic_time now, protocol_output& out) {
-    if (has_loaded_ || is_overtaken_ || others_->phase() != codec::node_phase::open) {
+    if (has_loaded_ || is_fenced_ || others_->phase() != codec::node_phase::open) {
         return;
     }
     bool has_source = false;
@@ -241,7 +245,8 @@ void causal_service::advance_loading(net::monotonic_time now, protocol_output& o
         parts_->load_deadline = net::no_deadline;
         return;
     }
-    parts_->load_deadline = std::min(parts_->load_deadline, net::later(now, parts_->shared.how.load_timeout));
+    parts_->load_deadline =
+        std::min(parts_->load_deadline, net::later(now, parts_->shared.options.load_timeout));
     has_loaded_ = now >= parts_->load_deadline;
     if (has_loaded_) {
         out.log(net::log_level::warning, "causal_opened_alone",
@@ -258,7 +263,7 @@ net::monotonic_time causal_service::next_tick() const noexcept {
 
 std::uint64_t causal_service::bulk_window() const noexcept {
     // The last push may exceed the window by a frame, and the answer to a fetch is another frame.
-    return capped(parts_->shared.how.window_bytes) + 2 * std::uint64_t{codec::limits().frame_bytes_max};
+    return capped(parts_->shared.options.window_bytes) + 2 * std::uint64_t{codec::limits().frame_bytes_max};
 }
 
 bool causal_service::delays_stop() const noexcept {
@@ -283,8 +288,8 @@ std::string causal_service::leaving_obstacle() const {
     bool has_peer = false;
     for (const auto& [id, link] : parts_->shared.links) {
         if (link.report && !parts_->to_hand_over.leq(link.report->delivered)) {
-            return "node " + std::to_string(link.peer.node) +
-                   " has not delivered all causal operations of this node";
+            return fmt::format("node {} has not delivered all causal operations of this node",
+                               link.peer.node);
         }
         has_peer = has_peer || link.report;
     }
@@ -303,7 +308,8 @@ const crdt::version_vector& causal_service::stable() const noexcept {
 
 causal_status causal_service::status() const {
     return {.is_loading = is_loading(),
-            .stability_blocker = stable() != delivered() ? parts_->stability.find_blocker(delivered()) : 0,
+            .stability_blocker =
+                stable() != delivered() ? parts_->stability.find_blocker(delivered()) : node_id(),
             .failure = parts_->fetcher.failure(),
             .queue = parts_->queue.usage(),
             .pending = parts_->order.pending(),
@@ -312,7 +318,52 @@ causal_status causal_service::status() const {
 }
 
 void causal_service::write_metrics(telemetry::metric_writer& out) const {
-    write_causal_metrics(out, status());
+    const causal_status now = status();
+    const causal_counters& counted = now.counters;
+    auto operations =
+        out.counter("phoenix_causal_operations_total", "Operations, by the event that was counted.");
+    operations.add({{"event", "published"}}, counted.published);
+    operations.add({{"event", "delivered"}}, counted.delivered);
+    operations.add({{"event", "duplicate"}}, counted.duplicate);
+    operations.add({{"event", "overflowed"}}, counted.overflowed);
+    operations.add({{"event", "dropped"}}, counted.dropped);
+    operations.add({{"event", "evicted"}}, counted.evicted);
+    operations.add({{"event", "late"}}, counted.late);
+    auto states = out.counter("phoenix_causal_states_total", "State transfers of causal delivery.");
+    states.add({{"event", "sent"}}, counted.states_sent);
+    states.add({{"event", "merged"}}, counted.states_merged);
+    states.add({{"event", "failed"}}, counted.states_failed);
+    out.counter("phoenix_causal_fetches_total", "Requests for missing operations.").add(counted.fetches);
+    out.counter("phoenix_causal_handler_failures_total", "Exceptions of the program's handler.")
+        .add(counted.handler_failures);
+
+    auto buffered = out.gauge("phoenix_causal_buffered_operations", "Operations in a buffer.");
+    buffered.add({{"buffer", "queue"}}, now.queue.operations);
+    buffered.add({{"buffer", "pending"}}, now.pending.operations);
+    buffered.add({{"buffer", "log"}}, now.log.operations);
+    auto bytes = out.gauge("phoenix_causal_buffered_bytes", "Size of the operations in a buffer.");
+    bytes.add({{"buffer", "queue"}}, now.queue.bytes);
+    bytes.add({{"buffer", "pending"}}, now.pending.bytes);
+    bytes.add({{"buffer", "log"}}, now.log.bytes);
+    out.gauge("phoenix_causal_loading", "1 until this node has the operations of its peers.")
+        .add(now.is_loading);
+    out.gauge("phoenix_causal_stability_blocker_id", "A member that stability waits for, or 0.")
+        .add(now.stability_blocker);
+}
+
+void causal_options::validate() const {
+    constexpr options_check expect("causal_options");
+    constexpr net::nanoseconds zero{0};
+    expect(queue_bytes_max > 0, "queue_bytes_max", "at least 1");
+    expect(log_bytes_max > 0, "log_bytes_max", "at least 1");
+    expect(window_bytes > 0, "window_bytes", "at least 1");
+    expect(state_bytes_max > 0, "state_bytes_max", "at least 1");
+    expect(queue_timeout > zero, "queue_timeout", "positive");
+    expect(load_timeout >= zero, "load_timeout", "0 or more");
+    expect(report_interval > zero, "report_interval", "positive");
+    expect(fetch_delay > zero, "fetch_delay", "positive");
+    expect(fetch_timeout > zero, "fetch_timeout", "positive");
+    expect(state_timeout > zero, "state_timeout", "positive");
 }
 
 } // namespace phoenix::replication::causal

@@ -1,23 +1,21 @@
 // Causal broadcast: every node delivers each operation once, and only after all operations that it depends on.
 //
-//   timeline posts;                                 // a causal::handler
-//   causal::causal_service ordered(posts);
-//   replication::node self(loop, types, how);
-//   self.add(ordered);                              // on every member, before run()
-//   ordered.publish(question);
+//   const auto posts = std::make_shared<timeline>();                // a causal::handler
+//   causal::causal_service& ordered = node.open_causal(posts);      // on every member, before run()
+//   const result<> asked = ordered.publish(question);
 //   const crdt::version_vector seen = ordered.delivered();
-//   elsewhere.publish(answer, seen);                // queued until that node has the question
+//   const result<> replied = elsewhere.publish(answer, seen);    // queued until that node has the question
 //
-// README.md describes restarts, stability and the bounds. For sets, registers and counters, see pure_store.hpp. Use the
-// service only on the loop's thread. Source: K. Birman, A. Schiper, P. Stephenson, Lightweight Causal and Atomic Group
-// Multicast (1991).
+// docs/guides/causal.md describes restarts, stability and the bounds. For sets, registers and counters, see
+// pure_store.hpp. Use the service only on the loop's thread. Source: K. Birman, A. Schiper, P. Stephenson, Lightweight
+// Causal and Atomic Group Multicast (1991).
 #pragma once
 
 #include <phoenix/replication/causal/causal_options.hpp>
 #include <phoenix/replication/causal/causal_status.hpp>
 #include <phoenix/replication/causal/handler.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/membership/membership_client.hpp>
+#include <phoenix/replication/result.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
 #include <cstddef>
@@ -29,17 +27,10 @@
 
 namespace phoenix::replication::causal {
 
-enum class publish_result : std::uint8_t {
-    /// This node has delivered the operation. Other nodes get it asynchronously.
-    delivered,
-    /// No node has the operation yet. It will be passed to either handler::deliver() or handler::dropped().
-    queued,
-};
-
-class causal_service final : public protocol, public membership_client, public telemetry::metric_source {
+class causal_service final : public protocol {
 public:
-    /// `receiver` must outlive the service, and the service must outlive its node. Throws errc::invalid_options.
-    explicit causal_service(handler& receiver, const causal_options& how = {});
+    /// Programs use node::open_causal(). `receiver` must outlive the service. Throws errc::invalid_options.
+    explicit causal_service(handler& receiver, const causal_options& options = {});
     ~causal_service() override;
 
     /// Broadcasts an operation. It depends on all operations in `after`, and on all that this node delivers before it.
@@ -49,10 +40,13 @@ public:
     /// that waits for `after`.
     ///
     /// Throws errc::limit_exceeded if the queue is full, or if the operation does not fit into a frame that all members
-    /// accept. Throws errc::compacted while this node cannot load (causal_status::failure). Also throws errc::overtaken
+    /// accept. Throws errc::compacted while this node cannot load (causal_status::failure). Also throws errc::fenced
     /// and errc::stopping; the latter also while the node leaves its cluster. Propagates the exceptions of
     /// handler::prepare(). After an exception, nothing was published.
-    publish_result publish(std::vector<std::byte> payload, const crdt::version_vector& after = {});
+    ///
+    /// The result is `ok` if this node has delivered the operation; other nodes get it asynchronously. It is `unknown`
+    /// with errc::queued if the operation will be passed to either handler::deliver() or handler::dropped() later.
+    result<> publish(std::vector<std::byte> payload, const crdt::version_vector& after = {});
 
     /// The operations that this node has delivered, or whose effects it has merged.
     [[nodiscard]] const crdt::version_vector& delivered() const noexcept;
@@ -65,13 +59,18 @@ public:
 
     [[nodiscard]] causal_status status() const;
 
+    /// Does the work of attach(), for tests that drive the protocol without a node.
+    void observe(const crdt::replica_id& self, const membership& others);
+
 private:
     struct parts;
 
     [[nodiscard]] std::string_view name() const noexcept override { return "causal"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
-    void attach(const crdt::replica_id& self, const membership& others) override;
+
+    void attach(const node_context& node) override { observe(node.self, node.members); }
+
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
@@ -100,7 +99,7 @@ private:
     /// The largest frame that all members accept.
     std::size_t frame_bytes_max_;
     bool has_loaded_ = false;
-    bool is_overtaken_ = false;
+    bool is_fenced_ = false;
     bool is_stopping_ = false;
     bool is_leaving_ = false;
     /// True during each call that can reach the handler.

@@ -4,13 +4,11 @@
 //   if (now.stability_blocker != 0) { ... }         // the log grows until this node has reported its progress
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <string>
-
-namespace phoenix::replication::telemetry {
-class metric_writer;
-}
 
 namespace phoenix::replication::causal {
 
@@ -47,7 +45,7 @@ struct buffer_usage {
 struct causal_status {
     bool is_loading = true;
     /// A member that keeps operations from becoming stable; 0 if there is none.
-    std::uint64_t stability_blocker = 0;
+    node_id stability_blocker = 0;
     /// The reason why this node cannot get a state that it needs; otherwise empty.
     std::string failure;
     /// The buffers that causal_options describes.
@@ -56,8 +54,5 @@ struct causal_status {
     buffer_usage log;
     causal_counters counters;
 };
-
-/// Writes the metrics that README.md lists.
-void write_causal_metrics(telemetry::metric_writer& out, const causal_status& now);
 
 } // namespace phoenix::replication::causal

@@ -3,6 +3,8 @@
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/replication/core/identity.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <vector>
 
@@ -23,7 +25,7 @@ client_copy::client_copy(const type_registry& types, const codec::limits& frames
       current_(make_store()), next_(make_store()) {}
 
 std::unique_ptr<object_store> client_copy::make_store() const {
-    return std::make_unique<object_store>(types_, crdt::replica_id{codec::client_node, 1});
+    return std::make_unique<object_store>(types_, crdt::replica_id{node_id(codec::client_node), 1});
 }
 
 void client_copy::begin() {
@@ -40,9 +42,8 @@ void client_copy::assemble(codec::client_objects& message) {
                                                       ", found another entry or none");
         }
         if (partial_->state.size() + entries[0].state.size() > object_bytes_max_) {
-            throw_error(errc::protocol_violation, "expected at most " + std::to_string(object_bytes_max_) +
-                                                      " bytes of " + quote_key(partial_->key) +
-                                                      ", found more");
+            throw_error(errc::protocol_violation, fmt::format("expected at most {} bytes of {}, found more",
+                                                              object_bytes_max_, quote_key(partial_->key)));
         }
         partial_->state.insert(partial_->state.end(), entries[0].state.begin(), entries[0].state.end());
         entries[0] = std::move(*partial_);
@@ -58,7 +59,7 @@ bool client_copy::store(const codec::copy_entry& entry) {
     const object_type* const type = types_.find(entry.type);
     if (type == nullptr) {
         throw_error(errc::protocol_violation,
-                    "expected a type of this client, found " + type_to_text(entry.type));
+                    "expected a type of this client, found " + type_to_string(entry.type));
     }
     object_store& target = is_complete() ? *current_ : *next_;
     const bool exists = target.find_object(*type, entry.key) != nullptr;
@@ -75,7 +76,7 @@ bool client_copy::store(const codec::copy_entry& entry) {
     } else if (exists) {
         crdt::byte_writer bottom;
         type->create({})->write_state(bottom);
-        target.forget(target.restore(type->id(), entry.key, bottom.bytes()));
+        target.collect(target.restore(type->id(), entry.key, bottom.bytes()));
     }
     return exists;
 }
@@ -129,11 +130,11 @@ void client_copy::replace_store() {
         }
         return;
     }
-    for (std::size_t place = 0; place < std::max(previous->places(), current_->places()); ++place) {
-        if (const stored_object* const object = current_->table().find_at(place)) {
+    for (std::size_t index = 0; index < std::max(previous->indices(), current_->indices()); ++index) {
+        if (const stored_object* const object = current_->table().find_at(index)) {
             compare(object->type(), std::string(object->key()));
         }
-        const stored_object* const old = previous->table().find_at(place);
+        const stored_object* const old = previous->table().find_at(index);
         if (old != nullptr && current_->find_object(old->type(), old->key()) == nullptr) {
             compare(old->type(), std::string(old->key()));
         }

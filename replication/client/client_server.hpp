@@ -1,4 +1,5 @@
-// The member's side of the protocol for clients (CLIENTS.md): keeps their copies current, and applies their writes.
+// The member's side of the protocol for clients (docs/guides/clients.md): keeps their copies current, and applies their
+// writes.
 //
 //   client_server clients(objects, host, frames, bytes_max);
 //   clients.set_handler(type, handler);             // otherwise, clients can only read this type
@@ -9,9 +10,9 @@
 
 #include <phoenix/codec/client_messages.hpp>
 #include <phoenix/replication/client/copy_stream.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/core/state_budget.hpp>
-#include <phoenix/replication/level.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -29,8 +30,8 @@ namespace phoenix::replication {
 /// The facts about its node that a client_server needs.
 class client_host {
 public:
-    /// Returns the members that have acknowledged a write so far.
-    using level_check = std::function<acknowledgements()>;
+    /// Returns nothing once a write has met its level; until then, the members that have acknowledged it.
+    using level_check = std::function<std::optional<acknowledgements>()>;
 
     virtual ~client_host() = default;
 
@@ -38,7 +39,7 @@ public:
     [[nodiscard]] virtual bool can_serve_clients() const noexcept = 0;
 
     /// Asks for acknowledgements of the latest write, which has this type. The result is empty if none are needed.
-    [[nodiscard]] virtual level_check watch_level(const object_type& type, level wanted) = 0;
+    [[nodiscard]] virtual level_check watch_level(const object_type& type, consistency_level wanted) = 0;
 
     /// Returns a number that changes whenever the result of a level_check may have changed.
     [[nodiscard]] virtual std::uint64_t level_progress() const noexcept = 0;
@@ -72,7 +73,7 @@ public:
     void tick(net::monotonic_time now, protocol_output& out) override;
     [[nodiscard]] net::monotonic_time next_tick() const noexcept override;
 
-    [[nodiscard]] bool serves_visitors() const noexcept override { return true; }
+    [[nodiscard]] bool serves_admin_clients() const noexcept override { return true; }
 
     [[nodiscard]] bool delays_stop() const noexcept override { return !writers_.empty(); }
 
@@ -87,7 +88,7 @@ private:
     };
 
     struct client_link {
-        codec::member abilities;
+        codec::member capabilities;
         std::optional<codec::client_subscribe> subscribed = {};
         /// Begins once the client has subscribed and the node can serve it.
         std::optional<copy_stream> stream = {};

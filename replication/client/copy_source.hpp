@@ -10,8 +10,8 @@
 #pragma once
 
 #include <phoenix/crdt/byte_rope.hpp>
-#include <phoenix/replication/store/delta_observer.hpp>
-#include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+#include <phoenix/replication/shard/store/store_observers.hpp>
 
 #include <array>
 #include <cstddef>
@@ -70,7 +70,7 @@ private:
         /// The change that joined() has reported last.
         std::uint64_t last_joined = 0;
         /// Once the deltas outweigh the state, clients get the whole state again. That at most doubles the traffic, and
-        /// rids their copies of the tombstones that this node has forgotten.
+        /// rids their copies of the tombstones that this node has collected.
         std::size_t state_bytes = 0;
         std::size_t delta_bytes = 0;
         /// The state that is being sent, with the number of its last change and its version.
@@ -81,9 +81,9 @@ private:
     /// Deltas by the place of their object, and the number of their last change.
     using delta_map = std::multimap<std::pair<std::size_t, std::uint64_t>, std::vector<std::byte>>;
 
-    void changed_here(const stored_object& object) noexcept override { record_change(object, true); }
+    void changed_locally(const stored_object& object) noexcept override { record_change(object, true); }
 
-    void changed_elsewhere(const stored_object& object) noexcept override { record_change(object, false); }
+    void changed_remotely(const stored_object& object) noexcept override { record_change(object, false); }
 
     void erasing(const stored_object& object) noexcept override;
     void joined(const stored_object& object, std::span<const std::byte> delta) noexcept override;

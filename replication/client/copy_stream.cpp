@@ -2,6 +2,8 @@
 
 #include <phoenix/replication/core/identity.hpp>
 
+#include <fmt/format.h>
+
 #include <utility>
 
 namespace phoenix::replication {
@@ -12,23 +14,23 @@ namespace {
 constexpr std::size_t copy_steps_max = 512;
 constexpr std::size_t copy_frame_bytes = 64UL * 1024;
 
-[[nodiscard]] codec::limits limits_of_client(const codec::member& abilities) noexcept {
+[[nodiscard]] codec::limits limits_of_client(const codec::member& capabilities) noexcept {
     codec::limits bounds;
     const auto adopt = [](auto& limit, auto announced) {
         limit = announced != 0 ? announced : limit;
     };
-    adopt(bounds.frame_bytes_max, abilities.frame_bytes_max);
-    adopt(bounds.entries_max, abilities.entries_max);
-    adopt(bounds.key_bytes_max, abilities.key_bytes_max);
-    adopt(bounds.object_bytes_max, abilities.object_bytes_max);
+    adopt(bounds.frame_bytes_max, capabilities.frame_bytes_max);
+    adopt(bounds.entries_max, capabilities.entries_max);
+    adopt(bounds.key_bytes_max, capabilities.key_bytes_max);
+    adopt(bounds.object_bytes_max, capabilities.object_bytes_max);
     return bounds;
 }
 
 } // namespace
 
-copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::member& abilities,
+copy_stream::copy_stream(std::shared_ptr<copy_source> source, const codec::member& capabilities,
                          bool whole_states)
-    : source_(std::move(source)), types_(abilities.types), bounds_(limits_of_client(abilities)),
+    : source_(std::move(source)), types_(capabilities.types), bounds_(limits_of_client(capabilities)),
       whole_states_(whole_states), next_erasure_(source_->erasures_end()) {}
 
 std::uint64_t copy_stream::version_of(const object_type& type) const noexcept {
@@ -50,16 +52,16 @@ void copy_stream::step(const admission& admit) {
         return;
     }
     if (!pass_) {
-        pass_ =
-            pass{source_->objects().changes(), source_->objects().places(), source_->changed_since(covered_)};
+        pass_ = pass{source_->objects().changes(), source_->objects().indices(),
+                     source_->changed_since(covered_)};
     }
-    const std::size_t place = next_place(*pass_);
-    if (place == no_place) {
+    const std::size_t index = next_index(*pass_);
+    if (index == no_index) {
         covered_ = pass_->changes;
         pass_.reset();
         is_frame_due_ = is_frame_due_ || !is_complete_;
         is_complete_ = true;
-    } else if (const stored_object* const object = source_->objects().table().find_at(place)) {
+    } else if (const stored_object* const object = source_->objects().table().find_at(index)) {
         visit(*object);
         if (entry_ && entry_->state != nullptr && admit && !admit(entry_->state)) {
             entry_.reset();
@@ -69,14 +71,14 @@ void copy_stream::step(const admission& admit) {
     }
 }
 
-std::size_t copy_stream::next_place(pass& current) const noexcept {
-    if (current.places) {
-        return current.position < current.places->size() ? (*current.places)[current.position++] : no_place;
+std::size_t copy_stream::next_index(pass& current) const noexcept {
+    if (current.indices) {
+        return current.position < current.indices->size() ? (*current.indices)[current.position++] : no_index;
     }
-    const std::size_t place = source_->objects().table().find_changed(current.position, covered_);
-    current.position = place + 1;
+    const std::size_t index = source_->objects().table().find_changed(current.position, covered_);
+    current.position = index + 1;
     // Later objects are left to the next pass, so that this one ends even if the store keeps growing.
-    return place < current.end ? place : no_place;
+    return index < current.end ? index : no_index;
 }
 
 void copy_stream::visit(const stored_object& object) {
@@ -101,10 +103,9 @@ void copy_stream::check_limits(const unsent_entry& entry) const {
     constexpr std::size_t overhead = codec::client_objects::fixed_bytes + codec::copy_entry::fixed_bytes + 1;
     const auto expect = [&](const std::string& part, std::uint64_t limit, std::uint64_t size) {
         if (size > limit) {
-            throw_error(errc::limit_exceeded, "sending " + quote_key(entry.key) +
-                                                  " to a client: expected a " + part + " of at most " +
-                                                  std::to_string(limit) + " bytes, found " +
-                                                  std::to_string(size) + ": raise the client's limits");
+            throw_error(errc::limit_exceeded, fmt::format("sending {} to a client: expected a {} of at most "
+                                                          "{} bytes, found {}: raise the client's limits",
+                                                          quote_key(entry.key), part, limit, size));
         }
     };
     expect("key", std::min<std::size_t>(bounds_.key_bytes_max, bounds_.frame_bytes_max - overhead),
@@ -164,8 +165,8 @@ void copy_stream::acknowledge(std::uint64_t frames) {
     const std::uint64_t sent = acknowledged_ + unacknowledged_.size();
     if (frames < acknowledged_ || frames > sent) {
         throw_error(errc::protocol_violation,
-                    "expected an acknowledgement of " + std::to_string(acknowledged_) + " to " +
-                        std::to_string(sent) + " frames, found " + std::to_string(frames));
+                    fmt::format("expected an acknowledgement of {} to {} frames, found {}", acknowledged_,
+                                sent, frames));
     }
     for (; acknowledged_ < frames; ++acknowledged_) {
         unacknowledged_bytes_ -= unacknowledged_.front();

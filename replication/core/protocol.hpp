@@ -7,7 +7,7 @@
 //       void receive(net::monotonic_time now, link_id from, const codec::received_frame& frame) override { ... }
 //       void tick(net::monotonic_time now, protocol_output& out) override { out.send(link, frame); }
 //   };
-//   here.add(own_pinger);                           // `here` is a node whose run() was not called yet
+//   node.add(std::make_shared<pinger>());           // before node.run()
 //
 // A protocol is a pure state machine: it has no socket, no clock and no random device, so tests can drive it with any
 // schedule. A node passes each frame to the protocol whose kinds() contains the frame's kind. A link is an
@@ -22,6 +22,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/log.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/service.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -45,12 +46,12 @@ struct link_peer {
     std::uint64_t window_bytes = ~std::uint64_t{0};
     /// Optional parts of the wire protocol that the peer supports: codec::welcome::features.
     std::uint64_t features = 0;
-    codec::member abilities = {};
+    codec::member capabilities = {};
     /// Returns the size of the frames that wait in this link's control lane, in bytes. Call it only while the link is
     /// up. In tests, this function may be unset.
     std::function<std::size_t()> backlog = {};
 
-    [[nodiscard]] bool is_visitor() const noexcept { return codec::is_visitor(replica.node); }
+    [[nodiscard]] bool is_admin_client() const noexcept { return codec::is_admin_client(replica.node); }
 
     [[nodiscard]] bool is_client() const noexcept { return replica.node == codec::client_node; }
 };
@@ -93,7 +94,7 @@ public:
 
     /// Queues a frame behind all earlier frames of its lane. Frames wait in memory until the peer reads them, and the
     /// node closes a link whose backlog exceeds a limit (protocol::bulk_window). So a protocol must limit the number of
-    /// its unacknowledged frames. A frame that is larger than link_peer::abilities.frame_bytes_max is not sent: the
+    /// its unacknowledged frames. A frame that is larger than link_peer::capabilities.frame_bytes_max is not sent: the
     /// node logs an error instead.
     void send(link_id link, codec::frame frame) { frames.push_back({link, std::move(frame)}); }
 
@@ -127,12 +128,9 @@ public:
     std::vector<log_record> records;
 };
 
-class protocol {
+class protocol : public service {
 public:
-    protocol() = default;
-    protocol(const protocol&) = delete;
-    protocol& operator=(const protocol&) = delete;
-    virtual ~protocol() = default;
+    [[nodiscard]] std::vector<protocol*> protocols() final { return {this}; }
 
     /// The kinds of frames that this protocol receives: 192 to 255 for protocols of your own. The result must
     /// not change, and no other protocol of the node may have one of these kinds.
@@ -163,12 +161,12 @@ public:
     /// that keeps only a few frames in flight can rely on that margin. Called whenever a link comes up.
     [[nodiscard]] virtual std::uint64_t bulk_window() const noexcept { return 0; }
 
-    /// True if this protocol also gets links to visitors. A visitor (visitor.hpp) is a process that inspects a node's
-    /// objects without joining the cluster. Clients (client.hpp) are visitors, too.
-    [[nodiscard]] virtual bool serves_visitors() const noexcept { return false; }
+    /// True if this protocol also gets links to admin clients. An admin client (admin_client.hpp) is a process that
+    /// inspects a node's objects without joining the cluster. Clients (client.hpp) are admin clients, too.
+    [[nodiscard]] virtual bool serves_admin_clients() const noexcept { return false; }
 
     /// True if this protocol also gets links to nodes that an agreed member list (member_service.hpp) does not contain.
-    [[nodiscard]] virtual bool serves_outsiders() const noexcept { return false; }
+    [[nodiscard]] virtual bool serves_non_members() const noexcept { return false; }
 
     /// True while this protocol still needs its links to finish its work. A stopping node waits up to a second for the
     /// protocol to finish.

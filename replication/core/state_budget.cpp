@@ -2,8 +2,9 @@
 
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
-#include <string>
 
 namespace phoenix::replication {
 
@@ -47,10 +48,11 @@ void state_budget::dequeue(link_id link) noexcept {
 
 void state_budget::check_progress(net::nanoseconds idle) const {
     if (!queue_.empty() && idle > idle_max) {
-        throw_error(errc::limit_exceeded,
-                    "expected progress with a large object within " + std::to_string(idle_max.count()) +
-                        " s, since clients wait for memory, found none: read faster, or raise the member's "
-                        "session.client_bytes_max");
+        throw_error(
+            errc::limit_exceeded,
+            fmt::format("expected progress with a large object within {} s, since clients wait for memory, "
+                        "found none: read faster, or raise the member's session.client_bytes_max",
+                        idle_max.count()));
     }
 }
 

@@ -9,8 +9,10 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
-#include <phoenix/replication/session/backoff.hpp>
-#include <phoenix/replication/session/socket_transport.hpp>
+#include <phoenix/replication/transport/backoff.hpp>
+#include <phoenix/replication/transport/socket_transport.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -23,8 +25,9 @@ namespace {
 
 constexpr std::string_view client_component = "replication.client";
 
-void set_client_level(codec::client_write& message, level wanted, net::nanoseconds timeout) {
-    static_assert(static_cast<int>(level::kind::all) == static_cast<int>(codec::client_level::all));
+void set_client_level(codec::client_write& message, consistency_level wanted, net::nanoseconds timeout) {
+    static_assert(static_cast<int>(consistency_level::kind::all) ==
+                  static_cast<int>(codec::client_level::all));
     message.level = static_cast<codec::client_level>(wanted.which());
     message.level_nodes = static_cast<std::uint32_t>(std::min<std::size_t>(wanted.node_count(), UINT32_MAX));
     message.is_durable = wanted.is_durable();
@@ -32,25 +35,21 @@ void set_client_level(codec::client_write& message, level wanted, net::nanosecon
         std::clamp<std::int64_t>(timeout / std::chrono::milliseconds(1), 1, UINT32_MAX));
 }
 
-[[nodiscard]] client_write_result rejected_write(errc code, std::string reason) {
-    return {client_write_outcome::rejected, code, std::move(reason)};
-}
-
-[[nodiscard]] client_write_result unanswered_write(bool is_linked) {
+[[nodiscard]] result<> unanswered_write(bool is_linked) {
     if (is_linked) {
-        return {client_write_outcome::unknown, net::errc::timed_out, "the member has not answered in time"};
+        return {outcome::unknown, net::errc::timed_out, "the member has not answered in time"};
     }
-    return {client_write_outcome::unknown, errc::closed, "the link has ended before the member's answer"};
+    return {outcome::unknown, errc::closed, "the link has ended before the member's answer"};
 }
 
-[[nodiscard]] client_write_result answered_write(const codec::client_result& answer) {
+[[nodiscard]] result<> answered_write(const codec::client_result& answer) {
     switch (answer.outcome) {
     case codec::client_outcome::unconfirmed:
-        return {client_write_outcome::unconfirmed, net::errc::timed_out, answer.reason};
+        return {outcome::unconfirmed, errc::level_not_met, answer.reason};
     case codec::client_outcome::invalid:
-        return rejected_write(errc::invalid_request, answer.reason);
+        return result<>::rejected(errc::invalid_request, answer.reason);
     case codec::client_outcome::unavailable:
-        return rejected_write(errc::unavailable, answer.reason);
+        return result<>::rejected(errc::unavailable, answer.reason);
     case codec::client_outcome::applied:
         break;
     }
@@ -59,14 +58,14 @@ void set_client_level(codec::client_write& message, level wanted, net::nanosecon
 
 /// The objects of such a type would otherwise look empty without any explanation.
 void warn_of_unknown_types(net::loop& loop, const type_registry& types, const session_peer& member) {
-    const std::vector<std::uint64_t>& known = member.abilities.types;
+    const std::vector<std::uint64_t>& known = member.capabilities.types;
     for (const auto& type : types.all()) {
         if (!std::ranges::binary_search(known, type->id()) &&
             !std::ranges::binary_search(known, type->previous_id())) {
             loop.log(net::log_level::warning, client_component, "type_unknown_to_member",
-                     "node " + std::to_string(member.replica.node) + " does not know the type \"" +
-                         type->name() +
-                         "\", so its objects read as empty: compare the names and versions of the types",
+                     fmt::format("node {} does not know the type \"{}\", so its objects read as empty: "
+                                 "compare the names and versions of the types",
+                                 member.replica.node, type->name()),
                      {{"peer", member.replica.node}, {"type", type->name()}});
         }
     }
@@ -82,13 +81,13 @@ handshake_options handshake_of(const client_options& options, const type_registr
                          .security = options.security};
     as_node.delta.frames = options.frames;
     as_node.delta.window_bytes = options.frames.frame_bytes_max;
-    return handshake_of(as_node, types, {codec::client_node, 1});
+    return handshake_of(as_node, types, {node_id(codec::client_node), 1});
 }
 
 client_impl::client_impl(net::loop& owner, type_registry types, client_options options)
     : loop_(owner), types_(std::move(types)), options_(std::move(options)),
       identity_(handshake_of(options_, types_)), credentials_(credentials_of(identity_)),
-      greeter_(owner, identity_, options_.session, *this, counters_, credentials_.get()),
+      handshaker_(owner, identity_, options_.session, *this, counters_, credentials_.get()),
       copy_(types_, options_.frames, [this](const std::exception_ptr& failure) {
           loop_.log(net::log_level::error, client_component, "callback_failed",
                     "a subscriber's callback failed: " + net::message_of(failure));
@@ -161,8 +160,8 @@ net::task<> client_impl::run_link(net::endpoint address) {
     std::unique_ptr<transport> connection = co_await net::with_deadline(
         connect_socket(address, options_.session.stream), options_.session.connect_deadline);
     frame_stream stream(std::move(connection), options_.frames);
-    const greeter::admission anyone;
-    const greeting met = co_await greeter_.greet(stream, handshake::side::dialer, 0, anyone);
+    const handshaker::admission anyone;
+    const greeting met = co_await handshaker_.greet(stream, handshake::side::dialer, 0, anyone);
     if (!met.welcomed) {
         std::rethrow_exception(met.failure);
     }
@@ -172,7 +171,7 @@ net::task<> client_impl::run_link(net::endpoint address) {
     copy_.begin();
     link_ = &link;
     const scope_exit at_end([this] { end_link(); });
-    frames_ = lowered(options_.frames, link.peer().abilities);
+    frames_ = lowered(options_.frames, link.peer().capabilities);
     received_frames_ = 0;
     link.set_bulk_window(codec::client_write::in_flight_max * frames_.frame_bytes_max);
     link.send(codec::encode(codec::client_subscribe{options_.whole_states}));
@@ -220,7 +219,7 @@ void client_impl::received(session& /*from*/, const codec::received_frame& frame
         answered_.set();
     } else if (is_answer || !codec::is_optional(kind)) {
         throw_error(errc::protocol_violation, "expected objects or an answer from the member, found " +
-                                                  std::string(codec::to_text(kind)));
+                                                  std::string(codec::to_string(kind)));
     }
 }
 
@@ -281,7 +280,7 @@ net::task<> client_impl::repair_at_intervals() {
 
 net::task<> client_impl::compare() {
     copy_repair repair(copy_, repair_key_of(options_.cluster, options_.secret), options_.repair,
-                       link_->peer().abilities.types, frames_);
+                       link_->peer().capabilities.types, frames_);
     repair_ = &repair;
     const scope_exit at_end([this] { status_.repaired += std::exchange(repair_, nullptr)->replaced(); });
     while (!repair.is_done()) {
@@ -316,7 +315,7 @@ client_status client_impl::status() const {
 
 // --- Writes.
 
-net::task<client_write_result> client_impl::write(codec::client_write message, client_write_options options) {
+net::task<result<>> client_impl::write(codec::client_write message, client_write_options options) {
     const auto pending = std::make_shared<pending_write>();
     pending->message = std::move(message);
     pending->wanted = options.wanted;
@@ -329,7 +328,7 @@ net::task<client_write_result> client_impl::write(codec::client_write message, c
         co_await pending->ended.wait();
     }
     if (pending->number == 0) {
-        co_return rejected_write(errc::unavailable, describe_obstacle());
+        co_return result<>::rejected(errc::unavailable, describe_obstacle());
     }
     if (writes_.contains(pending->number)) {
         // The member answers at the deadline, so its result may still be on the way.
@@ -380,8 +379,9 @@ std::string client_impl::describe_obstacle() const {
 void client_impl::receive_result(codec::client_result result) {
     const auto found = writes_.find(result.number);
     if (found == writes_.end()) {
-        throw_error(errc::protocol_violation, "expected the result of an unanswered write, found number " +
-                                                  std::to_string(result.number));
+        throw_error(
+            errc::protocol_violation,
+            fmt::format("expected the result of an unanswered write, found number {}", result.number));
     }
     found->second->result = std::move(result);
     found->second->ended.set();

@@ -1,16 +1,17 @@
 // The implementation of replication::client: dials the members, and connects the link with the copy and the writers.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/client/client_copy.hpp>
 #include <phoenix/replication/client/copy_repair.hpp>
-#include <phoenix/replication/detail/quorum.hpp>
-#include <phoenix/replication/session/greeter.hpp>
-#include <phoenix/replication/session/link_credentials.hpp>
-#include <phoenix/replication/session/session.hpp>
+#include <phoenix/replication/shard/consistency/quorum.hpp>
+#include <phoenix/replication/transport/handshaker.hpp>
+#include <phoenix/replication/transport/link_credentials.hpp>
+#include <phoenix/replication/transport/session.hpp>
 
 #include <cstdint>
 #include <deque>
@@ -33,8 +34,7 @@ public:
 
     [[nodiscard]] net::task<> run();
     [[nodiscard]] net::task<> caught_up();
-    [[nodiscard]] net::task<client_write_result> write(codec::client_write message,
-                                                       client_write_options options);
+    [[nodiscard]] net::task<result<>> write(codec::client_write message, client_write_options options);
 
     [[nodiscard]] client_copy& copy() noexcept { return copy_; }
 
@@ -50,7 +50,7 @@ private:
     struct pending_write {
         /// Emptied when it is sent.
         codec::client_write message;
-        level wanted = level::local;
+        consistency_level wanted = consistency_level::local;
         net::monotonic_time deadline{};
         /// 0 while the write is queued.
         std::uint64_t number = 0;
@@ -85,7 +85,7 @@ private:
     // --- session_receiver and cluster_view
     void received(session& from, const codec::received_frame& frame) override;
 
-    [[nodiscard]] std::uint64_t highest_incarnation(std::uint64_t /*node*/) const override { return 0; }
+    [[nodiscard]] std::uint64_t highest_incarnation(node_id /*node*/) const override { return 0; }
 
     [[nodiscard]] std::uint64_t kept_time() const override { return 0; }
 
@@ -95,7 +95,7 @@ private:
     handshake_options identity_;
     const std::unique_ptr<link_credentials> credentials_;
     mesh_counters counters_;
-    greeter greeter_;
+    handshaker handshaker_;
     client_copy copy_;
     phase phase_ = phase::created;
     /// Has only the counters and the last failure.

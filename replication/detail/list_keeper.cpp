@@ -1,11 +1,13 @@
 #include <phoenix/replication/detail/list_keeper.hpp>
 
 #include <phoenix/net/error.hpp>
+#include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/detail/protocol_host.hpp>
-#include <phoenix/replication/membership/list_rules.hpp>
 #include <phoenix/replication/raft/group/member_plan.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -30,10 +32,11 @@ constexpr std::uint64_t numbers_skipped = 1'000'000;
 
 } // namespace
 
-codec::agreed_list read_list(std::span<const std::byte> payload) {
-    const codec::frame aligned = codec::frame::of(codec::agreed_list::kind, codec::lane::control, payload);
+codec::raft_member_list read_list(std::span<const std::byte> payload) {
+    const codec::frame aligned =
+        codec::frame::of(codec::raft_member_list::kind, codec::lane::control, payload);
     try {
-        auto list = codec::decode<codec::agreed_list>(aligned.payload(), {});
+        auto list = codec::decode<codec::raft_member_list>(aligned.payload(), {});
         check_list(list);
         return list;
     } catch (const std::system_error& e) {
@@ -43,7 +46,7 @@ codec::agreed_list read_list(std::span<const std::byte> payload) {
 
 list_keeper::list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange)
     : loop_(owner), exchange_(exchange), options_(service.options()),
-      group_(service.open("phoenix.members", *this)) {
+      group_(service.open(group_name, *this)) {
     group_.follow_members(0); // serve() does that, in step with the changes of the list
 }
 
@@ -54,7 +57,7 @@ void list_keeper::validate(std::span<const std::byte> data) const {
 }
 
 std::vector<std::byte> list_keeper::apply(const raft::command& next) {
-    codec::agreed_list list;
+    codec::raft_member_list list;
     try {
         list = read_list(next.data);
     } catch (const std::system_error&) {
@@ -77,47 +80,48 @@ void list_keeper::snapshot(crdt::byte_writer& out) const {
 
 void list_keeper::restore(crdt::byte_reader& in) {
     const std::span<const std::byte> saved = in.read_raw(in.read_count(1, "bytes of a member list"));
-    const codec::agreed_list list = saved.empty() ? codec::agreed_list() : read_list(saved);
+    const codec::raft_member_list list = saved.empty() ? codec::raft_member_list() : read_list(saved);
     number_ = list.number;
     committed_by_ = list.group;
     encoded_.assign(saved.begin(), saved.end());
     exchange_.offer(list);
 }
 
-net::task<list_outcome> list_keeper::commit(codec::agreed_list next, net::nanoseconds timeout) {
+net::task<result<std::uint64_t>> list_keeper::commit(codec::raft_member_list next, net::nanoseconds timeout) {
     next.checksum = codec::checksum_of(next);
     const codec::frame encoded = codec::encode(next);
     std::vector<std::byte> command(encoded.payload().begin(), encoded.payload().end());
-    const raft::outcome found = co_await group_.propose_if_leading(std::move(command), timeout);
-    if (!found.is_committed()) {
-        co_return found.kind == raft::outcome_kind::rejected ? list_outcome::rejected(found.reason)
-                                                             : list_outcome::unknown(found.reason);
+    const result<raft::receipt> found = co_await group_.propose_if_leading(std::move(command), timeout);
+    if (!found) {
+        co_return result<>(found);
     }
-    co_return found.result.empty() ? list_outcome::rejected("the list has changed meanwhile")
-                                   : list_outcome::committed(next.number);
+    if (found.value.reply.empty()) {
+        co_return result<>::rejected(errc::conflict, "the list has changed meanwhile");
+    }
+    co_return result<std::uint64_t>::ok(next.number);
 }
 
-// --- Founding and recovering.
+// --- Bootstrapping and recovering.
 
-net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
-    if (std::exchange(is_founding_, true)) {
-        co_return list_outcome::rejected("this node is founding a list already");
+net::task<result<std::uint64_t>> list_keeper::bootstrap(net::nanoseconds timeout) {
+    if (std::exchange(is_bootstrapping_, true)) {
+        co_return result<>::rejected(errc::busy, "this node is bootstrapping a list already");
     }
-    const scope_exit guard([this] { is_founding_ = false; });
+    const scope_exit guard([this] { is_bootstrapping_ = false; });
     co_await group_.allow_stale_read(timeout);
     co_await discard_lost_group(timeout);
-    std::string obstacle = exchange_.founding_obstacle();
+    std::string obstacle = exchange_.bootstrap_obstacle();
     if (obstacle.empty()) {
-        // The group exists already if an earlier founding was interrupted.
+        // The group exists already if an earlier bootstrapping was interrupted.
         if (status().members.voters.empty()) {
             // All peers and members have said that they have no list. They may have the remains of a lost group.
-            co_await group_.force_found();
+            co_await group_.force_bootstrap();
         }
         co_await group_.catch_up(timeout);
-        obstacle = exchange_.founding_obstacle();
+        obstacle = exchange_.bootstrap_obstacle();
     }
     if (!obstacle.empty()) {
-        co_return list_outcome::rejected(obstacle);
+        co_return result<>::rejected(errc::unavailable, obstacle);
     }
     co_return co_await commit_first(timeout);
 }
@@ -125,27 +129,28 @@ net::task<list_outcome> list_keeper::found(net::nanoseconds timeout) {
 net::task<> list_keeper::finish_bootstrap() {
     const bool is_up_to_date = co_await attempt(group_.catch_up(keeper_timeout));
     if (is_up_to_date && exchange_.latest().number == 0) {
-        const list_outcome made = co_await commit_first(keeper_timeout);
-        if (!made.is_committed()) {
+        const result<std::uint64_t> made = co_await commit_first(keeper_timeout);
+        if (!made.is_ok()) {
             log_delay(made.reason, net::log_level::warning);
         }
     }
 }
 
-net::task<list_outcome> list_keeper::commit_first(net::nanoseconds timeout) {
-    codec::agreed_list first = exchange_.draft_first();
-    // The other founders must keep their votes until they have sent their own rows.
+net::task<result<std::uint64_t>> list_keeper::commit_first(net::nanoseconds timeout) {
+    codec::raft_member_list first = exchange_.draft_first();
+    // The other initial members must keep their votes until they have sent their own rows.
     for (const raft::member& each : status().members.all()) {
         if (each.id.node != exchange_.self()) {
             put_row(first, joining_row(first, {.node = each.id.node, .can_vote = true}));
         }
     }
     if (first.rows.size() > list_rows_max || count_members(first) > list_members_max) {
-        co_return list_outcome::rejected("expected at most " + std::to_string(list_members_max) +
-                                         " members, and " + std::to_string(list_rows_max) +
-                                         " nodes with the former members");
+        co_return result<>::rejected(
+            errc::limit_exceeded,
+            fmt::format("expected at most {} members, and {} nodes with the former members", list_members_max,
+                        list_rows_max));
     }
-    first.founding = first.group = status().members.founding;
+    first.cluster_id = first.group = status().members.cluster_id;
     first.number = 1;
     co_return co_await commit(std::move(first), timeout);
 }
@@ -153,12 +158,12 @@ net::task<list_outcome> list_keeper::commit_first(net::nanoseconds timeout) {
 net::task<> list_keeper::discard_lost_group(net::nanoseconds timeout) {
     const raft::group_status now = status();
     const bool has_data = !now.members.voters.empty() || now.term != raft::term();
-    if (!has_data || is_sole_voter(now) || !exchange_.founding_obstacle().empty()) {
+    if (!has_data || is_sole_voter(now) || !exchange_.bootstrap_obstacle().empty()) {
         co_return;
     }
     // All members are linked. So if the group still has a majority, it answers, and supplies its list.
     const bool is_alive = co_await attempt(group_.catch_up(2 * keeper_timeout));
-    if (!is_alive && exchange_.founding_obstacle().empty()) {
+    if (!is_alive && exchange_.bootstrap_obstacle().empty()) {
         co_await group_.discard(timeout);
     }
 }
@@ -168,16 +173,16 @@ bool list_keeper::is_recovering() const {
     return is_sole_voter(now) && (now.applied != now.last || committed_by_ == exchange_.latest().group);
 }
 
-net::task<list_outcome> list_keeper::recover(net::nanoseconds timeout) {
-    // The group has a new founding id already if an earlier recovery was interrupted.
-    if (!status().is_leader() || status().members.founding == exchange_.latest().group) {
+net::task<result<std::uint64_t>> list_keeper::recover(net::nanoseconds timeout) {
+    // The group has a new cluster id already if an earlier recovery was interrupted.
+    if (!status().is_leader() || status().members.cluster_id == exchange_.latest().group) {
         group_.recover();
-        group_.prefer_founding(0);
+        group_.prefer_cluster_id(0);
     }
     co_await group_.catch_up(timeout);
-    codec::agreed_list next = exchange_.latest();
-    next.group = status().members.founding;
-    // The random founding id keeps two survivors that both recover from choosing the same number.
+    codec::raft_member_list next = exchange_.latest();
+    next.group = status().members.cluster_id;
+    // The random cluster id keeps two survivors that both recover from choosing the same number.
     next.number = (next.number / numbers_skipped + 2 + next.group % 1'000'000) * numbers_skipped;
     co_return co_await commit(std::move(next), timeout);
 }
@@ -186,7 +191,7 @@ net::task<list_outcome> list_keeper::recover(net::nanoseconds timeout) {
 
 bool list_keeper::leads() const {
     const raft::group_status now = status();
-    return now.is_leader() && now.members.founding == exchange_.latest().group;
+    return now.is_leader() && now.members.cluster_id == exchange_.latest().group;
 }
 
 bool list_keeper::has_pending_entries() const {
@@ -194,19 +199,20 @@ bool list_keeper::has_pending_entries() const {
     return now.applied != now.last;
 }
 
-bool list_keeper::can_vote(std::uint64_t node) const noexcept {
+bool list_keeper::can_vote(node_id node) const noexcept {
     const codec::list_row* const row = find_row(exchange_.latest(), node);
     return row != nullptr && row->is_member() && row->can_vote;
 }
 
 std::uint64_t list_keeper::find_misplaced() const {
     raft::wanted_members wanted{.voters_max = options_.voters_max, .adds_learners = false};
-    wanted.is_former = [this](std::uint64_t node) {
+    wanted.is_former = [this](node_id node) {
         return !can_vote(node);
     };
     for (const codec::list_row& each : exchange_.latest().rows) {
-        if (can_vote(each.node) && (each.node == exchange_.self() || exchange_.list_at(each.node))) {
-            wanted.linked.push_back({each.node});
+        if (can_vote(node_id(each.node)) &&
+            (each.node == exchange_.self() || exchange_.list_at(node_id(each.node)))) {
+            wanted.linked.push_back({node_id(each.node)});
         }
     }
     const std::vector<raft::member_change> changes = plan_member_changes(status(), wanted);
@@ -215,15 +221,15 @@ std::uint64_t list_keeper::find_misplaced() const {
     if (removal != changes.end()) {
         return removal->node;
     }
-    return changes.empty() ? 0 : changes.front().node;
+    return changes.empty() ? node_id() : changes.front().node;
 }
 
 net::task<> list_keeper::serve() {
     if (options_.bootstrap_expect != 0 && exchange_.latest().number == 0 && status().is_leader()) {
         co_await finish_bootstrap();
     }
-    // This node may be left with another group: from a founding that failed, or from before a recovery.
-    group_.prefer_founding(is_recovering() ? 0 : exchange_.latest().group);
+    // This node may be left with another group: from a bootstrapping that failed, or from before a recovery.
+    group_.prefer_cluster_id(is_recovering() ? 0 : exchange_.latest().group);
     list_exchange::requests wanted = exchange_.take_requests();
     if (!leads() || (wanted.empty() && find_misplaced() == 0)) {
         co_return;
@@ -234,7 +240,7 @@ net::task<> list_keeper::serve() {
     }
     const bool is_leaving = take_own_removal(wanted);
     co_await change_list(std::move(wanted));
-    const std::uint64_t node = leads() ? find_misplaced() : 0;
+    const node_id node = node_id(leads() ? find_misplaced() : 0);
     if (node != 0 && !can_vote(node)) {
         co_await dismiss_voter(node);
     } else if (node != 0 && !has_pending_entries()) {
@@ -260,7 +266,7 @@ bool list_keeper::take_own_removal(list_exchange::requests& from) const {
 }
 
 net::task<> list_keeper::change_list(list_exchange::requests wanted) {
-    codec::agreed_list next = exchange_.latest();
+    codec::raft_member_list next = exchange_.latest();
     bool has_changed = false;
     for (const auto& [node, row] : wanted) {
         bool is_ready = is_applicable(next, row);
@@ -275,14 +281,14 @@ net::task<> list_keeper::change_list(list_exchange::requests wanted) {
     }
     if (has_changed) {
         ++next.number;
-        const list_outcome made = co_await commit(std::move(next), keeper_timeout);
-        if (!made.is_committed()) {
+        const result<std::uint64_t> made = co_await commit(std::move(next), keeper_timeout);
+        if (!made.is_ok()) {
             log_delay(made.reason, net::log_level::warning);
         }
     }
 }
 
-net::task<bool> list_keeper::dismiss_voter(std::uint64_t node) {
+net::task<bool> list_keeper::dismiss_voter(node_id node) {
     if (node != exchange_.self()) {
         co_return co_await attempt(group_.remove_member(node, keeper_timeout));
     }

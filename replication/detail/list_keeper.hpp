@@ -6,10 +6,11 @@
 #pragma once
 
 #include <phoenix/codec/list_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/cluster/list_exchange.hpp>
 #include <phoenix/replication/member_service.hpp>
-#include <phoenix/replication/membership/list_exchange.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include <cstddef>
@@ -20,11 +21,14 @@
 
 namespace phoenix::replication::detail {
 
-/// Decodes and checks the payload of an `agreed_list` frame, which need not be aligned. Throws errc::unreadable_data.
-[[nodiscard]] codec::agreed_list read_list(std::span<const std::byte> payload);
+/// Decodes and checks the payload of an `raft_member_list` frame, which need not be aligned. Throws
+/// errc::unreadable_data.
+[[nodiscard]] codec::raft_member_list read_list(std::span<const std::byte> payload);
 
 class list_keeper final : private raft::state_machine {
 public:
+    static constexpr const char* group_name = "phoenix.members";
+
     /// Opens the group. The arguments must outlive the keeper.
     list_keeper(net::loop& owner, raft::raft_service& service, list_exchange& exchange);
 
@@ -34,8 +38,8 @@ public:
 
     /// As in member_service, except that they do not wait until this node has adopted the list. Both throw the errors
     /// of raft::group.
-    [[nodiscard]] net::task<list_outcome> found(net::nanoseconds timeout);
-    [[nodiscard]] net::task<list_outcome> recover(net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<std::uint64_t>> bootstrap(net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<std::uint64_t>> recover(net::nanoseconds timeout);
 
     [[nodiscard]] raft::group_status status() const { return group_.status(); }
 
@@ -45,10 +49,10 @@ private:
     void snapshot(crdt::byte_writer& out) const override;
     void restore(crdt::byte_reader& in) override;
 
-    [[nodiscard]] net::task<list_outcome> commit_first(net::nanoseconds timeout);
-    /// Commits the first list of a group that was founded automatically, unless the group has one.
+    [[nodiscard]] net::task<result<std::uint64_t>> commit_first(net::nanoseconds timeout);
+    /// Commits the first list of a group that was bootstrapped automatically, unless the group has one.
     [[nodiscard]] net::task<> finish_bootstrap();
-    /// Discards the data of a group that has neither a list nor a majority, so that a new one can be founded.
+    /// Discards the data of a group that has neither a list nor a majority, so that a new one can be bootstrapped.
     [[nodiscard]] net::task<> discard_lost_group(net::nanoseconds timeout);
     /// True if this node has recovered the group, and may not have committed a list in it yet.
     [[nodiscard]] bool is_recovering() const;
@@ -58,13 +62,14 @@ private:
     [[nodiscard]] bool has_pending_entries() const;
     /// Returns a node that must enter or leave the group; 0 if there is none.
     [[nodiscard]] std::uint64_t find_misplaced() const;
-    [[nodiscard]] bool can_vote(std::uint64_t node) const noexcept;
+    [[nodiscard]] bool can_vote(node_id node) const noexcept;
     /// Erases a valid request to remove this node. Returns true if there was one.
     [[nodiscard]] bool take_own_removal(list_exchange::requests& from) const;
     [[nodiscard]] net::task<> change_list(list_exchange::requests wanted);
     /// Takes a node out of the group. Returns true if it is out.
-    [[nodiscard]] net::task<bool> dismiss_voter(std::uint64_t node);
-    [[nodiscard]] net::task<list_outcome> commit(codec::agreed_list next, net::nanoseconds timeout);
+    [[nodiscard]] net::task<bool> dismiss_voter(node_id node);
+    [[nodiscard]] net::task<result<std::uint64_t>> commit(codec::raft_member_list next,
+                                                          net::nanoseconds timeout);
     /// Runs a request to the group. Logs its failure and returns false.
     [[nodiscard]] net::task<bool> attempt(net::task<> request,
                                           net::log_level level = net::log_level::warning);
@@ -72,12 +77,12 @@ private:
 
     net::loop& loop_;
     list_exchange& exchange_;
-    const raft::service_options& options_;
+    const raft::service_settings& options_;
     /// The number, the field `group` and the encoding of the list in the group's state.
     std::uint64_t number_ = 0;
     std::uint64_t committed_by_ = 0;
     std::vector<std::byte> encoded_;
-    bool is_founding_ = false;
+    bool is_bootstrapping_ = false;
     /// The last term in which this node, as the leader, was asked to remove itself.
     raft::term leaving_in_;
     /// Initialized last, since opening the group takes a snapshot of the state.

@@ -3,6 +3,9 @@
 #include <phoenix/config.hpp>
 
 #include <chrono>
+#include <cstdint>
+#include <map>
+#include <optional>
 #include <string>
 
 namespace phoenix::replication::detail {
@@ -22,8 +25,7 @@ void write_identity(metric_writer& out, const node_status& status) {
     phase.add({{"phase", "loading"}}, status.phase == codec::node_phase::loading);
     phase.add({{"phase", "open"}}, status.phase == codec::node_phase::open);
     phase.add({{"phase", "stopping"}}, status.phase == codec::node_phase::stopping);
-    out.gauge("phoenix_node_overtaken", "1 if a later process has the id of this node.")
-        .add(status.is_overtaken);
+    out.gauge("phoenix_node_fenced", "1 if a later process has the id of this node.").add(status.is_fenced);
     out.gauge("phoenix_cluster_time_seconds", "The cluster time, since 1970.")
         .add(std::chrono::microseconds(status.cluster_time));
     out.gauge("phoenix_cluster_time_provisional",
@@ -95,31 +97,31 @@ void write_repair(metric_writer& out, const convergence_status& status) {
         .add(status.converged_ratio());
 }
 
-void write_forgetting(metric_writer& out, const forgetting_status& status) {
-    out.gauge("phoenix_forgetting_removed_objects", "Objects that are removed but not yet forgotten.")
+void write_gc(metric_writer& out, const gc_status& status) {
+    out.gauge("phoenix_gc_removed_objects", "Objects that are removed but not yet collected.")
         .add(status.removed_objects);
-    out.gauge("phoenix_forgetting_pinned_bytes", "A lower bound on the memory that forgetting will free.")
+    out.gauge("phoenix_gc_pinned_bytes", "A lower bound on the memory that garbage collection will free.")
         .add(status.pinned_bytes);
-    out.gauge("phoenix_forgetting_waiting_seconds", "Time since the current garbage collection began.")
+    out.gauge("phoenix_gc_waiting_seconds", "Time since the current garbage collection began.")
         .add(status.waiting);
     auto blocked =
-        out.gauge("phoenix_forgetting_blocked", "1 for the node that a step of forgetting waits for.");
+        out.gauge("phoenix_gc_blocked", "1 for the node that a step of garbage collection waits for.");
     if (status.blocked_by != 0) {
         blocked.add({{"peer", std::to_string(status.blocked_by)}, {"step", "collect"}}, 1);
     }
     if (status.fold_blocked_by != 0) {
         blocked.add({{"peer", std::to_string(status.fold_blocked_by)}, {"step", "fold"}}, 1);
     }
-    out.gauge("phoenix_forgetting_absent_members", "Unreachable members that expiry and forgetting wait for.")
+    out.gauge("phoenix_gc_absent_members", "Unreachable members that expiry and garbage collection wait for.")
         .add(status.absent.size());
-    out.gauge("phoenix_forgetting_excluded_members", "Unreachable members without which a majority goes on.")
+    out.gauge("phoenix_gc_excluded_members", "Unreachable members without which a majority goes on.")
         .add(status.excluded.size());
-    out.counter("phoenix_forgetting_forgotten_objects_total", "Removed objects that were forgotten.")
-        .add(status.forgotten_objects);
-    out.counter("phoenix_forgetting_folded_objects_total",
+    out.counter("phoenix_gc_collected_objects_total", "Removed objects that were collected.")
+        .add(status.collected_objects);
+    out.counter("phoenix_gc_folded_objects_total",
                 "Objects in which the shares of former incarnations were merged.")
         .add(status.folded_objects);
-    out.counter("phoenix_forgetting_reloads_total", "Times that this node reloaded because it was stale.")
+    out.counter("phoenix_gc_reloads_total", "Times that this node reloaded because it was stale.")
         .add(status.reloads);
 }
 
@@ -146,13 +148,87 @@ void write_buffers(metric_writer& out, const node_status& status) {
         limit.add({{"buffer", name}}, buffer.share);
     };
     add("batches", status.memory.batches);
-    add("forgetting", status.memory.forgetting);
+    add("gc", status.memory.gc);
     if (status.durability) {
         add("journal", status.memory.journal);
     }
     if (status.memory.limit != 0) {
         out.gauge("phoenix_memory_limit_bytes", "The memory limit of the node.").add(status.memory.limit);
     }
+}
+
+void write_lag(metric_writer& out, const std::string& peer, const lag_status& lag) {
+    const telemetry::label_set labels{{"peer", peer}};
+    out.gauge("phoenix_peer_backlog_batches", "Batches that the peer has not acknowledged.")
+        .add(labels, lag.batches);
+    out.gauge("phoenix_peer_backlog_changes", "Changes of objects in the unacknowledged batches.")
+        .add(labels, lag.changes);
+    out.gauge("phoenix_peer_backlog_bytes", "Size of the unacknowledged batches that are still in the log.")
+        .add(labels, lag.bytes);
+    out.gauge("phoenix_peer_backlog_age_seconds", "Age of the oldest unacknowledged batch.")
+        .add(labels, lag.age);
+    out.gauge("phoenix_peer_lag_reason", "1 for the reason why no batches are being sent to the peer.")
+        .add({{"peer", peer}, {"reason", std::string(to_string(lag.reason))}}, 1);
+}
+
+void write_transfer(metric_writer& out, const std::string& peer, const char* direction,
+                    const std::optional<transfer_status>& transfer) {
+    if (!transfer) {
+        return;
+    }
+    const telemetry::label_set labels{{"direction", direction}, {"peer", peer}};
+    out.gauge("phoenix_transfer_objects", "Objects that the present state transfer has carried so far.")
+        .add(labels, transfer->objects);
+    out.gauge("phoenix_transfer_expected_objects", "Objects that the sender had when the transfer began.")
+        .add(labels, transfer->objects_expected);
+    out.gauge("phoenix_transfer_bytes", "Bytes that the transfer has carried so far.")
+        .add(labels, transfer->bytes);
+    out.gauge("phoenix_transfer_elapsed_seconds", "Time since the transfer was requested.")
+        .add(labels, transfer->elapsed);
+}
+
+void write_link(metric_writer& out, const link_status& link) {
+    const std::string peer = std::to_string(link.peer.node);
+    const telemetry::label_set labels{{"peer", peer}};
+    out.gauge("phoenix_link_info", "Always 1. The label 'software' has the peer's reported name and version.")
+        .add({{"peer", peer}, {"software", link.software}}, 1);
+    out.gauge("phoenix_link_round_trip_seconds", "Round-trip time of the last ping.")
+        .add(labels, link.round_trip);
+    out.gauge("phoenix_link_window_used_bytes",
+              "Size of the batches that were sent and are not acknowledged.")
+        .add(labels, link.unacknowledged_bytes);
+    out.gauge("phoenix_link_window_limit_bytes", "Limit on the size of sent, unacknowledged batches.")
+        .add(labels, link.window_bytes);
+    out.gauge("phoenix_link_queued_bytes", "Size of the frames that wait for the socket.")
+        .add(labels, link.queued_bytes);
+    const link_totals& totals = link.totals;
+    out.counter("phoenix_link_sessions_total", "Sessions with the peer.").add(labels, totals.sessions);
+    out.counter("phoenix_link_sent_bytes_total", "Bytes sent to the peer, after compression.")
+        .add(labels, totals.sent_bytes);
+    out.counter("phoenix_link_received_bytes_total", "Bytes received from the peer, before decompression.")
+        .add(labels, totals.received_bytes);
+    out.counter("phoenix_link_compression_input_bytes_total", "Bytes that were compressed for the peer.")
+        .add(labels, totals.raw_bytes);
+    out.counter("phoenix_link_compression_output_bytes_total",
+                "Bytes that compression produced for the peer.")
+        .add(labels, totals.packed_bytes);
+    out.counter("phoenix_link_compression_seconds_total", "Time spent compressing data for the peer.")
+        .add(labels, totals.compression_time);
+    write_transfer(out, peer, "out", link.outgoing_transfer);
+    write_transfer(out, peer, "in", link.incoming_transfer);
+}
+
+/// Returns the row of the latest process for each node id. A fenced process may be linked, too.
+template <class Row>
+[[nodiscard]] std::map<std::uint64_t, const Row*> latest_by_node(const std::vector<Row>& rows) {
+    std::map<std::uint64_t, const Row*> found;
+    for (const Row& each : rows) {
+        const Row*& latest = found[each.peer.node];
+        if (latest == nullptr || latest->peer < each.peer) {
+            latest = &each;
+        }
+    }
+    return found;
 }
 
 } // namespace
@@ -162,7 +238,7 @@ void write_node_metrics(metric_writer& out, const node_status& status) {
     write_membership(out, status);
     write_delta(out, status);
     write_repair(out, status.convergence);
-    write_forgetting(out, status.forgetting);
+    write_gc(out, status.gc);
     if (status.durability) {
         write_durability(out, *status.durability);
     }
@@ -191,6 +267,32 @@ void write_loop_metrics(metric_writer& out, const net::loop_statistics& counted)
     out.counter("phoenix_loop_inline_completions_total", "Awaits that continued without suspending.")
         .add(counted.inline_completions);
     out.counter("phoenix_loop_posts_total", "Calls that were posted to the loop.").add(counted.posts);
+}
+
+void write_peer_metrics(metric_writer& out, const node_status& status) {
+    auto linked = out.gauge("phoenix_peer_linked", "1 if there is a link to the peer.");
+    for (const peer_status& each : status.peers) {
+        const std::string peer = std::to_string(each.replica.node);
+        linked.add({{"peer", peer}}, each.is_linked);
+        out.gauge("phoenix_peer_phi", "The failure detector's level of suspicion, from 0 to 300.")
+            .add({{"peer", peer}}, each.phi);
+        out.gauge("phoenix_peer_suspected", "1 if the peer's heartbeats are overdue.")
+            .add({{"peer", peer}}, each.is_suspected);
+        write_lag(out, peer, each.lag);
+    }
+    for (const auto& [node, link] : latest_by_node(status.links)) {
+        write_link(out, *link);
+    }
+    auto differing =
+        out.gauge("phoenix_repair_differing_objects", "Differences that the last comparison found.");
+    for (const auto& [node, compared] : latest_by_node(status.convergence.peers)) {
+        differing.add({{"peer", std::to_string(node)}}, compared->differing_objects);
+    }
+    auto missing =
+        out.gauge("phoenix_target_missing", "1 if a peer is expected at a dialled address, but not linked.");
+    for (const target_status& each : status.targets) {
+        missing.add({{"address", each.text()}}, each.is_missing());
+    }
 }
 
 } // namespace phoenix::replication::detail

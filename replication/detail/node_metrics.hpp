@@ -1,9 +1,9 @@
-// The metrics of a node. telemetry/METRICS.md lists them.
+// The metrics of a node. docs/reference/metrics.md lists them.
 #pragma once
 
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/detail/quorum.hpp>
 #include <phoenix/replication/node_status.hpp>
+#include <phoenix/replication/shard/consistency/quorum.hpp>
 #include <phoenix/replication/telemetry/metric_writer.hpp>
 
 namespace phoenix::replication::detail {

@@ -4,14 +4,13 @@
 //   self.add(*service);                             // every node does this itself
 //   const std::uint64_t id = service->join("lobby", value);
 //
-// README.md describes the protocol. The service is idle until it has heard of an entry. It may outlive its node. Use it
-// only on the loop's thread.
+// docs/guides/presence.md describes the protocol. The service is idle until it has heard of an entry. It may outlive
+// its node. Use it only on the loop's thread.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/codec/presence_messages.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/membership/membership_client.hpp>
 #include <phoenix/replication/presence/entry_table.hpp>
 #include <phoenix/replication/presence/presence_feed.hpp>
 #include <phoenix/replication/presence/presence_options.hpp>
@@ -31,23 +30,20 @@
 
 namespace phoenix::replication {
 
-class presence_service final : public presence_registry,
-                               public protocol,
-                               public membership_client,
-                               public telemetry::metric_source {
+class presence_service final : public presence_registry, public protocol {
 public:
     /// Beyond this number of owners, a new one replaces the hidden owner that has been silent for longest.
     static constexpr std::size_t owners_max = 1024;
 
     /// `frames` are the limits of this node. `on_first_use` is called once, from tick(), when the service wakes up.
-    presence_service(const presence_options& how, const codec::limits& frames,
+    presence_service(const presence_options& options, const codec::limits& frames,
                      std::function<void()> on_first_use);
 
     /// Removes the entries of this node, here and on all other nodes. join() and update() then throw errc::stopping.
     void stop();
 
-    /// Makes join() and update() throw errc::overtaken while a later process has taken over the node's id.
-    void set_overtaken(bool is_overtaken) noexcept { is_overtaken_ = is_overtaken; }
+    /// Makes join() and update() throw errc::fenced while a later process has taken over the node's id.
+    void set_fenced(bool is_fenced) noexcept { is_fenced_ = is_fenced; }
 
     /// Hides all entries, without telling subscribers. Call it when no further tick() follows.
     void close() noexcept;
@@ -58,7 +54,7 @@ public:
     void leave(std::uint64_t id) noexcept override;
     [[nodiscard]] std::vector<encoded_entry> entries(std::string_view room) const override;
     [[nodiscard]] std::size_t size(std::string_view room) const noexcept override;
-    [[nodiscard]] subscription subscribe(std::string_view room, callback told) override;
+    [[nodiscard]] subscription subscribe(std::string_view room, callback handler) override;
 
 private:
     /// A peer's complete copy of an owner's entries.
@@ -107,13 +103,11 @@ private:
         bool knows_of_stop = false;
     };
 
-    // --- protocol, membership_client and metric_source
+    // --- protocol
     [[nodiscard]] std::string_view name() const noexcept override { return "presence"; }
 
     [[nodiscard]] std::span<const codec::frame_kind> kinds() const noexcept override;
-    void attach(const crdt::replica_id& self, const membership& others) override;
-
-    void attach_detector(const failure_detector& detector) override { detector_ = &detector; }
+    void attach(const node_context& node) override;
 
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
     void link_down(net::monotonic_time now, link_id link) noexcept override;
@@ -197,7 +191,7 @@ private:
     bool has_work_ = false;
     bool has_own_changes_ = false;
     bool has_link_changes_ = false;
-    bool is_overtaken_ = false;
+    bool is_fenced_ = false;
 };
 
 } // namespace phoenix::replication

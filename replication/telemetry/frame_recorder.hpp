@@ -1,4 +1,4 @@
-// Records the frames of a node's links, without ever making the node wait for the disk (TRAFFIC.md).
+// Records the frames of a node's links, without ever making the node wait for the disk (docs/operating/admin.md).
 //
 //   frame_recorder recorder(loop, options, start);
 //   frame_recorder::link link(recorder, "10.0.0.2:7000");        // one for each connection
@@ -9,6 +9,7 @@
 #pragma once
 
 #include <phoenix/codec/recording.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
@@ -40,8 +41,8 @@ public:
     /// Throws errc::invalid_options.
     frame_recorder(net::loop& owner, const recording_options& options, const codec::recording_start& start);
 
-    /// Runs `work` and meanwhile writes the file. Then writes the remaining frames, even if `work` has thrown. Errors of
-    /// the file are only logged. Call once.
+    /// Runs `work` and meanwhile writes the file. Then writes the remaining frames, even if `work` has thrown. Errors
+    /// of the file are only logged. Call once.
     [[nodiscard]] net::task<> write_during(net::task<> work);
 
 private:
@@ -53,7 +54,7 @@ private:
     [[nodiscard]] net::task<> write_buffer();
 
     net::loop& loop_;
-    const std::uint64_t node_;
+    const node_id node_;
     const bool includes_hashes_;
     recording_file file_;
     /// The limit of each of the two buffers, in bytes.

@@ -23,7 +23,7 @@ namespace phoenix::replication::telemetry {
 /// A number, a bool (0 or 1), or a duration (in seconds).
 struct metric_value {
     template <class Number>
-        requires std::is_arithmetic_v<Number>
+        requires std::is_convertible_v<Number, double>
     metric_value(Number value) noexcept : number(static_cast<double>(value)) {}
 
     template <class Rep, class Period>
@@ -86,15 +86,6 @@ private:
     [[nodiscard]] metric_family& family(metric_type type, std::string_view name, std::string_view help);
 
     std::map<std::string, metric_family, std::less<>> families_;
-};
-
-/// An object with metrics. If a protocol derives from this class too, node::add() registers its metrics.
-class metric_source {
-public:
-    virtual ~metric_source() = default;
-
-    /// Called on the loop's thread for each scrape. Must not block.
-    virtual void write_metrics(metric_writer& out) const = 0;
 };
 
 } // namespace phoenix::replication::telemetry

@@ -6,7 +6,7 @@
 //   const telemetry::registration pots = metrics.add_collector([&](telemetry::metric_writer& out) {
 //       out.gauge("tea_pots", "Pots on the stove.").add(stove.size());
 //   });
-//   std::cout << telemetry::to_text(metrics.collect());
+//   std::cout << telemetry::to_string(metrics.collect());
 //
 // A registry does nothing between two calls of collect(). Use it only on the loop's thread: an HTTP server on another
 // thread calls collect() through loop::post(). Each added instrument may be written by a single thread of your choice.
@@ -52,7 +52,8 @@ public:
     registry& operator=(const registry&) = delete;
 
     /// Adds a series, which lives as long as the registry. If one has this name and labels already, returns it.
-    /// Throws errc::invalid_options if the name breaks the conventions (metric_names.hpp), or is in use with another type.
+    /// Throws errc::invalid_options if the name breaks the conventions (metric_names.hpp), or is in use with another
+    /// type.
     [[nodiscard]] net::counter& add_counter(std::string name, std::string help, label_set labels = {});
 
     /// Like add_counter(). Use a collector for a gauge that is not a whole number.

@@ -1,7 +1,11 @@
 #include <phoenix/replication/telemetry/trace_context.hpp>
 
 #include <phoenix/codec/trace_messages.hpp>
+#include <phoenix/crdt/explain.hpp>
 #include <phoenix/replication/core/error.hpp>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <span>
@@ -44,14 +48,6 @@ constexpr std::size_t state_short_member_bytes = 128;
                                            lower_hex_digits.find(text[2 * at + 1]));
     }
     return true;
-}
-
-void append_traceparent_field(std::string& text, std::span<const std::byte> bytes) {
-    text += '-';
-    for (const std::byte each : bytes) {
-        text += lower_hex_digits[std::to_integer<std::size_t>(each >> 4)];
-        text += lower_hex_digits[std::to_integer<std::size_t>(each & std::byte{0xf})];
-    }
 }
 
 [[nodiscard]] bool is_zero_id(std::span<const std::byte> id) noexcept {
@@ -112,11 +108,7 @@ void append_traceparent_field(std::string& text, std::span<const std::byte> byte
         bytes -= removed->size() + 1;
         members.erase(removed);
     }
-    std::string joined;
-    for (const std::string_view each : members) {
-        joined.append(joined.empty() ? "" : ",").append(each);
-    }
-    return joined;
+    return fmt::to_string(fmt::join(members, ","));
 }
 
 } // namespace
@@ -126,9 +118,8 @@ trace_context::trace_context(const trace_id_bytes& trace_id, const parent_id_byt
     : trace_id_(trace_id), parent_id_(parent_id), flags_(flags & (sampled | random)),
       state_(normalized_state(tracestate)) {
     if (is_zero_id(trace_id) || is_zero_id(parent_id)) {
-        throw_error(errc::invalid_options, std::string("trace_context: expected a ") +
-                                               (is_zero_id(trace_id) ? "trace" : "parent") +
-                                               " id other than zero");
+        throw_error(errc::invalid_options, fmt::format("trace_context: expected a {} id other than zero",
+                                                       is_zero_id(trace_id) ? "trace" : "parent"));
     }
 }
 
@@ -154,11 +145,8 @@ std::optional<trace_context> trace_context::parse(std::string_view traceparent, 
 }
 
 std::string trace_context::traceparent() const {
-    std::string text = "00";
-    append_traceparent_field(text, trace_id_);
-    append_traceparent_field(text, parent_id_);
-    append_traceparent_field(text, std::as_bytes(std::span(&flags_, 1)));
-    return text;
+    return fmt::format("00-{}-{}-{:02x}", crdt::hex_text(trace_id_).substr(2),
+                       crdt::hex_text(parent_id_).substr(2), flags_);
 }
 
 } // namespace phoenix::replication

@@ -1,11 +1,12 @@
 // The steps of a traced write, as the trace hook of a node sees them.
 //
 //   const subscription tracing = self.on_trace([](const trace_event& event) {
-//       std::cout << event.context.traceparent() << ' ' << to_text(event.step) << ' ' << event.peer << '\n';
+//       std::cout << event.context.traceparent() << ' ' << to_string(event.step) << ' ' << event.peer << '\n';
 //   });
 //
 // The events of one write on one node form a span. A span begins with `changed` or `joined`, and has exactly one
-// `ended`. Before that, it has one `acknowledged` or `abandoned` for each peer that it waited for. See TRACING.md.
+// `ended`. Before that, it has one `acknowledged` or `abandoned` for each peer that it waited for. See
+// docs/guides/tracing.md.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -40,8 +41,8 @@ enum class trace_outcome : std::uint8_t {
 };
 
 /// Returns the enumerator's name.
-[[nodiscard]] std::string_view to_text(trace_step step) noexcept;
-[[nodiscard]] std::string_view to_text(trace_outcome outcome) noexcept;
+[[nodiscard]] std::string_view to_string(trace_step step) noexcept;
+[[nodiscard]] std::string_view to_string(trace_outcome outcome) noexcept;
 
 struct trace_event {
     /// The context that was passed to node::traced(), unchanged on all nodes. Valid only during the call of the hook.
@@ -55,7 +56,7 @@ struct trace_event {
     crdt::replica_id origin{};
     std::uint64_t batch = 0;
     /// The id of the other node for `joined`, `sent`, `acknowledged` and `abandoned`; otherwise 0.
-    std::uint64_t peer = 0;
+    node_id peer = 0;
     /// Set for `abandoned` and `ended`. A span that has abandoned several peers ends with the first reason.
     trace_outcome outcome = trace_outcome::ok;
 };

@@ -3,12 +3,14 @@
 #include <phoenix/codec/trace_messages.hpp>
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/options_check.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 #include <iterator>
 #include <limits>
-#include <string>
 #include <utility>
 
 namespace phoenix::replication {
@@ -28,8 +30,9 @@ void erase_first_writes(Map& writes, Predicate is_done) {
 
 } // namespace
 
-write_tracer::write_tracer(batch_progress& progress, const trace_options& how, const codec::limits& frames)
-    : progress_(progress), options_(how), frames_(frames) {
+write_tracer::write_tracer(batch_progress& progress, const trace_options& options,
+                           const codec::limits& frames)
+    : progress_(progress), options_(options), frames_(frames) {
     options_.validate();
 }
 
@@ -40,7 +43,7 @@ write_tracer::~write_tracer() {
 // --- Local writes.
 
 void write_tracer::add_write(const trace_context& context, net::monotonic_time began,
-                             std::set<std::size_t> places) {
+                             std::set<std::size_t> indices) {
     const bool has_room = !is_stopped_ && make_room();
     // Writes beyond the limit still queue events. The queue fills up only if a hook makes traced writes of its own.
     if (!has_room && (is_stopped_ || events_.size() >= 2 * options_.writes_max)) {
@@ -51,7 +54,7 @@ void write_tracer::add_write(const trace_context& context, net::monotonic_time b
                        progress_.wall_now() - (progress_.now() - began)};
     events_.push_back({write.context, {*write.context, key.span, trace_step::changed, write.wall_began}});
     if (has_room) {
-        unbatched_.push_back({key, std::move(write), std::move(places)});
+        unbatched_.push_back({key, std::move(write), std::move(indices)});
         set_active(true);
     } else {
         report(key, write, trace_step::ended, 0, trace_outcome::limit);
@@ -62,7 +65,7 @@ void write_tracer::add_write(const trace_context& context, net::monotonic_time b
 void write_tracer::batch_closed(const crdt::replica_id& self, std::uint64_t last,
                                 const std::set<std::size_t>& too_large) {
     for (unbatched_write& each : std::exchange(unbatched_, {})) {
-        if (std::ranges::any_of(each.places, [&](std::size_t place) { return too_large.contains(place); })) {
+        if (std::ranges::any_of(each.indices, [&](std::size_t index) { return too_large.contains(index); })) {
             report(each.key, each.write, trace_step::ended, 0, trace_outcome::too_large);
             continue;
         }
@@ -143,9 +146,9 @@ void write_tracer::advance(net::monotonic_time now, protocol_output& out) {
     expire(now);
     if (const std::uint64_t refused = std::exchange(refused_, 0)) {
         out.log(net::log_level::warning, "trace_limit",
-                std::to_string(refused) +
-                    " writes of other nodes are not traced here: raise trace_options::writes_max, or "
-                    "sample fewer writes",
+                fmt::format("{} writes of other nodes are not traced here: raise trace_options::writes_max, "
+                            "or sample fewer writes",
+                            refused),
                 {{"writes", refused}});
     }
     set_active(held() > 0);
@@ -209,7 +212,7 @@ void write_tracer::settle_awaited(net::monotonic_time now, link_id id, link_stat
     });
 }
 
-void write_tracer::stop_awaiting(const write_key& key, std::uint64_t peer, trace_outcome outcome) {
+void write_tracer::stop_awaiting(const write_key& key, node_id peer, trace_outcome outcome) {
     traced_write& write = open_.at(key);
     const trace_outcome overall = write.outcome == trace_outcome::ok ? outcome : write.outcome;
     report(key, write, outcome == trace_outcome::ok ? trace_step::acknowledged : trace_step::abandoned, peer,
@@ -273,8 +276,8 @@ net::monotonic_time write_tracer::deadline_of(const traced_write& write) const n
     return net::later(write.began, options_.timeout);
 }
 
-void write_tracer::report(const write_key& key, const traced_write& write, trace_step step,
-                          std::uint64_t peer, trace_outcome outcome) {
+void write_tracer::report(const write_key& key, const traced_write& write, trace_step step, node_id peer,
+                          trace_outcome outcome) {
     const net::wall_time time = write.wall_began + (progress_.now() - write.began);
     events_.push_back(
         {write.context, {*write.context, key.span, step, time, key.origin, key.batch, peer, outcome}});
@@ -295,6 +298,29 @@ void write_tracer::check() const noexcept {
     PHOENIX_ASSERT(held() <= options_.writes_max, "the number of traced writes is bounded", held(),
                    options_.writes_max);
     PHOENIX_ASSERT(is_active_ || held() == 0, "the tracer listens while it holds a write", held());
+}
+
+void trace_options::validate() const {
+    constexpr options_check expect("trace_options");
+    expect(writes_max <= 1'000'000, "writes_max", "at most 1000000");
+    expect(timeout >= std::chrono::milliseconds(1) && timeout <= std::chrono::hours(24), "timeout",
+           "1 ms to 24 h");
+}
+
+std::string_view to_string(trace_step step) noexcept {
+    static constexpr std::array names{"changed",      "batched",   "joined", "sent",
+                                      "acknowledged", "abandoned", "ended"};
+    static_assert(names.size() == static_cast<std::size_t>(trace_step::ended) + 1);
+    const auto index = static_cast<std::size_t>(step);
+    return index < names.size() ? names[index] : "";
+}
+
+std::string_view to_string(trace_outcome outcome) noexcept {
+    static constexpr std::array names{"ok",        "no_peer", "link_lost", "transfer",
+                                      "too_large", "limit",   "timeout",   "stopped"};
+    static_assert(names.size() == static_cast<std::size_t>(trace_outcome::stopped) + 1);
+    const auto index = static_cast<std::size_t>(outcome);
+    return index < names.size() ? names[index] : "";
 }
 
 } // namespace phoenix::replication

@@ -1,19 +1,20 @@
 // The protocol that follows traced writes through one node, and passes their contexts on to its peers.
 //
 //   write_tracer tracer(progress, options, frame_limits);
-//   tracer.add_write(context, began, places);       // after a local write
+//   tracer.add_write(context, began, indices);       // after a local write
 //   tracer.tick(now, output);                       // before each tick of delta synchronization
 //   tracer.deliver(hook);                           // after that tick
 //
 // A context travels in a `batch_trace` frame just before its batch. So a relay knows the context by the time it
 // forwards the batch, and no context is sent on a link that does not carry its batch. Acknowledgements need no frames
-// of their own: the tracer reads them from the reports of peers.
+// of their own: the tracer reads them from the acks of peers.
 //
 // Events are queued, because they arise in the middle of delta synchronization, where a hook must not change objects.
 // The tracer listens to batches only while it stores at least one write. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/telemetry/batch_progress.hpp>
 #include <phoenix/replication/telemetry/trace_context.hpp>
@@ -35,19 +36,21 @@ namespace phoenix::replication {
 class write_tracer final : public protocol, private batch_listener {
 public:
     /// `progress` must outlive the tracer. `frames` are the limits for decoding. Throws errc::invalid_options.
-    write_tracer(batch_progress& progress, const trace_options& how, const codec::limits& frames);
+    write_tracer(batch_progress& progress, const trace_options& options, const codec::limits& frames);
 
     ~write_tracer() override;
 
-    /// Begins the span of a local write. `began` is the write's start time. `places` holds the indexes of the changed objects in the store.
-    void add_write(const trace_context& context, net::monotonic_time began, std::set<std::size_t> places);
+    /// Begins the span of a local write. `began` is the write's start time. `indices` are those of the changed objects
+    /// in the store.
+    void add_write(const trace_context& context, net::monotonic_time began, std::set<std::size_t> indices);
 
     /// Ends all spans, and ignores all later writes.
     void stop();
 
     [[nodiscard]] bool has_events() const noexcept { return !events_.empty(); }
 
-    /// Passes the queued events to `hook`, which must not throw. Events caused by the hook stay queued until the next call.
+    /// Passes the queued events to `hook`, which must not throw. Events caused by the hook stay queued until the next
+    /// call.
     void deliver(const std::function<void(const trace_event&)>& hook);
 
     // --- protocol
@@ -92,7 +95,7 @@ private:
     struct unbatched_write {
         write_key key;
         traced_write write;
-        std::set<std::size_t> places;
+        std::set<std::size_t> indices;
     };
 
     struct link_state {
@@ -125,14 +128,14 @@ private:
                      trace_outcome without_peers);
     void settle_awaited(net::monotonic_time now, link_id id, link_state& link);
     /// Reports that a span no longer waits for a peer, and ends the span if that peer was the last one.
-    void stop_awaiting(const write_key& key, std::uint64_t peer, trace_outcome outcome);
+    void stop_awaiting(const write_key& key, node_id peer, trace_outcome outcome);
     /// Drops the ended writes that no member needs any more, and sets the time of the next tick.
     void expire(net::monotonic_time now);
     /// Returns true if another write can be held. Drops an ended write if that is necessary.
     [[nodiscard]] bool make_room() noexcept;
     [[nodiscard]] std::size_t held() const noexcept;
     [[nodiscard]] net::monotonic_time deadline_of(const traced_write& write) const noexcept;
-    void report(const write_key& key, const traced_write& write, trace_step step, std::uint64_t peer = 0,
+    void report(const write_key& key, const traced_write& write, trace_step step, node_id peer = 0,
                 trace_outcome outcome = trace_outcome::ok);
     void set_active(bool is_active) noexcept;
     void check() const noexcept;

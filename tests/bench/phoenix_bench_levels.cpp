@@ -9,7 +9,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
-#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include "crdt/measure.hpp"
@@ -35,32 +35,32 @@ namespace {
 using namespace phoenix;
 using namespace std::chrono_literals;
 using replication::acknowledgements;
-using replication::level;
+using replication::consistency_level;
 
 constexpr std::uint64_t nodes = 3;
 constexpr net::nanoseconds patience = 20s;
 
 struct scene {
     std::string_view name;
-    level wanted;
+    consistency_level wanted;
     bool is_read = false;
 };
 
 constexpr std::array scenes{
-    scene{"write, local", level::local},
-    scene{"write, 2 nodes", level::nodes(2)},
-    scene{"write, majority", level::majority},
-    scene{"write, all", level::all},
-    scene{"read, majority", level::majority, true},
-    scene{"durable write, local", level::local.durable()},
-    scene{"durable write, 2 nodes", level::nodes(2).durable()},
-    scene{"durable write, majority", level::majority.durable()},
-    scene{"durable write, all", level::all.durable()},
+    scene{"write, local", consistency_level::local},
+    scene{"write, 2 nodes", consistency_level::nodes(2)},
+    scene{"write, majority", consistency_level::majority},
+    scene{"write, all", consistency_level::all},
+    scene{"read, majority", consistency_level::majority, true},
+    scene{"durable write, local", consistency_level::local.durable()},
+    scene{"durable write, 2 nodes", consistency_level::nodes(2).durable()},
+    scene{"durable write, majority", consistency_level::majority.durable()},
+    scene{"durable write, all", consistency_level::all.durable()},
 };
 
 struct side {
-    side(unsigned cpu, const replication::node_options& how)
-        : loop(pinned_to(cpu)), node(loop, types(), how) {}
+    side(unsigned cpu, const replication::node_options& options)
+        : loop(pinned_to(cpu)), node(loop, types(), options) {}
 
     [[nodiscard]] static net::loop_options pinned_to(unsigned cpu) {
         net::loop_options made;
@@ -83,18 +83,18 @@ net::task<> operate(replication::node* node, const scene* what) {
     const auto increment = [](auto& counter, auto& here) {
         return counter.increment(here, 1);
     };
-    net::task<acknowledgements> pending =
+    net::task<replication::result<replication::acknowledgements>> pending =
         what->is_read ? node->read_barrier(what->wanted, patience)
-                      : node->open<crdt::grow_counter>("hits").change(increment, what->wanted, patience);
-    const acknowledgements done = co_await std::move(pending);
+                      : node->open<crdt::grow_counter>("hits").update(increment, what->wanted, patience);
+    const replication::result<replication::acknowledgements> done = co_await std::move(pending);
     if (!done) {
-        throw std::runtime_error(std::string(what->name) + ": " + to_text(done));
+        throw std::runtime_error(std::string(what->name) + ": " + to_string(done));
     }
 }
 
 net::task<bench::percentiles> time_operations(side* near, const scene* what, double seconds) {
     near->loop.spawn(near->node.run());
-    const scene all_are_open{"waiting for the other nodes", level::all, true};
+    const scene all_are_open{"waiting for the other nodes", consistency_level::all, true};
     co_await operate(&near->node, &all_are_open);
     if (what->wanted.is_durable()) {
         // New nodes allocate the files of their journals in the background, which keeps the disk busy.
@@ -115,8 +115,8 @@ net::task<bench::percentiles> time_operations(side* near, const scene* what, dou
     co_return bench::percentiles(std::move(times_us));
 }
 
-void measure(const scene& what, const bench::latency_options& how) {
-    const bench::percentiles raw = bench::raw_round_trip(how, 0ns, 5000);
+void measure(const scene& what, const bench::latency_options& options) {
+    const bench::percentiles raw = bench::raw_round_trip(options, 0ns, 5000);
     const bench::scratch_folder folder(what.wanted.is_durable(), nodes);
     replication::node_options next;
     next.cluster = "bench";
@@ -125,10 +125,10 @@ void measure(const scene& what, const bench::latency_options& how) {
     next.listen = net::endpoint::loopback_v4(0);
     // Each node dials those that have started before it.
     std::deque<bench::far_process<std::atomic<std::uint16_t>>> others;
-    for (next.id = nodes; next.id > 1; --next.id) {
+    for (next.id = node_id(nodes); next.id > 1; next.id = node_id(next.id - 1)) {
         next.directory = folder.of(next.id);
         auto& started = others.emplace_back([&](std::atomic<std::uint16_t>& port) {
-            side far(how.far_cpu, next);
+            side far(options.far_cpu, next);
             port = far.node.local_endpoint().value().port();
             far.loop.run(far.node.run());
         });
@@ -136,8 +136,8 @@ void measure(const scene& what, const bench::latency_options& how) {
         next.peers.push_back("127.0.0.1:" + std::to_string(started.board().load()));
     }
     next.directory = folder.of(next.id);
-    side near(how.cpu, next);
-    const bench::percentiles found = near.loop.run(time_operations(&near, &what, how.seconds));
+    side near(options.cpu, next);
+    const bench::percentiles found = near.loop.run(time_operations(&near, &what, options.seconds));
     const crdt::bench::report to{std::string(what.name)};
     to.line("p50", "us", found.p50_us, "raw round trip", raw.p50_us);
     to.line("p99", "us", found.p99_us, "raw round trip", raw.p99_us);
@@ -146,15 +146,15 @@ void measure(const scene& what, const bench::latency_options& how) {
 } // namespace
 
 int main(int count, char** words) try {
-    const auto how = bench::read_latency_options(std::span(words, static_cast<std::size_t>(count)));
-    if (!how) {
+    const auto options = bench::read_latency_options(std::span(words, static_cast<std::size_t>(count)));
+    if (!options) {
         std::fprintf(stderr,
                      "usage: phoenix_bench_levels --cpu N --far-cpu N [--seconds S] [--only WORDS]\n");
         return 2;
     }
     for (const scene& each : scenes) {
-        if (each.name.find(how->only) != std::string_view::npos) {
-            measure(each, *how);
+        if (each.name.find(options->only) != std::string_view::npos) {
+            measure(each, *options);
         }
     }
     return 0;

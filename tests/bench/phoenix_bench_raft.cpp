@@ -3,21 +3,22 @@
 //   phoenix_bench_raft [--only core|memory|disk|idle] [--clients N] [--seconds S] [--cpu N] [--far-cpu N]
 //
 // - core: the algorithm alone. Three members in one process, without network, disks and state machine.
-// - memory, disk: three nodes in three processes. Clients are coroutines of the leader's process. Each writes 256 random
-//   bytes to a random key of a map with 100,000 keys, and waits until the write is applied.
+// - memory, disk: three nodes in three processes. The clients of phoenix-bench's workload `raft` run in the leader's
+//   process. Each writes 256 random bytes to a random key of a map with 100,000 keys, and waits until that is applied.
 // - idle: the processor time of a node that leads a thousand idle groups.
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/raft/group/snapshot_map.hpp>
 
 #include "crdt/measure.hpp"
 #include "far_process.hpp"
 #include "program_options.hpp"
 #include "scratch_folder.hpp"
+#include <tools/bench/workloads/raft.hpp>
+#include <tools/bench/workloads/random_values.hpp>
 
 #include <algorithm>
 #include <array>
@@ -66,11 +67,12 @@ public:
     bare_group() {
         raft::snapshot_point first;
         for (std::uint64_t id = 1; id <= nodes; ++id) {
-            first.members.voters.push_back({{id, 1}});
+            first.members.voters.push_back({{node_id(id), 1}});
         }
         for (std::uint64_t id = 1; id <= nodes; ++id) {
-            members_.push_back(std::make_unique<raft::consensus>(
-                raft::member_id(id, 1), raft::saved_state{{}, first, {}}, raft::raft_options(), id, now_));
+            members_.push_back(std::make_unique<raft::consensus>(raft::member_id(node_id(id), 1),
+                                                                 raft::saved_state{{}, first, {}},
+                                                                 raft::raft_options(), id, now_));
         }
         now_ += 1s;
         members_.front()->campaign(now_);
@@ -124,12 +126,12 @@ private:
     raft::output out_;
 };
 
-void measure_core(const options& how) {
-    const std::size_t clients = how.clients != 0 ? how.clients : 1024;
+void measure_core(const options& settings) {
+    const std::size_t clients = settings.clients != 0 ? settings.clients : 1024;
     bare_group group;
     crdt::bench::stopwatch watch;
     const double from = crdt::bench::processor_time_ns();
-    while (crdt::bench::processor_time_ns() - from < how.seconds * 1e9) {
+    while (crdt::bench::processor_time_ns() - from < settings.seconds * 1e9) {
         constexpr std::size_t rounds = 50;
         watch.time(rounds * clients, [&] {
             for (std::size_t round = 0; round < rounds; ++round) {
@@ -144,27 +146,28 @@ void measure_core(const options& how) {
 
 // --- Whole nodes.
 
-/// A key, followed by its value.
+/// As long as a key and its value. The first eight bytes select the key, so any random bytes are a valid command.
 using put_command = std::vector<std::byte>;
 
 [[nodiscard]] put_command make_put(std::uint64_t key, crdt::bench::random_numbers& random) {
     put_command command(first_key.size() + value_bytes);
-    std::memcpy(command.data(), first_key.data(), first_key.size());
-    for (std::size_t at = first_key.size(); at > 0 && key > 0; key /= 10) {
-        command[--at] = static_cast<std::byte>('0' + key % 10);
-    }
-    static_assert(value_bytes % sizeof(std::uint64_t) == 0);
-    for (std::size_t at = first_key.size(); at < command.size(); at += sizeof(std::uint64_t)) {
-        const std::uint64_t word = random.next();
-        std::memcpy(&command[at], &word, sizeof word);
-    }
+    ::bench::random_values(random.next()).fill(command);
+    std::memcpy(command.data(), &key, sizeof key);
     return command;
 }
 
 class key_value_map final : public raft::state_machine {
     std::vector<std::byte> apply(const raft::command& next) override {
         const std::string_view put(reinterpret_cast<const char*>(next.data.data()), next.data.size());
-        values_.edit(put.substr(0, first_key.size())) = put.substr(first_key.size());
+        std::uint64_t number = 0;
+        std::memcpy(&number, put.data(), sizeof number);
+        std::array<char, first_key.size()> key{};
+        std::ranges::copy(first_key, key.begin());
+        number %= key_count;
+        for (std::size_t at = key.size(); at > 0 && number > 0; number /= 10) {
+            key[--at] = static_cast<char>('0' + number % 10);
+        }
+        values_.edit(std::string_view(key.data(), key.size())) = put.substr(first_key.size());
         return {};
     }
 
@@ -184,8 +187,9 @@ struct board {
 };
 
 struct results {
-    std::uint64_t commits = 0;
-    std::vector<net::nanoseconds> times;
+    ::bench::plan load;
+    ::bench::recorder recorder;
+    net::histogram_snapshot times;
     net::nanoseconds took{0};
 };
 
@@ -200,8 +204,8 @@ struct run_plan {
     results* seen = nullptr;
 };
 
-void require_committed(const raft::outcome& outcome) {
-    if (!outcome.is_committed()) {
+void require_committed(const replication::result<raft::receipt>& outcome) {
+    if (!outcome.is_ok()) {
         throw std::runtime_error("a command was not committed: " + outcome.reason);
     }
 }
@@ -210,7 +214,7 @@ net::task<> create_keys(raft::group* group, std::uint64_t first, std::uint64_t s
     crdt::bench::random_numbers random(first);
     for (std::uint64_t key = first; key < key_count; key += step) {
         const put_command command = make_put(key, random);
-        const raft::outcome outcome = co_await group->propose(command);
+        const replication::result<raft::receipt> outcome = co_await group->propose(command);
         require_committed(outcome);
     }
 }
@@ -223,38 +227,27 @@ net::task<> fill_map(net::scope& children, raft::group* group) {
     co_await children.join();
 }
 
-net::task<> propose_until(raft::group* group, net::monotonic_time end, results* seen) {
-    net::loop& here = co_await net::this_loop();
-    crdt::bench::random_numbers random(here.random());
-    for (net::monotonic_time began = here.now(); began < end;) {
-        const put_command command = make_put(random.below(key_count), random);
-        const raft::outcome outcome = co_await group->propose(command);
-        require_committed(outcome);
-        const net::monotonic_time now = here.now();
-        seen->times.push_back(now - began);
-        began = now;
-    }
-}
-
-net::task<> run_clients(net::scope& children, raft::group* group, const run_plan* how) {
+net::task<> run_clients(net::scope& children, raft::group* group, const run_plan* options) {
     net::loop& here = co_await net::this_loop();
     const net::monotonic_time began = here.now();
-    for (std::size_t client = 0; client < how->clients; ++client) {
-        children.spawn(propose_until(group, began + how->length, how->seen));
+    for (std::size_t client = 0; client < options->clients; ++client) {
+        children.spawn(
+            ::bench::propose_commands(group, &options->seen->load, &options->seen->recorder, client));
     }
-    co_await children.join();
-    how->seen->took = here.now() - began;
+    co_await net::sleep_for(options->length);
+    options->seen->times = options->seen->recorder.take_latencies();
+    options->seen->took = here.now() - began;
 }
 
 net::task<> found_with_all(raft::group* group) {
-    co_await group->found();
+    co_await group->bootstrap();
     for (std::uint64_t id = 2; id <= nodes; ++id) {
-        co_await group->add_member(id);
+        co_await group->add_member(node_id(id));
     }
 }
 
 /// Creates idle groups, waits until their heartbeats stop, and measures the CPU time that they still use.
-net::task<> lead_idle(std::vector<raft::group>* groups, const run_plan* how) {
+net::task<> lead_idle(std::vector<raft::group>* groups, const run_plan* options) {
     for (raft::group& each : *groups) {
         co_await found_with_all(&each);
     }
@@ -262,108 +255,106 @@ net::task<> lead_idle(std::vector<raft::group>* groups, const run_plan* how) {
     net::loop& here = co_await net::this_loop();
     const net::monotonic_time began = here.now();
     const double from = crdt::bench::processor_time_ns();
-    co_await net::sleep_for(how->length);
+    co_await net::sleep_for(options->length);
     const double used = crdt::bench::processor_time_ns() - from;
     report("idle, " + std::to_string(groups->size()) + " groups")
         .line("processor time", "%", 100 * used / static_cast<double>((here.now() - began).count()));
 }
 
-net::task<> lead(raft::group* group, const run_plan* how) {
+net::task<> lead(raft::group* group, const run_plan* options) {
     co_await found_with_all(group);
     co_await net::with_scope(&fill_map, group);
-    if (!how->directory.empty()) {
+    if (!options->directory.empty()) {
         // New members allocate the spare files of their journals in the background, which keeps the disk busy.
         co_await net::sleep_for(1s);
     }
-    co_await net::with_scope(&run_clients, group, how);
+    co_await net::with_scope(&run_clients, group, options);
 }
 
-net::task<> serve(net::scope& children, replication::node* self, raft::raft_service* service,
-                  raft::group* group, std::vector<raft::group>* idle, const run_plan* how) {
-    children.spawn(service->run());
+net::task<> serve(net::scope& children, replication::node* self, raft::group* group,
+                  std::vector<raft::group>* idle, const run_plan* options) {
     children.spawn(self->run());
-    if (how->id == 1 && how->idle > 0) {
-        co_await lead_idle(idle, how);
-    } else if (how->clients > 0) {
-        co_await lead(group, how);
+    if (options->id == 1 && options->idle > 0) {
+        co_await lead_idle(idle, options);
+    } else if (options->clients > 0) {
+        co_await lead(group, options);
     } else {
         co_await children.join();
     }
 }
 
-void run_node(const run_plan& how) {
+void run_node(const run_plan& settings) {
     net::loop_options quiet;
     quiet.log.level = net::log_level::error;
     net::loop here(quiet);
     replication::node_options options;
-    options.id = how.id;
+    options.id = node_id(settings.id);
     options.cluster = "bench";
     options.secret = "a secret for benchmarks only";
     options.life.handover_max = 10ms;
     for (std::uint64_t id = 1; id <= nodes; ++id) {
-        options.peers.push_back("127.0.0.1:" + std::to_string(how.first_port + id));
+        options.peers.push_back("127.0.0.1:" + std::to_string(settings.first_port + id));
     }
-    options.listen = net::endpoint::parse(options.peers[how.id - 1]);
-    key_value_map state;
-    raft::service_options groups;
-    groups.directory = how.directory;
-    raft::raft_service service(here, how.id, groups);
-    raft::group group = service.open("bench", state);
-    std::deque<key_value_map> idle_states(how.idle);
-    std::vector<raft::group> idle;
-    for (key_value_map& each : idle_states) {
-        idle.push_back(service.open("idle" + std::to_string(idle.size()), each));
-    }
+    options.listen = net::endpoint::parse(options.peers[settings.id - 1]);
+    options.raft.directory = settings.directory;
     replication::node self(here, {}, options);
-    self.add(service);
-    here.run(net::with_scope(&serve, &self, &service, &group, &idle, &how));
+    const auto open = [&](const std::string& name) {
+        raft::group opened = self.open_group(name, std::make_shared<key_value_map>());
+        opened.follow_members(0);
+        return opened;
+    };
+    raft::group group = open("bench");
+    std::vector<raft::group> idle;
+    while (idle.size() < settings.idle) {
+        idle.push_back(open("idle" + std::to_string(idle.size())));
+    }
+    here.run(net::with_scope(&serve, &self, &group, &idle, &settings));
 }
 
-void measure_idle(const options& how) {
+void measure_idle(const options& settings) {
     constexpr std::size_t groups = 1000;
     const auto first_port = static_cast<std::uint16_t>(30'000 + getpid() % 2'000);
-    std::deque<bench::far_process<board>> others;
+    std::deque<phoenix::bench::far_process<board>> others;
     for (std::uint64_t id = 2; id <= nodes; ++id) {
         others.emplace_back([&](board&) {
-            bench::pin_to(how.far_cpu);
+            phoenix::bench::pin_to(settings.far_cpu);
             run_node({.id = id, .first_port = first_port, .idle = groups});
         });
     }
-    const std::chrono::duration<double> length(how.seconds);
+    const std::chrono::duration<double> length(settings.seconds);
     run_node({.id = 1,
               .first_port = first_port,
               .idle = groups,
               .length = std::chrono::duration_cast<net::nanoseconds>(length)});
 }
 
-void measure_group(const options& how, bool has_disk, std::size_t clients) {
-    const bench::scratch_folder folder(has_disk, nodes);
+void measure_group(const options& settings, bool has_disk, std::size_t clients) {
+    const phoenix::bench::scratch_folder folder(has_disk, nodes);
     // Each run uses new ports, since those of the previous group may still be in use.
     static auto first_port = static_cast<std::uint16_t>(10'000 + getpid() % 5'000 * 4);
     first_port = static_cast<std::uint16_t>(first_port + nodes);
-    std::deque<bench::far_process<board>> others;
+    std::deque<phoenix::bench::far_process<board>> others;
     for (std::uint64_t id = 2; id <= nodes; ++id) {
         others.emplace_back([&](board&) {
-            bench::pin_to(how.far_cpu);
+            phoenix::bench::pin_to(settings.far_cpu);
             run_node({.id = id, .first_port = first_port, .directory = folder.of(id)});
         });
     }
     results seen;
-    run_node(
-        {.id = 1,
-         .first_port = first_port,
-         .directory = folder.of(1),
-         .clients = clients,
-         .length = std::chrono::duration_cast<net::nanoseconds>(std::chrono::duration<double>(how.seconds)),
-         .seen = &seen});
-    std::ranges::sort(seen.times);
+    seen.load.bytes = first_key.size() + value_bytes;
+    run_node({.id = 1,
+              .first_port = first_port,
+              .directory = folder.of(1),
+              .clients = clients,
+              .length = std::chrono::duration_cast<net::nanoseconds>(
+                  std::chrono::duration<double>(settings.seconds)),
+              .seen = &seen});
     const auto percentile = [&](double share) {
-        const auto place = static_cast<std::size_t>(static_cast<double>(seen.times.size()) * share);
-        return static_cast<double>(seen.times[std::min(place, seen.times.size() - 1)].count()) / 1000;
+        return static_cast<double>(seen.times.percentile(100 * share)) / 1000;
     };
     const report to(std::string(has_disk ? "disk" : "memory") + ", " + std::to_string(clients) + " clients");
     to.line("rate", "commits/s",
-            static_cast<double>(seen.times.size()) * 1e9 / static_cast<double>(seen.took.count()));
+            static_cast<double>(seen.times.count()) * 1e9 / static_cast<double>(seen.took.count()));
     to.line("p50", "us", percentile(0.5));
     to.line("p99", "us", percentile(0.99));
     to.line("p99.9", "us", percentile(0.999));
@@ -387,31 +378,32 @@ void measure_group(const options& how, bool has_disk, std::size_t clients) {
         }
         return true;
     };
-    return bench::for_each_option(words, take) ? std::optional(made) : std::nullopt;
+    return phoenix::bench::for_each_option(words, take) ? std::optional(made) : std::nullopt;
 }
 
 } // namespace
 
 int main(int count, char** words) try {
-    const std::optional<options> how = read_options(std::span(words, static_cast<std::size_t>(count)));
-    if (!how) {
+    const std::optional<options> settings = read_options(std::span(words, static_cast<std::size_t>(count)));
+    if (!settings) {
         std::fprintf(
             stderr,
             "usage: phoenix_bench_raft [--only core|memory|disk|idle] [--clients N] [--seconds S] [--cpu N] "
             "[--far-cpu N]\n");
         return 2;
     }
-    bench::pin_to(how->cpu);
-    if (how->only.empty() || how->only == "core") {
-        measure_core(*how);
+    phoenix::bench::pin_to(settings->cpu);
+    if (settings->only.empty() || settings->only == "core") {
+        measure_core(*settings);
     }
-    if (how->only.empty() || how->only == "idle") {
-        measure_idle(*how);
+    if (settings->only.empty() || settings->only == "idle") {
+        measure_idle(*settings);
     }
     for (const std::string_view kind : {"memory", "disk"}) {
         for (const std::size_t clients : {1, 16, 64, 256, 1024}) {
-            if ((how->only.empty() || how->only == kind) && (how->clients == 0 || how->clients == clients)) {
-                measure_group(*how, kind == "disk", clients);
+            if ((settings->only.empty() || settings->only == kind) &&
+                (settings->clients == 0 || settings->clients == clients)) {
+                measure_group(*settings, kind == "disk", clients);
             }
         }
     }

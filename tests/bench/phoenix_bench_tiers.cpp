@@ -3,16 +3,18 @@
 //
 //   phoenix_bench_tiers [--cpu N] [--seconds S] [--only WORDS]
 //
-// A state_node and a plain node run on one loop, each as a cluster of its own. Both do the same work in alternating
-// slices, and each result is the median over these slices. The scenes with a disk write below the current directory.
+// A node with agents and a plain node run on one loop, each as a cluster of its own. Both do the same work in
+// alternating slices, and each result is the median over these slices. The scenes with a disk write below the current
+// directory.
+#include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/crdt/register.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
-#include <phoenix/replication/state/cache/cache_service.hpp>
-#include <phoenix/replication/state_node.hpp>
+#include <phoenix/replication/agents/cache/cache_service.hpp>
+#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/node.hpp>
 
 #include "crdt/measure.hpp"
 #include "scratch_folder.hpp"
@@ -36,24 +38,24 @@ namespace {
 using namespace phoenix;
 using namespace std::chrono_literals;
 namespace raft = replication::raft;
-namespace state = replication::state;
-using replication::level;
-using state::policy;
+namespace agents = replication::agents;
+using agents::policy;
+using replication::consistency_level;
 
 const std::string key = "bench.value/7";
 const std::string text = "twelve bytes";
 const std::span<const std::byte> text_bytes = std::as_bytes(std::span(text));
 
 struct in_memory {
-    state::field<std::string> local{policy::local.with_factor(1)};
-    state::field<state::counter> count{policy::crdt.with_factor(1)};
-    state::field<std::string> shared{policy::crdt.with_factor(1)};
-    state::field<std::string> cached{policy::cache.with_factor(1)};
-    state::field<std::string> agreed{policy::consensus.with_factor(1)};
+    agents::field<std::string> local{policy::local.with_factor(1)};
+    agents::field<agents::counter> count{policy::crdt.with_factor(1)};
+    agents::field<std::string> shared{policy::crdt.with_factor(1)};
+    agents::field<std::string> cached{policy::cache.with_factor(1)};
+    agents::field<std::string> agreed{policy::consensus.with_factor(1)};
 };
 
 struct on_disk {
-    state::field<state::counter> count{policy::persistent.with_factor(1)};
+    agents::field<agents::counter> count{policy::persistent.with_factor(1)};
 };
 
 class text_machine final : public raft::state_machine {
@@ -70,28 +72,28 @@ class text_machine final : public raft::state_machine {
 };
 
 [[nodiscard]] replication::node_options alone(std::string directory) {
-    replication::node_options how;
-    how.id = 1;
-    how.cluster = "bench";
-    how.secret = "the secret of a benchmark without links";
-    how.members = {1};
-    how.directory = std::move(directory);
-    how.life.loading.links_max_beside_open = 10ms;
-    return how;
+    replication::node_options options;
+    options.id = 1;
+    options.cluster = "bench";
+    options.secret = "the secret of a benchmark without links";
+    options.members = {1};
+    options.directory = std::move(directory);
+    options.life.loading.links_max_beside_open = 10ms;
+    return options;
 }
 
 /// Both sides of the comparison.
 struct sides {
     sides(net::loop& loop, bool has_disk)
-        : folder(has_disk, 2), fields(loop, kinds(has_disk), alone(folder.of(1))),
-          memory(fields.open<in_memory>("7")), cache(loop, {}), groups(loop, 1, {}),
-          group(groups.open("bench", machine)), bare(loop, types(), alone(folder.of(2))) {
+        : folder(has_disk, 2), fields(loop, alone(folder.of(1)), kinds(has_disk)),
+          memory(fields.open_agent<in_memory>("7")), cache(loop, {}),
+          bare(loop, types(), alone(folder.of(2))),
+          group(bare.open_group("bench", std::make_shared<text_machine>())) {
         bare.add(cache);
-        bare.add(groups);
     }
 
-    [[nodiscard]] static state::schema kinds(bool has_disk) {
-        state::schema made;
+    [[nodiscard]] static agents::schema kinds(bool has_disk) {
+        agents::schema made;
         made.add<in_memory>("bench");
         return has_disk ? made.add<on_disk>("disk") : made;
     }
@@ -104,14 +106,12 @@ struct sides {
     }
 
     const bench::scratch_folder folder;
-    replication::state_node fields;
-    state::agent<in_memory> memory;
+    replication::node fields;
+    agents::agent<in_memory> memory;
     boost::unordered_flat_map<std::string, std::string> map;
-    state::cache_service cache;
-    text_machine machine;
-    raft::raft_service groups;
-    raft::group group;
+    agents::cache_service cache;
     replication::node bare;
+    raft::group group;
 };
 
 void expect(bool holds) {
@@ -126,11 +126,11 @@ constexpr auto increment = [](auto counter) {
 
 // --- The work. Each function does `count` operations.
 
-template <state::field<std::string> in_memory::* Member>
+template <agents::field<std::string> in_memory::* Member>
 net::task<> set_field(sides* all, int count) {
-    state::field<std::string>& target = all->memory.*Member;
+    agents::field<std::string>& target = all->memory.*Member;
     while (count-- > 0) {
-        const state::update_result done = co_await target.set(text);
+        const replication::result<> done = co_await target.set(text);
         expect(static_cast<bool>(done));
     }
 }
@@ -144,7 +144,7 @@ net::task<> insert_into_map(sides* all, int count) {
 
 net::task<> increment_field(sides* all, int count) {
     while (count-- > 0) {
-        const state::update_result done = co_await all->memory.count.update(increment);
+        const replication::result<> done = co_await all->memory.count.update(increment);
         expect(static_cast<bool>(done));
     }
 }
@@ -152,7 +152,7 @@ net::task<> increment_field(sides* all, int count) {
 net::task<> increment_object(sides* all, int count) {
     auto counter = all->bare.open<crdt::pn_counter>(key);
     while (count-- > 0) {
-        counter.edit(increment);
+        counter.update(increment);
     }
     co_return;
 }
@@ -160,15 +160,15 @@ net::task<> increment_object(sides* all, int count) {
 net::task<> set_object(sides* all, int count) {
     auto value = all->bare.open<crdt::causal_register<std::string>>(key);
     while (count-- > 0) {
-        value.edit([&](auto stored) { stored.set(text, all->bare.stamp()); });
+        value.update([&](auto stored) { stored.set(text, all->bare.stamp()); });
     }
     co_return;
 }
 
 net::task<> read_cached_field(sides* all, int count) {
     while (count-- > 0) {
-        const std::string found = co_await all->memory.cached.read();
-        expect(found.size() == text.size());
+        const auto found = co_await all->memory.cached.read();
+        expect(found.value.size() == text.size());
     }
 }
 
@@ -182,7 +182,7 @@ net::task<> find_in_cache(sides* all, int count) {
 net::task<> put_into_cache(sides* all, int count) {
     while (count-- > 0) {
         std::vector<std::byte> value(text_bytes.begin(), text_bytes.end());
-        const state::update_result done = co_await all->cache.put(key, std::move(value), 0s, 5s);
+        const replication::result<> done = co_await all->cache.put(key, std::move(value), 0s, 5s);
         expect(static_cast<bool>(done));
     }
 }
@@ -190,18 +190,19 @@ net::task<> put_into_cache(sides* all, int count) {
 net::task<> commit(sides* all, int count) {
     while (count-- > 0) {
         std::vector<std::byte> command(text_bytes.begin(), text_bytes.end());
-        const raft::outcome done = co_await all->group.propose(std::move(command));
-        expect(done.is_committed());
+        const replication::result<raft::receipt> done = co_await all->group.propose(std::move(command));
+        expect(done.is_ok());
     }
 }
 
-net::task<> increment_field_durably(state::agent<on_disk>* agent) {
-    const state::update_result done = co_await agent->count.update(increment);
+net::task<> increment_field_durably(agents::agent<on_disk>* agent) {
+    const replication::result<> done = co_await agent->count.update(increment);
     expect(static_cast<bool>(done));
 }
 
 net::task<> increment_object_durably(replication::object<crdt::pn_counter>* counter) {
-    const replication::acknowledgements done = co_await counter->edit(increment, level::local.durable(), 5s);
+    const replication::result<replication::acknowledgements> done =
+        co_await counter->update(increment, consistency_level::local.durable(), 5s);
     expect(static_cast<bool>(done));
 }
 
@@ -215,8 +216,8 @@ net::task<> write_together(net::scope& children, net::task<> (*write)(Handle*), 
 }
 
 net::task<> journal_fields(sides* all, int count) {
-    return net::with_scope(&write_together<state::agent<on_disk>>, &increment_field_durably,
-                           all->fields.open<on_disk>("7"), count);
+    return net::with_scope(&write_together<agents::agent<on_disk>>, &increment_field_durably,
+                           all->fields.open_agent<on_disk>("7"), count);
 }
 
 net::task<> journal_objects(sides* all, int count) {
@@ -261,9 +262,8 @@ net::task<double> time_slice(sides* all, work run, int count) {
 }
 
 net::task<> measure(sides* all, const scene* what, double seconds) {
-    co_await all->fields.found();
-    co_await all->group.allow_stale_read();
-    co_await all->group.found();
+    co_await all->fields.bootstrap();
+    co_await all->bare.bootstrap();
     co_await set_field<&in_memory::cached>(all, 1);
     co_await put_into_cache(all, 1);
     co_await all->bare.caught_up();
@@ -309,8 +309,7 @@ int main(int count, char** words) try {
         if (each.name.find(only) != std::string_view::npos) {
             net::loop loop(quiet);
             sides all(loop, each.has_disk);
-            loop.run(net::when_any(all.fields.run(), all.groups.run(), all.bare.run(),
-                                   measure(&all, &each, seconds)));
+            loop.run(net::when_any(all.fields.run(), all.bare.run(), measure(&all, &each, seconds)));
         }
     }
     return 0;

@@ -50,13 +50,13 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<bye>(from);
     expect_same_after_decoding<ping>(from);
     expect_same_after_decoding<pong>(from);
-    expect_same_after_decoding<report>(from);
+    expect_same_after_decoding<ack>(from);
     expect_same_after_decoding<behind>(from);
     expect_same_after_decoding<durable_batches>(from);
     expect_same_after_decoding<sync_request>(from);
     expect_same_after_decoding<clock_readings>(from);
     expect_same_after_decoding<batch_prune>(from);
-    expect_same_after_decoding<agreed_list>(from);
+    expect_same_after_decoding<raft_member_list>(from);
     expect_same_after_decoding<list_status>(from);
     expect_same_after_decoding<list_request>(from);
     expect_same_after_decoding<transfer_request>(from);
@@ -65,7 +65,7 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<transfer_end>(from);
     expect_same_after_decoding<transfer_cancel>(from);
     expect_same_after_decoding<batch_ack>(from);
-    expect_same_after_decoding<report_request>(from);
+    expect_same_after_decoding<ack_request>(from);
     expect_same_after_decoding<barrier>(from);
     expect_same_after_decoding<watermark>(from);
     expect_same_after_decoding<batch_trace>(from);
@@ -110,7 +110,7 @@ BOOST_AUTO_TEST_CASE(default_messages_survive_encoding_and_decoding) {
     BOOST_TEST((decode<hello>(encode(hello{}).payload(), {}) == hello{}));
     BOOST_TEST((decode<welcome>(encode(welcome{}).payload(), {}) == welcome{}));
     BOOST_TEST((decode<bye>(encode(bye{}).payload(), {}) == bye{}));
-    BOOST_TEST((decode<report>(encode(report{}).payload(), {}) == report{}));
+    BOOST_TEST((decode<ack>(encode(ack{}).payload(), {}) == ack{}));
     BOOST_TEST((decode<transfer_begin>(encode(transfer_begin{}).payload(), {}) == transfer_begin{}));
 }
 
@@ -189,8 +189,8 @@ BOOST_AUTO_TEST_CASE(version_vectors_must_be_sorted_without_duplicates_or_zeros)
         BOOST_TEST(says(encoding_refusal(errc::malformed_message, behind{.has = wrong}), "behind.has["));
         BOOST_TEST(says(encoding_refusal(errc::malformed_message, transfer_begin{.has = wrong}),
                         "transfer_begin.has["));
-        BOOST_TEST(says(encoding_refusal(errc::malformed_message, report{{{.about = ann, .has = wrong}}}),
-                        "report.has["));
+        BOOST_TEST(
+            says(encoding_refusal(errc::malformed_message, ack{{{.about = ann, .has = wrong}}}), "ack.has["));
     }
     BOOST_TEST(says(encoding_refusal(errc::malformed_message, behind{.has = {{bob, 1}, {ann, 1}}}),
                     "behind.has[1]: expected more than the previous value 2/5, found 1/5"));
@@ -200,28 +200,27 @@ BOOST_AUTO_TEST_CASE(version_vectors_must_be_sorted_without_duplicates_or_zeros)
 }
 
 BOOST_AUTO_TEST_CASE(rows_of_a_report_must_be_sorted_and_unique) {
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, report{{{.about = bob}, {.about = ann}}}),
-                    "report.about[1]: expected more than the previous value 2/5, found 1/5"));
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, report{{{.about = ann}, {.about = ann}}}),
-                    "report.about[1]"));
-    BOOST_TEST(says(
-        encoding_refusal(errc::limit_exceeded, report{{{.about = ann}, {.about = bob}}}, {.peers_max = 1}),
-        "report.about"));
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, ack{{{.about = bob}, {.about = ann}}}),
+                    "ack.about[1]: expected more than the previous value 2/5, found 1/5"));
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, ack{{{.about = ann}, {.about = ann}}}),
+                    "ack.about[1]"));
+    BOOST_TEST(
+        says(encoding_refusal(errc::limit_exceeded, ack{{{.about = ann}, {.about = bob}}}, {.peers_max = 1}),
+             "ack.about"));
 }
 
 BOOST_AUTO_TEST_CASE(neighbours_must_be_sorted_and_announced_by_a_flag) {
-    BOOST_TEST(
-        says(encoding_refusal(errc::malformed_message,
-                              report{{{.about = ann, .tells_neighbours = true, .neighbours = {2, 2}}}}),
-             "report.neighbours[1]"));
-    BOOST_TEST(says(encoding_refusal(errc::malformed_message, report{{{.about = ann, .neighbours = {2}}}}),
-                    "report.neighbours: expected none in a row without flag 2, found 1"));
-    const report none{{{.about = ann, .tells_neighbours = true}}};
-    BOOST_TEST(decode<report>(encode(none).payload(), {}).peers[0].tells_neighbours);
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message,
+                                     ack{{{.about = ann, .tells_neighbours = true, .neighbours = {2, 2}}}}),
+                    "ack.neighbours[1]"));
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message, ack{{{.about = ann, .neighbours = {2}}}}),
+                    "ack.neighbours: expected none in a row without flag 2, found 1"));
+    const ack none{{{.about = ann, .tells_neighbours = true}}};
+    BOOST_TEST(decode<ack>(encode(none).payload(), {}).peers[0].tells_neighbours);
     BOOST_TEST(says(encoding_refusal(errc::limit_exceeded,
-                                     report{{{.about = ann, .tells_neighbours = true, .neighbours = {1, 2}}}},
+                                     ack{{{.about = ann, .tells_neighbours = true, .neighbours = {1, 2}}}},
                                      {.neighbours_max = 1}),
-                    "report.neighbours"));
+                    "ack.neighbours"));
 }
 
 BOOST_AUTO_TEST_CASE(fields_that_a_later_version_has_appended_are_ignored) {
@@ -231,9 +230,9 @@ BOOST_AUTO_TEST_CASE(fields_that_a_later_version_has_appended_are_ignored) {
 }
 
 BOOST_AUTO_TEST_CASE(a_node_that_decompresses_frames_must_accept_a_window) {
-    BOOST_TEST(says(
-        encoding_refusal(errc::malformed_message, welcome{.compressions = 2, .packing_window_bytes = 4095}),
-        "welcome.packing_window_bytes: expected 4096 or more, found 4095"));
+    BOOST_TEST(says(encoding_refusal(errc::malformed_message,
+                                     welcome{.compressions = 2, .compression_window_bytes = 4095}),
+                    "welcome.compression_window_bytes: expected 4096 or more, found 4095"));
 }
 
 BOOST_AUTO_TEST_CASE(uncovered_batches_belong_to_their_row_and_are_sorted_and_few) {
@@ -264,7 +263,7 @@ BOOST_AUTO_TEST_CASE(a_message_larger_than_the_frame_limit_is_refused) {
 BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::hello) == 1);
     BOOST_TEST(static_cast<int>(frame_kind::pong) == 6);
-    BOOST_TEST(static_cast<int>(frame_kind::report) == 16);
+    BOOST_TEST(static_cast<int>(frame_kind::ack) == 16);
     BOOST_TEST(static_cast<int>(frame_kind::transfer_cancel) == 26);
     BOOST_TEST(static_cast<int>(frame_kind::batch_ack) == 27);
     BOOST_TEST(static_cast<int>(frame_kind::members) == 128);
@@ -273,12 +272,12 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::packed) == 135);
     int named = 0;
     for (int number = 0; number < 256; ++number) {
-        named += to_text(static_cast<frame_kind>(number)).empty() ? 0 : 1;
+        named += to_string(static_cast<frame_kind>(number)).empty() ? 0 : 1;
     }
     BOOST_TEST(static_cast<int>(frame_kind::raft_snapshot_ack) == 140);
     BOOST_TEST(static_cast<int>(frame_kind::packed_batch) == 141);
     BOOST_TEST(static_cast<int>(frame_kind::packed_objects) == 142);
-    BOOST_TEST(static_cast<int>(frame_kind::report_request) == 143);
+    BOOST_TEST(static_cast<int>(frame_kind::ack_request) == 143);
     BOOST_TEST(static_cast<int>(frame_kind::barrier) == 144);
     BOOST_TEST(static_cast<int>(frame_kind::watermark) == 145);
     BOOST_TEST(static_cast<int>(frame_kind::batch_trace) == 148);
@@ -286,13 +285,13 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::causal_state) == 153);
     BOOST_TEST(static_cast<int>(frame_kind::sync_request) == 156);
     BOOST_TEST(static_cast<int>(frame_kind::clock_readings) == 158);
-    BOOST_TEST(static_cast<int>(frame_kind::agreed_list) == 160);
+    BOOST_TEST(static_cast<int>(frame_kind::raft_member_list) == 160);
     BOOST_TEST(static_cast<int>(frame_kind::list_request) == 162);
     BOOST_TEST(static_cast<int>(frame_kind::presence_owners) == 166);
     BOOST_TEST(static_cast<int>(frame_kind::presence_page) == 169);
     BOOST_TEST(static_cast<int>(frame_kind::placement_copies) == 170);
     BOOST_TEST(static_cast<int>(frame_kind::placement_reply) == 173);
-    BOOST_TEST(static_cast<int>(frame_kind::compact_report) == 176);
+    BOOST_TEST(static_cast<int>(frame_kind::compact_ack) == 176);
     BOOST_TEST(static_cast<int>(frame_kind::batch_prune) == 177);
     BOOST_TEST(static_cast<int>(frame_kind::cache_request) == 178);
     BOOST_TEST(static_cast<int>(frame_kind::cache_promise) == 181);
@@ -300,7 +299,9 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::conflict_reply) == 186);
     BOOST_TEST(static_cast<int>(frame_kind::client_subscribe) == 187);
     BOOST_TEST(static_cast<int>(frame_kind::client_result) == 191);
-    BOOST_TEST(named == 74);
+    BOOST_TEST(static_cast<int>(frame_kind::rpc_request) == 163);
+    BOOST_TEST(static_cast<int>(frame_kind::rpc_value) == 175);
+    BOOST_TEST(named == 78);
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_has_ascending_names_and_a_bounded_size) {
@@ -315,19 +316,21 @@ BOOST_AUTO_TEST_CASE(the_size_of_a_list_of_conflicts_is_known_before_it_is_encod
     random_source from;
     for (std::size_t left = case_count(200); left > 0; --left) {
         const auto reply = some<conflict_reply>(from);
-        std::size_t bytes = reply.reason.size();
+        std::size_t bytes = 0;
         for (const listed_conflict& each : reply.conflicts) {
             bytes += each.bytes();
         }
         BOOST_TEST(encode(reply).payload().size() >= bytes);
         BOOST_TEST(encode(reply).payload().size() <= bytes + conflict_reply::overhead_bytes);
+        const rpc_reply outer{.id = 1, .body = encode(reply)};
+        BOOST_TEST(encode(outer).payload().size() <= outer.body.payload().size() + rpc_reply::overhead_bytes);
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_cache_revocation_fits_every_frame_and_cannot_overtake_a_reply) {
     std::string key(cache_key_bytes_max, 'k');
     BOOST_TEST((encode(cache_revocation{1, false, key}, {.frame_bytes_max = 1024}).on() ==
-                encode(cache_reply{}).on()));
+                encode(rpc_request{.body = encode(cache_request{})}).on()));
     key += 'k';
     (void)refusal(errc::limit_exceeded, [&] { (void)encode(cache_request{.key = key}); });
     (void)refusal(errc::malformed_message,
@@ -336,7 +339,7 @@ BOOST_AUTO_TEST_CASE(a_cache_revocation_fits_every_frame_and_cannot_overtake_a_r
 
 BOOST_AUTO_TEST_CASE(an_envelope_carries_whole_frames_in_their_lane) {
     const channel_address address{1, 2, 3, 4};
-    const frame inner = encode(report_request{});
+    const frame inner = encode(ack_request{});
     const frame wrapped = encode_envelope(address, std::vector{inner, inner});
     BOOST_TEST((wrapped.on() == lane::bulk && wrapped.has_correct_checksum()));
     const placement_envelope opened = read_envelope(wrapped.payload());

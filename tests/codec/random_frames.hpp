@@ -161,7 +161,7 @@ inline welcome some(random_frames& from) {
     const auto repeated = std::ranges::unique(made.type_ids);
     made.type_ids.erase(repeated.begin(), repeated.end());
     made.compressions = static_cast<std::uint32_t>(from.number());
-    made.packing_window_bytes = static_cast<std::uint32_t>(4096 + from.below(1 << 20));
+    made.compression_window_bytes = static_cast<std::uint32_t>(4096 + from.below(1 << 20));
     return made;
 }
 
@@ -181,13 +181,13 @@ inline pong some(random_frames& from) {
 }
 
 template <>
-inline report some(random_frames& from) {
-    std::map<identity, peer_report> peers;
+inline ack some(random_frames& from) {
+    std::map<identity, peer_ack> peers;
     for (std::size_t left = from.below(5); left > 0; --left) {
-        peer_report each{.about = from.some_identity(),
-                         .has = from.some_vector(),
-                         .tells_neighbours = from.coin(),
-                         .neighbours = {}};
+        peer_ack each{.about = from.some_identity(),
+                      .has = from.some_vector(),
+                      .tells_neighbours = from.coin(),
+                      .neighbours = {}};
         if (each.tells_neighbours) {
             for (std::size_t count = from.below(5); count > 0; --count) {
                 each.neighbours.push_back(from.number());
@@ -198,7 +198,7 @@ inline report some(random_frames& from) {
         }
         peers[each.about] = each;
     }
-    report made;
+    ack made;
     for (const auto& [about, each] : peers) {
         made.peers.push_back(each);
     }
@@ -249,8 +249,8 @@ inline barrier some(random_frames& from) {
 }
 
 template <>
-inline agreed_list some(random_frames& from) {
-    agreed_list made{from.number(), from.number(), from.number()};
+inline raft_member_list some(random_frames& from) {
+    raft_member_list made{from.number(), from.number(), from.number()};
     for (std::uint64_t node = 1 + from.below(10); node < 8; node += 1 + from.below(3)) {
         made.rows.push_back(some_list_row(from, node));
     }
@@ -313,8 +313,7 @@ inline conflict_request some(random_frames& from) {
 
 template <>
 inline conflict_reply some(random_frames& from) {
-    conflict_reply made{
-        static_cast<conflict_outcome>(from.below(4)), from.text(from.below(20)), {}, from.number()};
+    conflict_reply made{{}, from.number()};
     for (std::size_t left = from.below(4); left > 0; --left) {
         made.conflicts.push_back(
             {from.text(from.below(20)), from.text(from.below(20)), from.number(), from.text(from.below(20))});
@@ -345,29 +344,22 @@ inline placement_copies some(random_frames& from) {
 template <>
 inline placement_request some(random_frames& from) {
     return {from.number(),
-            from.number(),
             static_cast<placement_action>(from.below(3)),
             from.number(),
             from.text(from.below(20)),
             from.bytes(from.below(40)),
-            static_cast<std::uint32_t>(from.below(9)),
-            from.below(1'000'000)};
+            static_cast<std::uint32_t>(from.below(9))};
 }
 
 template <>
 inline placement_reply some(random_frames& from) {
-    return {from.number(),
-            static_cast<reply_status>(from.below(4)),
-            from.some_types(),
-            from.some_types(),
-            from.bytes(from.below(40)),
-            from.text(from.below(20))};
+    return {static_cast<reply_status>(from.below(4)), from.some_types(), from.some_types(),
+            from.bytes(from.below(40)), from.text(from.below(20))};
 }
 
 template <>
 inline cache_request some(random_frames& from) {
-    return {from.number(),
-            static_cast<cache_action>(from.below(4)),
+    return {static_cast<cache_action>(from.below(4)),
             from.text(from.below(20)),
             from.bytes(from.below(40)),
             from.number(),
@@ -377,8 +369,7 @@ inline cache_request some(random_frames& from) {
 
 template <>
 inline cache_reply some(random_frames& from) {
-    return {from.number(),   static_cast<cache_outcome>(from.below(5)),
-            from.number(),   from.bytes(from.below(40)),
+    return {static_cast<cache_outcome>(from.below(5)), from.number(), from.bytes(from.below(40)),
             from.duration(), from.duration()};
 }
 
@@ -528,7 +519,7 @@ inline batch_ack some(random_frames& from) {
 }
 
 template <>
-inline report_request some(random_frames& /*from*/) {
+inline ack_request some(random_frames& /*from*/) {
     return {};
 }
 
@@ -704,7 +695,7 @@ inline raft_snapshot_ack some(random_frames& from) {
 }
 
 [[nodiscard]] inline frame some_frame(random_frames& from) {
-    switch (from.below(62)) {
+    switch (from.below(66)) {
     case 0:
         return encode(some<hello>(from));
     case 1:
@@ -718,7 +709,7 @@ inline raft_snapshot_ack some(random_frames& from) {
     case 5:
         return encode(some<pong>(from));
     case 6:
-        return encode(some<report>(from));
+        return encode(some<ack>(from));
     case 7:
         return encode(some<behind>(from));
     case 8:
@@ -760,7 +751,7 @@ inline raft_snapshot_ack some(random_frames& from) {
     case 26:
         return encode(some<raft_snapshot_ack>(from));
     case 27:
-        return encode(some<report_request>(from));
+        return encode(some<ack_request>(from));
     case 28:
         return encode(some<barrier>(from));
     case 29:
@@ -784,7 +775,7 @@ inline raft_snapshot_ack some(random_frames& from) {
     case 38:
         return encode(some<placement_reply>(from));
     case 39:
-        return encode(some<agreed_list>(from));
+        return encode(some<raft_member_list>(from));
     case 40:
         return encode(some<list_status>(from));
     case 41:
@@ -827,6 +818,17 @@ inline raft_snapshot_ack some(random_frames& from) {
         return encode(some<client_write>(from));
     case 60:
         return encode(some<client_result>(from));
+    case 61:
+        return encode(rpc_request{from.number(), from.text(from.below(20)), from.duration(),
+                                  encode(some<cache_request>(from))});
+    case 62:
+        return encode(from.coin()
+                          ? rpc_reply{.id = from.number(), .body = encode(some<cache_reply>(from))}
+                          : rpc_reply{from.number(), rpc_outcome::rejected, 3, from.text(from.below(20))});
+    case 63:
+        return encode(rpc_cancel{from.number()});
+    case 64:
+        return encode(rpc_value{from.bytes(from.below(40))});
     default:
         return some_batch(from, 20);
     }

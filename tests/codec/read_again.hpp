@@ -31,8 +31,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<ping>(payload, reading), writing);
     case frame_kind::pong:
         return encode(decode<pong>(payload, reading), writing);
-    case frame_kind::report:
-        return encode(decode<report>(payload, reading), writing);
+    case frame_kind::ack:
+        return encode(decode<ack>(payload, reading), writing);
     case frame_kind::batch: {
         const batch_view batch = batch_view::read(payload, reading);
         entries_writer writer(writing);
@@ -47,8 +47,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<clock_readings>(payload, reading), writing);
     case frame_kind::sync_request:
         return encode(decode<sync_request>(payload, reading), writing);
-    case frame_kind::agreed_list:
-        return encode(decode<agreed_list>(payload, reading), writing);
+    case frame_kind::raft_member_list:
+        return encode(decode<raft_member_list>(payload, reading), writing);
     case frame_kind::list_status:
         return encode(decode<list_status>(payload, reading), writing);
     case frame_kind::list_request:
@@ -61,6 +61,14 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<batch_trace>(payload, reading), writing);
     case frame_kind::field_schema:
         return encode(decode<field_schema>(payload, reading), writing);
+    case frame_kind::rpc_request:
+        return encode(decode<rpc_request>(payload, reading), writing);
+    case frame_kind::rpc_reply:
+        return encode(decode<rpc_reply>(payload, reading), writing);
+    case frame_kind::rpc_cancel:
+        return encode(decode<rpc_cancel>(payload, reading), writing);
+    case frame_kind::rpc_value:
+        return encode(decode<rpc_value>(payload, reading), writing);
     case frame_kind::commit_query:
         return encode(decode<commit_query>(payload, reading), writing);
     case frame_kind::commit_reply:
@@ -129,8 +137,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<transfer_end>(payload, reading), writing);
     case frame_kind::transfer_cancel:
         return encode(decode<transfer_cancel>(payload, reading), writing);
-    case frame_kind::report_request:
-        return encode(decode<report_request>(payload, reading), writing);
+    case frame_kind::ack_request:
+        return encode(decode<ack_request>(payload, reading), writing);
     case frame_kind::batch_prune:
         return encode(decode<batch_prune>(payload, reading), writing);
     case frame_kind::batch_ack:
@@ -167,8 +175,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
     case frame_kind::packed_batch:
     case frame_kind::packed_objects:
     case frame_kind::short_batch:
-    case frame_kind::short_report:
-    case frame_kind::compact_report:
+    case frame_kind::short_ack:
+    case frame_kind::compact_ack:
         break;
     }
     return frame::of(kind, lane::control, payload, writing);

@@ -52,7 +52,7 @@ def structs(text):
 
 
 def trap_nested_verifier_options(current):
-    """Yields an error for each field that holds tables or a list of strings, and for nested buffers. codec/WIRE.md bans
+    """Yields an error for each field that holds tables or a list of strings, and for nested buffers. docs/reference/wire.md bans
     all three from messages. It also bans file identifiers, which some generators demand of every table in a file."""
     text = current.read_text()
     if "nested_flatbuffer" in text:

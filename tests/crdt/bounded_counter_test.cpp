@@ -226,7 +226,7 @@ void agrees_with_a_ledger() {
             for (const auto& [replica, held] : expected.rights) {
                 agrees = agrees && mine.rights(replica) == held;
             }
-            return agrees ? std::nullopt : std::optional(to_text(explain(mine)));
+            return agrees ? std::nullopt : std::optional(to_string(explain(mine)));
         });
 }
 
@@ -429,9 +429,9 @@ BOOST_AUTO_TEST_CASE(trap_canonical_bytes) {
     stock up;
     std::vector<stock> deltas;
     for (std::uint64_t node = 0; node < 20; ++node) {
-        const replica_id here{node * 7 % 20, 3};
+        const replica_id here{node_id(node * 7 % 20), 3};
         deltas.push_back(up.increment(here, 5));
-        deltas.push_back(up.transfer(here, {node, 4}, 2));
+        deltas.push_back(up.transfer(here, {node_id(node), 4}, 2));
         deltas.push_back(up.decrement(here, 1));
     }
     stock down;
@@ -463,8 +463,9 @@ BOOST_AUTO_TEST_CASE(explains_who_holds_the_rights) {
     (void)mine.increment(alice, 9);
     (void)mine.transfer(alice, bob, 3);
     (void)mine.decrement(bob, 1);
-    BOOST_TEST(to_text(explain(mine)) == "stands 1.10 = 6 (rights: minted 9, received 0, gave 3, spent 0)\n"
-                                         "stands 2.10 = 2 (rights: minted 0, received 3, gave 0, spent 1)\n");
+    BOOST_TEST(to_string(explain(mine)) ==
+               "stands 1.10 = 6 (rights: minted 9, received 0, gave 3, spent 0)\n"
+               "stands 2.10 = 2 (rights: minted 0, received 3, gave 0, spent 1)\n");
 }
 
 BOOST_AUTO_TEST_CASE(hostile_bytes_are_refused) {

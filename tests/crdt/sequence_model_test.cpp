@@ -74,13 +74,13 @@ struct plain_fugue {
 
     plain_fugue insert(const replica_id& here, std::size_t index, char value) {
         const dot left = index == 0 ? dot{} : visible()[index - 1];
-        hook place{left, false};
+        hook position{left, false};
         const bool has_right_children = std::ranges::any_of(
             nodes, [&](const auto& each) { return each.second.first == hook{left, false}; });
         if (has_right_children) {
             const auto list = everything();
             const auto after = left.counter == 0 ? list.begin() : std::ranges::find(list, left) + 1;
-            place = {*after, true};
+            position = {*after, true};
         }
         dot mine{here, 1};
         for (const auto& [id, node] : nodes) {
@@ -89,7 +89,7 @@ struct plain_fugue {
             }
         }
         plain_fugue delta;
-        delta.nodes[mine] = {place, value};
+        delta.nodes[mine] = {position, value};
         join(delta);
         return delta;
     }
@@ -123,7 +123,7 @@ std::string disagreement(const replica& each) {
     std::uint64_t before = 0;
     for (const dot& id : each.model.everything()) {
         if (each.real.index_of({id, sequence_position::neighbour::next}) != before) {
-            return "wrong index of " + to_text(id);
+            return "wrong index of " + to_string(id);
         }
         before += each.model.erased.contains(id) ? 0 : 1;
     }
@@ -503,7 +503,7 @@ BOOST_AUTO_TEST_CASE(handles_many_insertions_at_one_place_and_deep_trees) {
     for (std::uint64_t i = 1; i <= 300; ++i) {
         page alone;
         const char each = static_cast<char>('a' + i % 26);
-        (void)alone.insert({1000 - i, 1}, 0, std::string(2, each));
+        (void)alone.insert({node_id(1000 - i), 1}, 0, std::string(2, each));
         all.join(alone);
         expected.insert(0, std::string(2, each));
     }

@@ -1,4 +1,4 @@
-// A malicious peer can make a delta machine (delta_machine.hpp) join data that no valid batch contains: through a state
+// A malicious peer can make a delta machine (replicator.hpp) join data that no valid batch contains: through a state
 // transfer, or through a batch that the machine refuses after joining some entries. This class records such data.
 //
 // The other nodes may never get this data. If the peer claims to have batches that the machine lacks, the machine
@@ -13,7 +13,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/delta/part_assembly.hpp>
+#include <phoenix/replication/shard/delta/part_assembly.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -35,7 +35,7 @@ public:
         part_ = {};
     }
 
-    /// Records a received frame of a transfer. `told` lists the batches that the peer has claimed to have so far.
+    /// Records a received frame of a transfer. `callback` lists the batches that the peer has claimed to have so far.
     /// `is_believed` is true if the machine lacked some of these batches. In that case, the machine assumes that the
     /// missing batches contain the frame's data.
     void in_transfer(const codec::frame& frame, const crdt::version_vector& told, bool is_believed) {

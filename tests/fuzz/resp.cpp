@@ -6,15 +6,15 @@
 // trip, and the key count must be right. At exit, the target prints how often each command succeeded and failed.
 #include <phoenix/crdt/laws/history.hpp>
 
+#include <peer/commands/command.hpp>
+#include <peer/commands/executor.hpp>
+
 #include <cstdint>
 #include <cstdio>
 #include <map>
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include <resp/command.hpp>
-#include <resp/executor.hpp>
 
 namespace {
 
@@ -57,11 +57,11 @@ struct no_cluster final : cluster {
 
     [[nodiscard]] replication::update_log& updates() noexcept override { return no_updates; }
 
-    void cut(std::uint64_t /*node*/) override {}
+    void cut(phoenix::node_id /*node*/) override {}
 
-    void heal(std::uint64_t /*node*/) override {}
+    void heal(phoenix::node_id /*node*/) override {}
 
-    bool forget(std::uint64_t /*node*/, replication::departure /*how*/) override { return false; }
+    bool remove_member(phoenix::node_id /*node*/, replication::departure /*kind*/) override { return false; }
 
     [[nodiscard]] bool is_loading() const noexcept override { return false; }
 
@@ -69,7 +69,7 @@ struct no_cluster final : cluster {
 
     void repair_now() override {}
 
-    bool repair_now(std::uint64_t peer) override { return peer == 2; }
+    bool repair_now(phoenix::node_id peer) override { return peer == 2; }
 
     bool dial(const std::string& /*address*/) override { return false; }
 
@@ -87,7 +87,7 @@ struct no_cluster final : cluster {
 struct running_clock final : expiry_clock {
     [[nodiscard]] unix_milliseconds now() const override { return time; }
 
-    [[nodiscard]] unix_milliseconds settled_until() const override { return time; }
+    [[nodiscard]] unix_milliseconds stable_time() const override { return time; }
 
     [[nodiscard]] unix_milliseconds wall_time() const override { return time; }
 
@@ -190,16 +190,16 @@ struct peer {
 
     void expect_sound() {
         std::size_t visible = 0;
-        for (std::size_t place = 0; place < objects.places(); ++place) {
+        for (std::size_t index = 0; index < objects.indices(); ++index) {
             const auto& value =
-                static_cast<const replication::typed_object<redis_value>&>(objects.at(place)).state();
+                static_cast<const replication::typed_object<redis_value>&>(objects.at(index)).state();
             expect(crdt::decode<redis_value>(crdt::encode(value)) == value);
             const auto digest = crdt::decode<redis_value::digest_type>(crdt::encode(value.digest()));
             expect(value.delta_since(digest).is_bottom());
             visible += value.visible() != redis_value::type::none && value.deadline() > clock.time ? 1U : 0U;
             // The store has neither sent nor received changes, so its pending changes must equal the whole state.
             crdt::byte_writer pending;
-            objects.at(place).write_pending(pending);
+            objects.at(index).write_pending(pending);
             expect(crdt::decode<redis_value>(pending.bytes()) == value);
         }
         expect(visible == keys.size());

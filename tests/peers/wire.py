@@ -1,4 +1,4 @@
-"""A small part of the wire protocol (codec/WIRE.md): names the kinds of frames, splits a stream into frames, builds frames
+"""A small part of the wire protocol (docs/reference/wire.md): names the kinds of frames, splits a stream into frames, builds frames
 with a correct or wrong checksum, and changes fields of a captured `hello` frame."""
 
 import re
@@ -7,7 +7,7 @@ from pathlib import Path
 
 FRAME_HPP = (Path(__file__).resolve().parents[2] / "codec" / "frame.hpp").read_text()
 KINDS = {int(number): name for name, number in re.findall(r"(\w+) = (\d+)", re.search(r"enum class frame_kind[^}]*", FRAME_HPP)[0])}
-COMPRESSED = {"packed", "packed_batch", "packed_objects", "short_batch", "short_report", "compact_report", "short_envelope"}
+COMPRESSED = {"packed", "packed_batch", "packed_objects", "short_batch", "short_ack", "compact_ack", "short_envelope"}
 HELLO = 1
 HEADER = struct.Struct("<IBBBBII")  # crc, kind, lane, compression, flags, length, raw_length
 
@@ -40,7 +40,7 @@ assert crc32c(b"123456789") == 0xE3069283
 
 
 def frame(kind, payload, lane=0, compression=0, flags=0, length=None, wrong_crc=False):
-    """Returns a frame as in WIRE.md, with the deviations that the arguments request."""
+    """Returns a frame as in docs/reference/wire.md, with the deviations that the arguments request."""
     length = len(payload) if length is None else length
     rest = HEADER.pack(0, kind, lane, compression, flags, length, length)[4:] + payload
     crc = crc32c(rest) ^ (1 if wrong_crc else 0)

@@ -1,12 +1,11 @@
+#include <tools/bench/runner/plan.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <chrono>
 #include <exception>
 #include <functional>
 #include <string>
-
-#include <bench/plan.hpp>
-#include <bench/schedule.hpp>
 
 using namespace std::chrono_literals;
 using namespace bench;

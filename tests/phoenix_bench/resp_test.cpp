@@ -5,6 +5,9 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 
+#include <peer/protocol/protocol.hpp>
+#include <tools/bench/runner/client.hpp>
+
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
@@ -18,12 +21,9 @@
 #include <string_view>
 #include <utility>
 
-#include <bench/client.hpp>
-#include <resp/protocol.hpp>
-
 namespace bench {
 
-BOOST_AUTO_TEST_SUITE(resp_workload)
+BOOST_AUTO_TEST_SUITE(resp_test)
 
 namespace {
 

@@ -1,11 +1,13 @@
 // Tests the Redis-compatible server over real sockets.
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/deadline.hpp>
+#include <phoenix/net/event.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
-#include <phoenix/replication/state/exchange/conflict_server.hpp>
+#include <phoenix/replication/agents/exchange/conflict_server.hpp>
 
 #include "stopped_clock.hpp"
+#include <peer/server/server.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -16,8 +18,6 @@
 #include <string_view>
 #include <system_error>
 #include <vector>
-
-#include <resp/server.hpp>
 
 namespace resp {
 
@@ -41,15 +41,17 @@ public:
 
     [[nodiscard]] replication::update_log& updates() noexcept override { return self_.updates(); }
 
-    void cut(std::uint64_t node) override { self_.cut(node); }
+    void cut(node_id node) override { self_.cut(node); }
 
-    void heal(std::uint64_t node) override { self_.heal(node); }
+    void heal(node_id node) override { self_.heal(node); }
 
-    bool forget(std::uint64_t node, replication::departure how) override { return self_.forget(node, how); }
+    bool remove_member(node_id node, replication::departure kind) override {
+        return self_.remove_member(node, kind);
+    }
 
     void repair_now() override { self_.repair_now(); }
 
-    bool repair_now(std::uint64_t peer) override { return self_.repair_now(peer); }
+    bool repair_now(node_id peer) override { return self_.repair_now(peer); }
 
     bool dial(const std::string& address) override { return self_.dial(address); }
 
@@ -78,16 +80,16 @@ replication::type_registry redis_types() {
 }
 
 replication::node_options alone() {
-    replication::node_options how;
-    how.id = 1;
-    how.cluster = "lab";
-    how.secret = "a secret of some length";
-    return how;
+    replication::node_options options;
+    options.id = 1;
+    options.cluster = "lab";
+    options.secret = "a secret of some length";
+    return options;
 }
 
 struct bench {
-    explicit bench(net::loop& owner, const replication::node_options& how = alone())
-        : loop(owner), self(owner, redis_types(), how), around(self), keys(self.objects(), clock),
+    explicit bench(net::loop& owner, const replication::node_options& options = alone())
+        : loop(owner), self(owner, redis_types(), options), around(self), keys(self.objects(), clock),
           run(keys, around), door(owner, net::endpoint::loopback_v4(0)) {}
 
     net::loop& loop;
@@ -127,10 +129,10 @@ net::task<> serve_while(net::scope& children, bench* here, talk body) {
 /// Runs the test on io_uring, if the kernel supports it, and on Asio.
 void on_a_port(talk body, const server_options& options = {}) {
     for (const net::driver_kind driver : {net::driver_kind::automatic, net::driver_kind::asio}) {
-        net::loop_options how;
-        how.driver = driver;
-        how.log.level = net::log_level::error;
-        net::loop owner(how);
+        net::loop_options settings;
+        settings.driver = driver;
+        settings.log.level = net::log_level::error;
+        net::loop owner(settings);
         owner.run([](net::loop& on, talk what, const server_options* with) -> net::task<> {
             bench here(on);
             here.options = *with;
@@ -450,10 +452,10 @@ net::task<> moves_with_its_token(net::scope& children, bench* first, bench* seco
 }
 
 net::task<> moves_to_another_peer(bench& here) {
-    replication::node_options how = alone();
-    how.id = 2;
-    how.listen = net::endpoint::loopback_v4(0);
-    bench there(here.loop, how);
+    replication::node_options options = alone();
+    options.id = 2;
+    options.listen = net::endpoint::loopback_v4(0);
+    bench there(here.loop, options);
     co_await net::with_scope(&moves_with_its_token, &here, &there);
 }
 
@@ -487,30 +489,28 @@ net::task<> syncs_with_another_peer(bench& here) {
 }
 
 /// A node of the agents' cluster with one conflict. It accepts a decision only once `may_decide` is set.
-struct agents_node final : replication::state::conflict_source {
-    using update_result = replication::state::update_result;
-
+struct agents_node final : replication::agents::conflict_source {
     static constexpr std::uint64_t current_ticket = ~std::uint64_t{0};
 
     static replication::node_options options(std::string cluster, std::string secret) {
-        replication::node_options how = alone();
-        how.cluster = std::move(cluster);
-        how.secret = std::move(secret);
-        how.listen = net::endpoint::loopback_v4(0);
-        return how;
+        replication::node_options settings = alone();
+        settings.cluster = std::move(cluster);
+        settings.secret = std::move(secret);
+        settings.listen = net::endpoint::loopback_v4(0);
+        return settings;
     }
 
     agents_node(net::loop& owner, std::string cluster, std::string secret)
         : self(owner, replication::type_registry(), options(std::move(cluster), std::move(secret))) {}
 
-    net::task<std::vector<replication::state::field_conflict>> conflicts() override { co_return listed; }
+    net::task<std::vector<replication::agents::field_conflict>> conflicts() override { co_return listed; }
 
-    net::task<update_result> resolve(std::string field, std::string agent, std::uint64_t ticket,
-                                     std::size_t write) override {
+    net::task<replication::result<>> resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                             std::size_t write) override {
         is_asked.set();
         co_await may_decide.wait();
         if (ticket != current_ticket) {
-            co_return update_result::rejected("the ticket is stale");
+            co_return replication::result<>::rejected(replication::errc::conflict, "the ticket is stale");
         }
         decision = field + " " + agent + " " + std::to_string(write);
         co_return result;
@@ -518,13 +518,13 @@ struct agents_node final : replication::state::conflict_source {
 
     [[nodiscard]] std::string address() const { return self.local_endpoint().value().to_string(); }
 
-    std::vector<replication::state::field_conflict> listed{
+    std::vector<replication::agents::field_conflict> listed{
         {"w.owner", "w1", current_ticket, "manual", {{7, {10, 0}, "ann"}}}};
-    update_result result;
+    replication::result<> result;
     net::event is_asked;
     net::event may_decide;
     std::string decision;
-    replication::state::conflict_server server{*this};
+    replication::agents::conflict_server server{*this};
     replication::node self;
 };
 
@@ -532,7 +532,6 @@ const std::string agents_secret = "the secret of the agents";
 
 net::task<> decides_a_conflict(net::scope& children, bench* here, agents_node* agents) {
     children.spawn(agents->self.run());
-    children.spawn(agents->server.run());
     net::stream peer = co_await net::connect(here->door.local_endpoint());
     std::string said =
         co_await ask(peer, "PHOENIX.CONFLICTS LIST " + agents->address() + "\r\n", "omitted\r\n:0\r\n");
@@ -559,17 +558,17 @@ net::task<> decides_a_conflict(net::scope& children, bench* here, agents_node* a
     BOOST_TEST(said == "-ERR nothing was changed: the ticket is stale\r\n");
     said = co_await ask(peer, resolve + "5 -1\r\n");
     BOOST_TEST(said == "-ERR expected the number of a write from PHOENIX.CONFLICTS LIST, found '-1'\r\n");
-    agents->result = agents_node::update_result::unknown("no leader");
+    agents->result = replication::result<>::unknown(replication::errc::unavailable, "no leader");
     said = co_await ask(peer, decision);
     BOOST_TEST(said == "-UNKNOWN the conflict may still be resolved: no leader\r\n");
-    agents->result = agents_node::update_result::unconfirmed("too few copies");
+    agents->result = replication::result<>::unconfirmed(replication::errc::level_not_met, "too few copies");
     said = co_await ask(peer, decision);
     BOOST_TEST(said.starts_with("-UNCONFIRMED the conflict is resolved"), said);
 }
 
 net::task<> visits_agents(bench& here) {
     agents_node agents(here.loop, "agents", agents_secret);
-    agents.self.add(agents.server);
+    agents.server.serve(agents.self.rpc());
     co_await net::with_scope(&decides_a_conflict, &here, &agents);
 }
 
@@ -599,9 +598,9 @@ net::task<> may_not_visit(bench& here) {
 }
 
 net::task<> brings_a_foreign_token(bench& here) {
-    replication::node_options how = alone();
-    how.cluster = "another";
-    const std::string token = bench(here.loop, how).self.token().to_text();
+    replication::node_options options = alone();
+    options.cluster = "another";
+    const std::string token = bench(here.loop, options).self.token().to_string();
     net::stream peer = co_await net::connect(here.door.local_endpoint());
     const std::string said = co_await ask(peer, "PHOENIX.REACH " + token + " 0\r\n");
     BOOST_TEST(said.starts_with("-ERR expected a token of this cluster"), said);
@@ -802,9 +801,9 @@ BOOST_AUTO_TEST_CASE(clients_beyond_the_maximum_number_get_an_error) {
 }
 
 BOOST_AUTO_TEST_CASE(a_request_that_arrives_soon_after_the_start_waits_until_loading_is_finished) {
-    server_options how;
-    how.opening_max = 30s;
-    on_a_port(&asks_before_the_peer_opens, how);
+    server_options options;
+    options.opening_max = 30s;
+    on_a_port(&asks_before_the_peer_opens, options);
 }
 
 BOOST_AUTO_TEST_CASE(a_client_that_stays_silent_after_a_loading_error_is_disconnected) {

@@ -1,14 +1,14 @@
 // A cluster clock that only the test advances.
 #pragma once
 
-#include <resp/expiry_clock.hpp>
+#include <peer/keyspace/expiry_clock.hpp>
 
 namespace resp {
 
 struct stopped_clock final : expiry_clock {
     [[nodiscard]] unix_milliseconds now() const override { return time; }
 
-    [[nodiscard]] unix_milliseconds settled_until() const override { return settled; }
+    [[nodiscard]] unix_milliseconds stable_time() const override { return settled; }
 
     [[nodiscard]] unix_milliseconds wall_time() const override { return time + ahead; }
 

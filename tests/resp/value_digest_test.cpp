@@ -1,9 +1,10 @@
 // Two copies of a large value exchange a digest and a delta instead of whole values.
 #include <phoenix/crdt/laws.hpp>
-#include <phoenix/replication/anti_entropy/state_index.hpp>
-#include <phoenix/replication/store/object_store.hpp>
+#include <phoenix/replication/shard/repair/state_index.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
 
 #include "../net/random_seed.hpp"
+#include <peer/keyspace/redis_value.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -11,8 +12,6 @@
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include <resp/redis_value.hpp>
 
 namespace resp {
 
@@ -95,10 +94,10 @@ BOOST_AUTO_TEST_CASE(deltas_for_large_values_are_complete) {
     std::vector<laws::law> all =
         laws::decomposition_laws(laws::subject<redis_value>{.mutate = change_at_random});
     std::erase_if(all, [](const laws::law& each) { return each.name != "delta_since"; });
-    laws::options how;
-    how.cases = 100;
-    how.seed = phoenix::net::testing::random_seed();
-    const auto report = laws::check(all, how);
+    laws::options options;
+    options.cases = 100;
+    options.seed = phoenix::net::testing::random_seed();
+    const auto report = laws::check(all, options);
     BOOST_TEST(report.laws.size() == 1U);
     BOOST_TEST(report.all_hold(), laws::to_string(report));
 }

@@ -1,14 +1,13 @@
 #include <phoenix/crdt/laws.hpp>
 
 #include "../net/random_seed.hpp"
+#include <peer/keyspace/redis_value.hpp>
 
 #include <boost/test/unit_test.hpp>
 
 #include <cstdint>
 #include <string>
 #include <vector>
-
-#include <resp/redis_value.hpp>
 
 namespace resp {
 
@@ -131,10 +130,10 @@ redis_value random_change(redis_value& state, const crdt::replica_id& here, laws
 } // namespace
 
 BOOST_AUTO_TEST_CASE(the_lattice_laws_hold) {
-    laws::options how;
-    how.cases = 200;
-    how.seed = phoenix::net::testing::random_seed();
-    const auto report = laws::check_all(laws::subject<redis_value>{.mutate = random_change}, how);
+    laws::options options;
+    options.cases = 200;
+    options.seed = phoenix::net::testing::random_seed();
+    const auto report = laws::check_all(laws::subject<redis_value>{.mutate = random_change}, options);
     BOOST_TEST(report.all_hold(), laws::to_string(report));
 }
 
@@ -516,7 +515,7 @@ BOOST_AUTO_TEST_CASE(a_deleted_value_knows_who_wrote_it_until_it_is_forgotten) {
     for (redis_value& each : all) {
         del(each, bob);
         BOOST_TEST((each.has_writes_of(alice) && !each.has_writes_of(carol)));
-        each.forget(redis_value(each), bob);
+        each.collect(redis_value(each), bob);
         BOOST_TEST(!each.has_writes_of(alice));
     }
 }

@@ -13,7 +13,6 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/member_service.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include "cluster_run.hpp"
 #include "ledger.hpp"
@@ -43,13 +42,13 @@ constexpr net::nanoseconds tolerance = 3s;
 
 struct session {
     struct renewal {
-        std::uint64_t node;
+        node_id node;
         net::nanoseconds deadline;
     };
 
     struct removal {
         net::nanoseconds time;
-        std::vector<std::uint64_t> excluded;
+        std::vector<node_id> excluded;
     };
 
     /// The latest deadline that was written, whether acknowledged or not.
@@ -64,14 +63,14 @@ struct removal_watch final : replication::change_observer {
                   const net::sim::world& world)
         : peer(peer), sessions(sessions), world(world) {}
 
-    void changed_here(const replication::stored_object& object) noexcept override {
+    void changed_locally(const replication::stored_object& object) noexcept override {
         if (object.is_removed() && object.key().starts_with(session_prefix)) {
             sessions[std::string(object.key())].removals.push_back(
-                {world.elapsed(), peer.brief_status().forgetting.excluded});
+                {world.elapsed(), peer.brief_status().gc.excluded});
         }
     }
 
-    void changed_elsewhere(const replication::stored_object& /*object*/) noexcept override {}
+    void changed_remotely(const replication::stored_object& /*object*/) noexcept override {}
 
     replication::node& peer;
     std::map<std::string, session>& sessions;
@@ -79,7 +78,7 @@ struct removal_watch final : replication::change_observer {
 };
 
 struct host {
-    std::uint64_t id = 0;
+    node_id id = 0;
     /// The number of volumes that the machine has lost.
     int volume = 0;
     /// The number of large, short-lived objects that its client still has to write.
@@ -95,7 +94,7 @@ public:
         : random_(run.seed, "all features"), size_(random_.below(5) == 0 ? 5 : 3),
           agrees_on_members_(random_.below(2) == 0), has_memory_limit_(random_.below(4) == 0),
           ledger_(run.seed, 2), world_(run.seed, plan, run.journal) {
-        for (std::uint64_t id = 1; id <= size_; ++id) {
+        for (node_id id = 1; id <= size_; ++id) {
             host& added = hosts_.emplace_back(host{id});
             added.machine = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
         }
@@ -156,32 +155,25 @@ private:
         options.security.credentials = seeded_tls::credentials_of(own.id);
         options.directory = "/data" + std::to_string(own.volume);
         options.memory_max = has_memory_limit_ ? 16UL << 20 : 0;
+        options.bootstrap_expect = 3;
+        if (agrees_on_members_) {
+            options.raft_members = {.address = address_of(own)};
+        }
         return options;
     }
 
     [[nodiscard]] net::task<> serve(host& own) {
         net::loop& here = own.machine->here();
         replication::node_options options = options_of(own);
-        replication::raft::service_options raft_options;
-        raft_options.directory = "/raft" + std::to_string(own.volume);
-        raft_options.bootstrap_expect = 3;
         co_await ensure_directory(options.directory);
-        co_await ensure_directory(raft_options.directory);
-        register_file registers(10, [this](replication::raft::log_index index, std::uint64_t hash) {
+        const auto registers = std::make_shared<register_file>(10, [this](replication::raft::log_index index,
+                                                                          std::uint64_t hash) {
             if (histories_.try_emplace(index.value, hash).first->second != hash) {
                 fail("two nodes have applied different commands up to index " + std::to_string(index.value));
             }
         });
-        replication::raft::raft_service raft(here, own.id, raft_options);
-        replication::raft::group group = raft.open("registers", registers);
-        std::optional<replication::member_service> members;
         replication::node peer(here, ledger::types(), options);
-        peer.add(raft);
-        if (agrees_on_members_) {
-            const replication::member_options listed{.address = address_of(own),
-                                                     .directory = options.directory};
-            peer.add(members.emplace(here, listed, &raft).exchange());
-        }
+        replication::raft::group group = peer.open_group("registers", registers);
         removal_watch watch(peer, sessions_, world_);
         peer.objects().add_observer(watch);
         own.peer = &peer;
@@ -190,18 +182,11 @@ private:
             peer.objects().remove_observer(watch);
             own.peer = nullptr;
         });
-        replication::member_service* const service = members ? &*members : nullptr;
-        co_await net::with_scope(&deployment::run_services, this, &own, &raft, service);
+        co_await net::with_scope(&deployment::run_services, this, &own);
     }
 
-    [[nodiscard]] static net::task<> run_services(net::scope& children, deployment* all, host* own,
-                                                  replication::raft::raft_service* raft,
-                                                  replication::member_service* members) {
+    [[nodiscard]] static net::task<> run_services(net::scope& children, deployment* all, host* own) {
         children.spawn(own->peer->run());
-        children.spawn(raft->run());
-        if (members != nullptr) {
-            children.spawn(members->run());
-        }
         children.spawn(all->propose(*own));
         co_await all->write(*own);
     }
@@ -211,8 +196,9 @@ private:
             const std::chrono::milliseconds pause(random_.below(30'000));
             co_await net::sleep_for(pause);
             std::vector<std::byte> command = register_command{.value = random_.below(1'000'000)}.encode();
-            const replication::raft::outcome result = co_await own.group->propose(std::move(command));
-            committed_ = std::max(committed_, result.is_committed() ? result.index.value : 0);
+            const replication::result<replication::raft::receipt> result =
+                co_await own.group->propose(std::move(command));
+            committed_ = std::max(committed_, result.is_ok() ? result.value.index.value : 0);
         }
     }
 
@@ -227,7 +213,7 @@ private:
             } catch (const std::system_error& e) {
                 using replication::errc;
                 if (e.code() != errc::provisional_time && e.code() != errc::members_absent &&
-                    e.code() != errc::reloading && e.code() != errc::overtaken &&
+                    e.code() != errc::reloading && e.code() != errc::fenced &&
                     e.code() != errc::storage_full) {
                     throw;
                 }
@@ -239,7 +225,7 @@ private:
         replication::node& peer = *own.peer;
         for (; own.pages_due > 0; --own.pages_due) {
             auto page = peer.open<session_set>("page:" + std::to_string(own.pages_due));
-            page.edit([](auto set) { set.add(std::string(100'000, 'x')); });
+            page.update([](auto set) { set.add(std::string(100'000, 'x')); });
             page.expire_after(1s);
             if (random_.below(16) == 0) {
                 co_await peer.until_durable();
@@ -253,7 +239,7 @@ private:
         auto object = peer.open<session_set>(key);
         const net::nanoseconds now = world_.elapsed();
         if (back == 0) {
-            object.edit([](auto set) { set.add("cart"); });
+            object.update([](auto set) { set.add("cart"); });
         }
         const bool is_in_time = back == 0 || (!record.acknowledged.empty() &&
                                               now + tolerance < record.acknowledged.front().deadline);
@@ -337,7 +323,7 @@ private:
     void fail(const std::string& reason) { failure_ = failure_.empty() ? reason : failure_; }
 
     [[nodiscard]] std::string obstacle_of(const host& own, bool must_have_freed) const {
-        if (own.peer == nullptr || own.peer->is_loading() || own.peer->is_overtaken()) {
+        if (own.peer == nullptr || own.peer->is_loading() || own.peer->is_fenced()) {
             return "is not open " + own.machine->failure();
         }
         const replication::node_status status = own.peer->status();
@@ -418,15 +404,15 @@ private:
 
 } // namespace all_features
 
-net::sim::outcome run_all_features(const net::sim::run_options& how) {
+net::sim::outcome run_all_features(const net::sim::run_options& options) {
     // The scenario causes its own crashes and jumps of clocks. Disk faults are left to the scenario `durable`.
     net::sim::plan plan;
-    plan.faults = draw_orderly_plan(how.seed).faults;
+    plan.faults = draw_orderly_plan(options.seed).faults;
     plan.faults.clock_jumps = {};
     plan.faults.clock_skew = std::chrono::milliseconds(300);
     plan.faults.clock_drift = 500;
-    const seeded_tls repeatable(how.seed);
-    return all_features::deployment(how, how.adjusted(plan)).run();
+    const seeded_tls repeatable(options.seed);
+    return all_features::deployment(options, options.adjusted(plan)).run();
 }
 
 } // namespace phoenix::simulation

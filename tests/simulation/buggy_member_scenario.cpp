@@ -8,11 +8,11 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/admin/conflict_client.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/client_writes.hpp>
-#include <phoenix/replication/conflict_client.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/level.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 
 #include "buggy_clients.hpp"
@@ -37,7 +37,7 @@ public:
         : random_(options.seed, "buggy member"), has_faults_(!options.without_faults),
           bugs_(options.seed, [this](const std::string& text) { machine(buggy_).note(text); }),
           world_(options.seed, options.adjusted({}), options.journal) {
-        for (std::uint64_t id = 1; id <= nodes; ++id) {
+        for (node_id id = 1; id <= nodes; ++id) {
             if (id != buggy_) {
                 ledger_.sound[id] = {};
             }
@@ -48,7 +48,7 @@ public:
         const std::string about =
             "node " + std::to_string(buggy_) + " is buggy, the list is " + (is_agreed_ ? "agreed" : "open");
         world_.note(about);
-        for (std::uint64_t id = 1; id < nodes; ++id) {
+        for (node_id id = 1; id < nodes; ++id) {
             add_machine(id);
         }
         await("the start", [this] { return has_voters() ? "" : "the groups lack voters"; });
@@ -66,30 +66,30 @@ public:
 
 private:
     /// The last node starts late.
-    static constexpr std::uint64_t nodes = 4;
+    static constexpr node_id nodes = 4;
     static constexpr int steps = 8;
     /// Covers the timeout for missing batches, and the repairs after it.
     static constexpr net::nanoseconds recovery_max = 100s;
     static constexpr const char* secret = "a secret of some length";
 
-    [[nodiscard]] net::sim::node& machine(std::uint64_t id) { return *world_.nodes().at(id - 1); }
+    [[nodiscard]] net::sim::node& machine(node_id id) { return *world_.nodes().at(id - 1); }
 
-    [[nodiscard]] static std::string address_of(std::uint64_t id) {
+    [[nodiscard]] static std::string address_of(node_id id) {
         return "10.0.0." + std::to_string(id) + ":7000";
     }
 
     /// The buggy node listens at the port of its own id, and reaches the others through their ports on its machine.
-    [[nodiscard]] static net::endpoint inner_address_of(std::uint64_t id) {
+    [[nodiscard]] static net::endpoint inner_address_of(node_id id) {
         return net::endpoint::parse("127.0.0.1:" + std::to_string(7000 + id));
     }
 
     // --- Processes.
 
-    [[nodiscard]] replication::node_options options_of(std::uint64_t id) const {
+    [[nodiscard]] replication::node_options options_of(node_id id) const {
         replication::node_options options{.id = id, .cluster = "bugs", .secret = secret, .directory = "/"};
         options.security.frames = replication::frame_authentication::off;
         options.listen = id == buggy_ ? inner_address_of(id) : net::endpoint::any_v4(7000);
-        for (std::uint64_t other = 1; other < nodes; ++other) {
+        for (node_id other = 1; other < nodes; ++other) {
             if (other != id && (other != buggy_ || !world_.is_calm())) {
                 options.peers.push_back(id == buggy_ ? inner_address_of(other).to_string()
                                                      : address_of(other));
@@ -104,35 +104,32 @@ private:
         options.store.key_bytes_max = options.delta.frames.key_bytes_max = 512;
         options.delta.buffer_batches_max = batches_kept_;
         options.durability.journal.segment_bytes = options.durability.snapshot_after_bytes = 64UL * 1024;
-        return options;
-    }
-
-    [[nodiscard]] replication::state_options state_options() const {
-        replication::state_options options;
         options.cache.lease = 500ms;
         options.raft.log.journal.segment_bytes = 64UL * 1024;
         options.raft.snapshot_after_entries = 10;
         options.raft.group.trailing_entries = 2;
         if (is_agreed_) {
-            options.members.emplace().founding_delay = 100ms;
+            options.raft_members.emplace();
+            options.bootstrap_delay = 100ms;
         }
         return options;
     }
 
-    void add_machine(std::uint64_t id) {
+    void add_machine(node_id id) {
         world_.add_node([this, id](net::sim::node& on) { return run_process(&on, id); });
     }
 
-    net::task<> run_process(net::sim::node* on, std::uint64_t id) {
-        buggy_process process(on->here(), options_of(id), state_options(), ledger_);
+    net::task<> run_process(net::sim::node* on, node_id id) {
+        buggy_process process(on->here(), options_of(id), ledger_);
         running_[id] = &process;
-        accept_writes(process.node().base());
+        accept_writes(process.node());
+        const replication::subscription serving = process.node().rpc().serve(nap, &take_nap);
         const replication::scope_exit at_end([this, id] { running_[id] = nullptr; });
         apply_cuts();
         co_await net::with_scope(&buggy_run::serve, this, id);
     }
 
-    static net::task<> serve(net::scope& children, buggy_run* all, std::uint64_t id) {
+    static net::task<> serve(net::scope& children, buggy_run* all, node_id id) {
         all->running_[id]->start(children);
         if (id == all->buggy_) {
             all->start_proxies(children);
@@ -150,7 +147,7 @@ private:
     }
 
     void start_proxies(net::scope& children) {
-        for (std::uint64_t id = 1; id <= nodes; ++id) {
+        for (node_id id = 1; id <= nodes; ++id) {
             const net::endpoint inner = inner_address_of(id);
             children.spawn(run_buggy_proxy(
                 id == buggy_ ? proxy_route{7000, inner, false, secret}
@@ -161,8 +158,8 @@ private:
 
     // --- The operator.
 
-    net::task<> operate(std::uint64_t id) {
-        replication::state_node& node = running_[id]->node();
+    net::task<> operate(node_id id) {
+        replication::node& node = running_[id]->node();
         if (world_.is_calm()) {
             co_await remove_others(&node);
         } else if (ledger_.is_busy) {
@@ -170,43 +167,55 @@ private:
                 co_await visit();
             } else if (id == buggy_ && random_.below(2) == 0) {
                 co_await use_client();
+            } else {
+                // Half of these calls time out, and are cancelled.
+                const node_id peer(random_.between(1, nodes));
+                const std::uint64_t time_ms = random_.below(100);
+                [[maybe_unused]] const auto slept = co_await node.rpc().call(peer, nap, time_ms, 50ms);
             }
-        } else if (!node.base().is_loading()) {
+        } else if (!node.is_loading()) {
             if (id == 1 && is_agreed_ && node.members()->status().number == 0) {
-                const auto outcome = co_await node.members()->found();
-                world_.note("founding the list: " + outcome.reason);
+                const auto outcome = co_await node.members()->bootstrap();
+                world_.note("cluster_id the list: " + outcome.reason);
             }
-            if (id == first_leader_) {
-                co_await node.found();
+            if (id == first_leader_ && (!is_agreed_ || node.members()->status().number != 0)) {
+                co_await node.bootstrap();
             }
         }
     }
 
     /// Removes the buggy member, and the nodes that it has made up.
-    net::task<> remove_others(replication::state_node* node) {
-        const replication::write_mark unreachable{node->base().self(), ~std::uint64_t{0}};
-        const replication::acknowledgements members =
-            node->base().acknowledged(unreachable, replication::level::all);
-        for (const std::uint64_t id : members.missing) {
+    net::task<> remove_others(replication::node* node) {
+        const replication::write_mark unreachable{node->self(), ~std::uint64_t{0}};
+        const auto members = node->acknowledged(unreachable, replication::consistency_level::all);
+        for (const node_id id : members.value.missing) {
             if (!ledger_.sound.contains(id) && is_agreed_) {
                 const auto outcome =
                     co_await node->members()->remove(id, replication::departure::for_good, 1s);
                 world_.note("removing node " + std::to_string(id) + ": " + outcome.reason);
             } else if (!ledger_.sound.contains(id)) {
-                node->base().forget(id, replication::departure::for_good);
+                node->remove_member(id, replication::departure::for_good);
             }
         }
     }
 
     /// Asks for conflicts through the proxy: either the visitor's frames are altered, or those of the buggy node.
     net::task<> visit() {
-        replication::visitor_options options{.cluster = "bugs", .secret = secret, .deadline = 1s};
+        replication::admin_options options{.cluster = "bugs", .secret = secret, .deadline = 1s};
         options.security.frames = replication::frame_authentication::off;
         replication::conflict_client client(machine(buggy_).here(), options);
         const net::endpoint address = random_.below(2) == 0 ? net::endpoint::parse(address_of(buggy_))
-                                                            : inner_address_of(buggy_ % nodes + 1);
+                                                            : inner_address_of(node_id(buggy_ % nodes + 1));
         co_await client.connect(address);
         co_await client.list();
+    }
+
+    static constexpr replication::rpc_method<std::uint64_t, std::uint64_t> nap{"nap"};
+
+    static net::task<std::uint64_t> take_nap(std::uint64_t time_ms) {
+        const std::chrono::milliseconds time(time_ms % 1000);
+        co_await net::sleep_for(time);
+        co_return time_ms;
     }
 
     using client_set = crdt::or_set<std::string>;
@@ -221,11 +230,12 @@ private:
 
     /// Like visit(), with a client that loads a copy, writes and compares.
     net::task<> use_client() {
-        const std::string address =
-            random_.below(2) == 0 ? address_of(buggy_) : inner_address_of(buggy_ % nodes + 1).to_string();
+        const std::string address = random_.below(2) == 0
+                                        ? address_of(buggy_)
+                                        : inner_address_of(node_id(buggy_ % nodes + 1)).to_string();
         replication::client_options options{.cluster = "bugs", .secret = secret, .members = {address}};
         options.security.frames = replication::frame_authentication::off;
-        replication::client client(machine(buggy_).here(), running_[buggy_]->node().base().objects().types(),
+        replication::client client(machine(buggy_).here(), running_[buggy_]->node().objects().types(),
                                    options);
         client.repair_now();
         co_await net::when_any(client.run(), keep_writing(&client), net::sleep_for(200ms));
@@ -235,7 +245,7 @@ private:
         const auto set = client->open<client_set>("client");
         const client_set::operation add = client_set::operations::add{"tea"};
         for (;;) {
-            [[maybe_unused]] const replication::client_write_result result = co_await set.apply(add);
+            [[maybe_unused]] const replication::result<> result = co_await set.update(add);
             co_await net::sleep_for(80ms);
         }
     }
@@ -251,7 +261,7 @@ private:
             if (step == late_start) {
                 add_machine(nodes);
                 // The buggy member is often the only source of the new node.
-                cut_off_ = buggy_ != nodes && random_.below(3) != 0 ? nodes : 0;
+                cut_off_ = buggy_ != nodes && random_.below(3) != 0 ? nodes : node_id();
             } else if (has_faults_) {
                 inject_fault();
             }
@@ -264,10 +274,10 @@ private:
     }
 
     void inject_fault() {
-        const std::uint64_t id = random_.between(1, world_.nodes().size());
+        const node_id id = node_id(random_.between(1, world_.nodes().size()));
         const std::uint64_t choice = random_.below(6);
         if (choice < 2) {
-            cut_off_ = choice == 0 ? id : 0;
+            cut_off_ = choice == 0 ? id : node_id();
         } else if (choice == 2 && buggy_ <= world_.nodes().size()) {
             world_.kill(machine(buggy_));
             world_.after(400ms, [this] { world_.start(machine(buggy_)); });
@@ -278,13 +288,13 @@ private:
 
     /// Leaves a sound node `cut_off_` only its link to the buggy one. The buggy node loses one link instead.
     void apply_cuts() {
-        for (std::uint64_t id = 1; id <= nodes; ++id) {
-            for (std::uint64_t other = 1; other <= nodes && running_[id] != nullptr; ++other) {
+        for (node_id id = 1; id <= nodes; ++id) {
+            for (node_id other = 1; other <= nodes && running_[id] != nullptr; ++other) {
                 const auto separates = [this](std::uint64_t one, std::uint64_t two) {
                     return one == cut_off_ && one != two &&
                            (one == buggy_ ? two == one % nodes + 1 : two != buggy_);
                 };
-                replication::node& node = running_[id]->node().base();
+                replication::node& node = running_[id]->node();
                 if (separates(id, other) || separates(other, id)) {
                     node.cut(other);
                 } else {
@@ -300,13 +310,13 @@ private:
         }
         // The last write of each node was confirmed as durable, together with all earlier ones.
         for (auto& [id, written] : ledger_.sound) {
-            world_.lose_power(machine(id));
+            world_.lose_power(machine(node_id(id)));
             written.placed.clear();
             written.published = 0;
         }
         world_.run_for(100ms);
         for (const auto& [id, written] : ledger_.sound) {
-            world_.start(machine(id));
+            world_.start(machine(node_id(id)));
         }
     }
 
@@ -316,8 +326,8 @@ private:
         if (running_[1] == nullptr) {
             return false;
         }
-        replication::state_node& node = running_[1]->node();
-        const replication::raft::configuration group = node.group().status().members;
+        replication::node& node = running_[1]->node();
+        const replication::raft::configuration group = node.agents().group().status().members;
         return group.voters.size() == nodes - 1 && !group.is_joint() &&
                (!is_agreed_ || node.members()->status().voters.size() == nodes - 1);
     }
@@ -354,8 +364,8 @@ private:
 
     net::sim::random_source random_;
     const bool has_faults_;
-    const std::uint64_t buggy_ = random_.between(1, nodes);
-    const std::uint64_t first_leader_ = buggy_ != nodes && random_.below(2) == 0 ? buggy_ : 1;
+    const node_id buggy_ = node_id(random_.between(1, nodes));
+    const node_id first_leader_ = buggy_ != nodes && random_.below(2) == 0 ? buggy_ : node_id(1);
     const bool is_agreed_ = random_.below(3) == 0;
     const std::size_t batches_kept_ = random_.below(2) == 0 ? 4 : 1000;
     frame_bugs bugs_;

@@ -1,9 +1,10 @@
 #include "buggy_proxy.hpp"
 
+#include <phoenix/codec/frame_compression.hpp>
 #include <phoenix/codec/frame_reader.hpp>
 #include <phoenix/codec/frame_shortener.hpp>
-#include <phoenix/codec/packing.hpp>
 #include <phoenix/codec/placement_messages.hpp>
+#include <phoenix/codec/rpc_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>
 #include <phoenix/net/connect.hpp>
 #include <phoenix/net/listener.hpp>
@@ -11,8 +12,8 @@
 #include <phoenix/net/serve.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
-#include <phoenix/replication/session/mac.hpp>
-#include <phoenix/replication/session/session_options.hpp>
+#include <phoenix/replication/transport/mac.hpp>
+#include <phoenix/replication/transport/session_options.hpp>
 
 #include <array>
 #include <cstring>
@@ -27,7 +28,7 @@ namespace {
 class buggy_connection {
 public:
     buggy_connection(const proxy_route& route, frame_bugs& bugs)
-        : route_(route), bugs_(bugs), expands_reports_(bugs.random(4) != 0) {}
+        : route_(route), bugs_(bugs), expands_acks_(bugs.random(4) != 0) {}
 
     [[nodiscard]] static net::task<> run(net::stream dialer, const proxy_route* route, frame_bugs* bugs) {
         net::stream acceptor = co_await net::connect(route->target);
@@ -67,8 +68,8 @@ private:
             } else if (each.kind() != kind::packed) {
                 append(outgoing(expanded(each)));
             } else {
-                unpacker_.unpack(each);
-                while (const auto inner = unpacker_.next()) {
+                decompressor_.unpack(each);
+                while (const auto inner = decompressor_.next()) {
                     append(outgoing(expanded(*inner)));
                 }
             }
@@ -92,6 +93,10 @@ private:
             return maybe_alter(proof(route_.is_outgoing, sent_hello_));
         case kind::placement_frames:
             return alter_envelope(frame);
+        case kind::rpc_request:
+            return maybe_alter(codec::encode(with_altered_body<codec::rpc_request>(frame)));
+        case kind::rpc_reply:
+            return maybe_alter(codec::encode(with_altered_body<codec::rpc_reply>(frame), {}, frame.on()));
         case kind::batch:
         case kind::transfer_objects:
             return maybe_pack(frame);
@@ -104,11 +109,26 @@ private:
         return bugs_.strikes(frame.kind()) ? bugs_.alter(frame) : frame;
     }
 
+    template <class Message>
+    [[nodiscard]] Message with_altered_body(const codec::frame& frame) {
+        auto message = codec::decode<Message>(frame, {});
+        if (!message.body.empty()) {
+            message.body = maybe_alter(message.body);
+        }
+        return message;
+    }
+
     /// Nodes send almost all reports and envelopes in short forms, whose fields no schema describes. Bulk envelopes are
     /// always expanded, since a blind change could forge the data of other nodes.
     [[nodiscard]] codec::frame expanded(const codec::received_frame& frame) {
-        const bool is_short = frame.kind() == kind::compact_report || frame.kind() == kind::short_envelope;
-        const bool is_wanted = expands_reports_ || frame.on() == codec::lane::bulk;
+        if (frame.kind() == kind::batch || frame.kind() == kind::short_batch) {
+            // A node's own batches can republish the objects of others (uncovered_objects.hpp), and the short form
+            // hides their keys. The expander needs every batch, since a short one refers to its predecessor.
+            const codec::frame whole = expander_.expand(frame).share();
+            return has_sound_data(whole) ? whole : frame.share();
+        }
+        const bool is_short = frame.kind() == kind::compact_ack || frame.kind() == kind::short_envelope;
+        const bool is_wanted = expands_acks_ || frame.on() == codec::lane::bulk;
         return (is_short && is_wanted ? expander_.expand(frame) : frame).share();
     }
 
@@ -152,7 +172,7 @@ private:
 
     [[nodiscard]] codec::frame pack(const codec::frame& frame) {
         if (compressor_ == nullptr) {
-            compressor_ = codec::make_compressor(codec::compression::zlib, codec::packing_window_min);
+            compressor_ = codec::make_compressor(codec::compression::zlib, codec::compression_window_min);
         }
         return codec::pack(*compressor_, codec::compression::zlib, frame.bytes());
     }
@@ -169,13 +189,13 @@ private:
 
     const proxy_route& route_;
     frame_bugs& bugs_;
-    const bool expands_reports_;
+    const bool expands_acks_;
     codec::frame true_hello_;
     codec::frame sent_hello_;
     codec::frame peer_hello_;
-    /// Needs no identities, since it gets no `short_report`.
+    /// Needs no identities, since it gets no `short_ack`.
     codec::frame_expander expander_{{}, {}, {}};
-    codec::unpacker unpacker_{{}, replication::session_options().packing_window_bytes};
+    codec::frame_decompressor decompressor_{{}, replication::session_options().compression_window_bytes};
     std::unique_ptr<codec::compressor> compressor_;
 };
 

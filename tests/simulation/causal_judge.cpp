@@ -18,12 +18,12 @@ constexpr std::size_t request_index_bytes = 8;
 }
 
 [[nodiscard]] std::string operation_text(const crdt::dot& id) {
-    return "operation " + replication::to_text(id.replica) + ":" + std::to_string(id.counter);
+    return "operation " + replication::to_string(id.replica) + ":" + std::to_string(id.counter);
 }
 
 } // namespace
 
-void causal_history::blame(std::uint64_t node, const std::string& what) {
+void causal_history::blame(node_id node, const std::string& what) {
     if (violation.empty()) {
         violation = "node " + std::to_string(node) + " " + what;
     }

@@ -16,6 +16,8 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
 
+#include <peer/keyspace/redis_value.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -26,8 +28,6 @@
 #include <string_view>
 #include <utility>
 #include <vector>
-
-#include <resp/redis_value.hpp>
 
 namespace phoenix::simulation {
 
@@ -68,13 +68,13 @@ struct cluster_shape {
     [[nodiscard]] std::string describe() const;
 
     /// Returns the options of node `id`, which dials the machines whose indices are in `dialled`.
-    [[nodiscard]] replication::node_options options_of(std::uint64_t id,
+    [[nodiscard]] replication::node_options options_of(node_id id,
                                                        const std::vector<std::size_t>& dialled) const;
 };
 
 class cluster {
 public:
-    cluster(std::uint64_t seed, const net::sim::plan& how, cluster_shape shape);
+    cluster(std::uint64_t seed, const net::sim::plan& options, cluster_shape shape);
 
     cluster(const cluster&) = delete;
     cluster& operator=(const cluster&) = delete;
@@ -89,7 +89,7 @@ public:
     [[nodiscard]] std::uint64_t commits() const noexcept { return commits_; }
 
     /// Adds a machine that runs node `id`, even if another machine already runs it. Returns the new machine's index.
-    std::size_t add(std::uint64_t id, std::vector<std::size_t> dials);
+    std::size_t add(node_id id, std::vector<std::size_t> dials);
 
     /// Tells a node to stop. Its process ends once a peer has its changes, or after life_cycle_options::handover_max.
     void stop(std::size_t index);
@@ -122,7 +122,7 @@ public:
     [[nodiscard]] const replication::node* peer(std::size_t index) const;
 
     /// Returns the options for a node that is run by the scenario, not by this class.
-    [[nodiscard]] replication::node_options options_of(std::uint64_t id,
+    [[nodiscard]] replication::node_options options_of(node_id id,
                                                        const std::vector<std::size_t>& dials) const {
         return shape_.options_of(id, dials);
     }
@@ -160,7 +160,7 @@ public:
     [[nodiscard]] std::string describe_nodes() const;
 
     /// Number of processes that crashed, or that were restarted because a process with the same node id had a later
-    /// incarnation (node::is_overtaken()). Each may have lost changes that no other node had.
+    /// incarnation (node::is_fenced()). Each may have lost changes that no other node had.
     [[nodiscard]] std::uint64_t losses_possible() const noexcept {
         return restarts_ + world_.counted().crashes;
     }
@@ -173,7 +173,7 @@ public:
 private:
     struct member {
         std::size_t index = 0;
-        std::uint64_t id = 0;
+        node_id id = 0;
         std::vector<std::size_t> dials;
         net::sim::node* runs_on = nullptr;
         replication::node* peer = nullptr;

@@ -45,7 +45,7 @@ struct frame_lie {
         if (is_in({"batch.", "batch_part.", "packed_", "transfer_", "object_copies."})) {
             return std::ranges::any_of(
                        std::array{".key", ".keys", ".key_ends", ".deltas", ".bytes", ".states"}, is_column) &&
-                   replication::key_text(frame.payload()).find(sound_mark) != std::string_view::npos;
+                   has_sound_data(frame);
         }
         if (is_in({"causal_operations."})) {
             return fields.get("causal_operations.is_reply") != 0 && field != "causal_operations.is_reply";
@@ -106,13 +106,17 @@ struct frame_lie {
 
 } // namespace
 
+bool has_sound_data(const codec::frame& frame) {
+    return replication::key_text(frame.payload()).find(sound_mark) != std::string_view::npos;
+}
+
 frame_bugs::frame_bugs(std::uint64_t seed, std::function<void(const std::string&)> note)
     : random_(seed, "frame bugs"), note_(std::move(note)) {
     // With bugs in many kinds, links end early. Only with few do they last long enough for the rare frames.
     const std::uint64_t rarity = random_.between(2, 10);
     for (std::uint8_t number = 0; codec::frame_kind{number} < codec::first_application_kind; ++number) {
         const bug drawn{.exists = random_.below(rarity) == 0, .repeats = random_.below(2) == 0};
-        if (!codec::to_text(codec::frame_kind{number}).empty()) {
+        if (!codec::to_string(codec::frame_kind{number}).empty()) {
             bugs_[codec::frame_kind{number}] = drawn;
         }
     }
@@ -155,7 +159,7 @@ std::uint64_t frame_bugs::alter(codec::frame_kind kind, const std::string& field
     while (wrong == value) {
         wrong = mistaken(value, width, random(mistake_count));
     }
-    record(kind, std::string(codec::to_text(kind)) + "." + field, value, wrong);
+    record(kind, std::string(codec::to_string(kind)) + "." + field, value, wrong);
     return wrong;
 }
 
@@ -168,7 +172,7 @@ void frame_bugs::record(codec::frame_kind kind, const std::string& field, std::u
 std::map<std::string, std::uint64_t> frame_bugs::counts() const {
     std::map<std::string, std::uint64_t> all;
     for (const auto& [kind, each] : bugs_) {
-        all.emplace(codec::to_text(kind), each.altered);
+        all.emplace(codec::to_string(kind), each.altered);
     }
     return all;
 }

@@ -5,7 +5,7 @@
 //   send(bugs.strikes(frame.kind()) ? bugs.alter(frame) : frame);
 //
 // Each seed has bugs in some of the frame kinds. Half of these bugs repeat the same mistake. The lies that
-// replication/THREATS.md lists as undetectable are left out.
+// docs/reference/threats.md lists as undetectable are left out.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>
@@ -23,6 +23,9 @@ namespace phoenix::simulation {
 
 /// A part of the keys of all objects that the buggy member does not write.
 inline constexpr std::string_view sound_mark = "sound";
+
+/// Returns true if the frame contains `sound_mark`. The frame must be neither compressed nor in a short form.
+[[nodiscard]] bool has_sound_data(const codec::frame& frame);
 
 class frame_bugs {
 public:

@@ -5,13 +5,13 @@
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/replication/core/error.hpp>
 
+#include <peer/keyspace/redis_value.hpp>
+
 #include <algorithm>
 #include <array>
 #include <chrono>
 #include <cstdlib>
 #include <system_error>
-
-#include <resp/redis_value.hpp>
 
 namespace phoenix::simulation {
 
@@ -100,9 +100,9 @@ void ledger::add(replication::node& on, const std::string& key, kind what, std::
             static_cast<void>(value.count_field("count", -bit));
         });
     case kind::tally:
-        return on.open<crdt::folding_counter>(key).edit([&](auto tally) { tally.increment(bit); });
+        return on.open<crdt::folding_counter>(key).update([&](auto tally) { tally.increment(bit); });
     case kind::timed_set:
-        return on.open<timed_set>(key).edit([&](auto set) { set.add(name); });
+        return on.open<timed_set>(key).update([&](auto set) { set.add(name); });
     }
 }
 

@@ -1,6 +1,6 @@
 #include "members_judge.hpp"
 
-#include <phoenix/replication/membership/membership.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/node_status.hpp>
 
 namespace phoenix::simulation {
@@ -15,9 +15,9 @@ void members_judge::observer::stop() {
     judge_.observers_.erase(id_);
 }
 
-void members_judge::observer::attach(const crdt::replica_id& self, const replication::membership& others) {
-    id_ = self.node;
-    others_ = &others;
+void members_judge::observer::attach(const replication::node_context& node) {
+    id_ = node.self.node;
+    others_ = &node.members;
 }
 
 void members_judge::observer::link_up(net::monotonic_time /*now*/, replication::link_id link,
@@ -38,15 +38,15 @@ void members_judge::observer::tick(net::monotonic_time /*now*/, replication::pro
         judge_.had_[{id_, list_}].merge(others_->joined());
     }
     for (const auto& [link, peer] : links_) {
-        if (list_ != 0 && !judge_.lists_[list_].contains(peer)) {
+        if (list_ != 0 && !judge_.lists_[list_].contains(node_id(peer))) {
             judge_.blame("node " + std::to_string(id_) + " feeds node " + std::to_string(peer) +
                          ", which is not in its list");
         }
     }
 }
 
-void members_judge::record_list(std::uint64_t node, const replication::members_status& status) {
-    std::map<std::uint64_t, std::string> addresses;
+void members_judge::record_list(node_id node, const replication::members_status& status) {
+    std::map<node_id, std::string> addresses;
     for (const replication::members_status::member& each : status.members) {
         addresses[each.node] = each.address;
     }
@@ -72,7 +72,7 @@ void members_judge::check_watermarks() {
     const crdt::version_vector before = collected_;
     std::vector<std::pair<const observer*, crdt::version_vector>> marks;
     for (const auto& [id, each] : observers_) {
-        marks.emplace_back(each, each->node_->status().forgetting.watermark);
+        marks.emplace_back(each, each->node_->status().gc.watermark);
         for (const auto& [origin, number] : marks.back().second) {
             if (number > before.at(origin) && find_lacking(each->list_, origin, number) == 0) {
                 collected_.advance(origin, number);

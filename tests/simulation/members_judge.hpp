@@ -8,7 +8,6 @@
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/member_service.hpp>
-#include <phoenix/replication/membership/membership_client.hpp>
 #include <phoenix/replication/node.hpp>
 
 #include <cstdint>
@@ -22,8 +21,8 @@ namespace phoenix::simulation {
 
 class members_judge {
 public:
-    /// Watches one process. Add it to the node after the member service.
-    class observer final : public replication::protocol, public replication::membership_client {
+    /// Watches one process. Add it to the node.
+    class observer final : public replication::protocol {
     public:
         observer(members_judge& judge, const replication::member_service& service) noexcept
             : judge_(judge), service_(service) {}
@@ -39,7 +38,7 @@ public:
 
         void receive(net::monotonic_time, replication::link_id, const codec::received_frame&) override {}
 
-        void attach(const crdt::replica_id& self, const replication::membership& others) override;
+        void attach(const replication::node_context& node) override;
         void link_up(net::monotonic_time now, replication::link_id link,
                      const replication::link_peer& peer) override;
         void link_down(net::monotonic_time now, replication::link_id link) noexcept override;
@@ -49,7 +48,7 @@ public:
         const replication::member_service& service_;
         const replication::node* node_ = nullptr;
         const replication::membership* others_ = nullptr;
-        std::uint64_t id_ = 0;
+        node_id id_ = 0;
         /// The number of the node's list at the end of its last tick.
         std::uint64_t list_ = 0;
         std::map<replication::link_id, std::uint64_t> links_;
@@ -65,12 +64,12 @@ public:
     [[nodiscard]] std::uint64_t latest() const noexcept { return lists_.rbegin()->first; }
 
     /// The members of the latest list, with their addresses.
-    [[nodiscard]] const std::map<std::uint64_t, std::string>& members() const noexcept {
+    [[nodiscard]] const std::map<node_id, std::string>& members() const noexcept {
         return lists_.rbegin()->second;
     }
 
 private:
-    void record_list(std::uint64_t node, const replication::members_status& status);
+    void record_list(node_id node, const replication::members_status& status);
     /// Returns a member of a list that has not had a batch under this list; 0 if there is none.
     [[nodiscard]] std::uint64_t find_lacking(std::uint64_t list, const crdt::replica_id& origin,
                                              std::uint64_t number);
@@ -78,7 +77,7 @@ private:
 
     std::map<std::uint64_t, const observer*> observers_;
     /// The members and addresses of each list, by its number.
-    std::map<std::uint64_t, std::map<std::uint64_t, std::string>> lists_{{0, {}}};
+    std::map<std::uint64_t, std::map<node_id, std::string>> lists_{{0, {}}};
     /// By node and list: the batches that any process of the node has had while it used the list.
     std::map<std::pair<std::uint64_t, std::uint64_t>, crdt::version_vector> had_;
     /// The join of all watermarks that were checked.

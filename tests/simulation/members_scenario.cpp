@@ -13,11 +13,10 @@
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
-#include <phoenix/replication/level.hpp>
 #include <phoenix/replication/node_status.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 
 #include "cluster_run.hpp"
 #include "ledger.hpp"
@@ -41,7 +40,6 @@ namespace {
 
 using namespace std::chrono_literals;
 using replication::departure;
-using replication::list_outcome;
 
 constexpr net::nanoseconds members_faulty_time = 15s;
 constexpr net::nanoseconds members_healing_max = 45s;
@@ -50,7 +48,7 @@ constexpr std::uint16_t first_member_port = 7000;
 struct member_process;
 
 struct member_machine {
-    std::uint64_t id = 0;
+    node_id id = 0;
     bool can_vote = false;
     bool keeps_data = false;
     bool has_damaging_disk = false;
@@ -71,29 +69,10 @@ struct member_machine {
 };
 
 struct member_process {
-    member_process(net::loop& here, const member_machine& own, const replication::node_options& how,
-                   std::size_t voters_max, members_judge& judge)
-        : voting(own.can_vote ? std::make_unique<replication::raft::raft_service>(here, own.id,
-                                                                                  raft_options(voters_max))
-                              : nullptr),
-          // The founder never loses its disk, so it needs no delay.
-          members(here,
-                  {.address = own.address(), .directory = own.has_disk() ? "/" : "", .founding_delay = 0s},
-                  voting.get()),
-          watch(judge, members), peer(here, ledger::types(), how) {
-        if (voting) {
-            peer.add(*voting);
-        }
-        peer.add(members.exchange());
+    member_process(net::loop& here, const replication::node_options& options, members_judge& judge)
+        : peer(here, ledger::types(), options), members(*peer.members()),
+          watch(std::make_shared<members_judge::observer>(judge, members)) {
         peer.add(watch);
-    }
-
-    [[nodiscard]] static replication::raft::service_options raft_options(std::size_t voters_max) {
-        replication::raft::service_options how{
-            .directory = "/raft", .snapshot_after_entries = 20, .voters_max = voters_max};
-        how.log.journal.segment_bytes = 16UL * 1024;
-        how.group.trailing_entries = 5;
-        return how;
     }
 
     /// True if the peers have died with the changes that this process handed over before a reload.
@@ -102,10 +81,9 @@ struct member_process {
         return disk && disk->needs_restart;
     }
 
-    const std::unique_ptr<replication::raft::raft_service> voting;
-    replication::member_service members;
-    members_judge::observer watch;
     replication::node peer;
+    replication::member_service& members;
+    std::shared_ptr<members_judge::observer> watch;
     net::event stop_wanted;
     net::event leave_wanted;
     /// The nodes that this process must remove.
@@ -115,8 +93,8 @@ struct member_process {
 [[nodiscard]] std::map<std::string, std::vector<std::byte>> live_contents(const replication::node& peer) {
     std::map<std::string, std::vector<std::byte>> all;
     const replication::object_table& objects = peer.objects().table();
-    for (std::size_t place = 0; place < objects.places(); ++place) {
-        const replication::stored_object* const object = objects.find_at(place);
+    for (std::size_t index = 0; index < objects.indices(); ++index) {
+        const replication::stored_object* const object = objects.find_at(index);
         if (crdt::byte_writer content; object != nullptr && object->write_content(content)) {
             all[std::string(object->key())] = content.take();
         }
@@ -131,17 +109,17 @@ struct member_process {
 
 class agreeing_cluster {
 public:
-    agreeing_cluster(const net::sim::run_options& how, const net::sim::plan& plan)
-        : random_(how.seed, "members"), voters_max_(random_.between(3, 7)),
-          ledger_(how.seed, random_.between(1, 4)),
-          world_(how.seed, without_silent_damage(plan), how.journal) {
+    agreeing_cluster(const net::sim::run_options& options, const net::sim::plan& plan)
+        : random_(options.seed, "members"), voters_max_(random_.between(3, 7)),
+          ledger_(options.seed, random_.between(1, 4)),
+          world_(options.seed, without_silent_damage(plan), options.journal) {
         const std::uint64_t size = random_.between(3, 9);
-        const std::uint64_t founders = random_.between(1, 3);
-        for (std::uint64_t id = 1; id <= size; ++id) {
+        const std::uint64_t initial_members = random_.between(1, 3);
+        for (node_id id = 1; id <= size; ++id) {
             member_machine& added = machines_.emplace_back(member_machine{id});
             added.can_vote = id == 1 || random_.below(3) > 0;
             added.keeps_data = added.can_vote && random_.below(2) == 0;
-            added.is_wanted = id <= founders;
+            added.is_wanted = id <= initial_members;
             added.runs_on = &world_.add_node([this, &added](net::sim::node&) { return serve(added); });
         }
         const auto damaged = std::ranges::find(machines_, false, &member_machine::can_vote);
@@ -221,29 +199,38 @@ private:
     // --- Processes.
 
     [[nodiscard]] replication::node_options options_of(const member_machine& own) {
-        replication::node_options how;
-        how.id = own.id;
-        how.cluster = "members";
-        how.secret = "a secret of some length";
-        how.security.frames = replication::frame_authentication::off;
-        how.listen = net::endpoint::any_v4(own.port);
+        replication::node_options options;
+        options.id = own.id;
+        options.cluster = "members";
+        options.secret = "a secret of some length";
+        options.security.frames = replication::frame_authentication::off;
+        options.listen = net::endpoint::any_v4(own.port);
         const member_machine& any = machines_[random_.below(machines_.size())];
         const bool has_moved = own.port != first_member_port;
-        how.peers = {(!has_moved && judge_.members().contains(any.id) ? any : machines_.front()).address()};
-        how.session.ping_interval = 400ms;
-        how.session.silence_max = 1200ms;
-        how.session.longest_pause = 500ms;
-        how.delta.reports.repeat_interval = 1s;
-        how.life = {.loading = {.links_max = 3s, .links_max_beside_open = 1s}, .handover_max = 2s};
-        how.forgetting = {.interval = 400ms, .search_interval = 2s};
+        options.peers = {
+            (!has_moved && judge_.members().contains(any.id) ? any : machines_.front()).address()};
+        options.session.ping_interval = 400ms;
+        options.session.silence_max = 1200ms;
+        options.session.longest_pause = 500ms;
+        options.delta.acks.repeat_interval = 1s;
+        options.life = {.loading = {.links_max = 3s, .links_max_beside_open = 1s}, .handover_max = 2s};
+        options.gc = {.interval = 400ms, .search_interval = 2s};
         // Repairs would hide bugs.
-        how.repair = {.interval = {}, .scrub_interval = {}};
+        options.repair = {.interval = {}, .scrub_interval = {}};
+        options.raft_members = {
+            .address = own.address(), .directory = own.has_disk() ? "/" : "", .may_vote = own.can_vote};
+        options.bootstrap_delay = 0s; // the first node never loses its disk
+        options.raft = {.directory = own.can_vote ? "/raft" : "",
+                        .snapshot_after_entries = 20,
+                        .voters_max = voters_max_};
+        options.raft.log.journal.segment_bytes = 16UL * 1024;
+        options.raft.group.trailing_entries = 5;
         if (own.keeps_data) {
-            how.directory = "/data";
-            how.durability.journal.segment_bytes = 32UL * 1024;
-            how.durability.snapshot_after_bytes = 32UL * 1024;
+            options.directory = "/data";
+            options.durability.journal.segment_bytes = 32UL * 1024;
+            options.durability.snapshot_after_bytes = 32UL * 1024;
         }
-        return how;
+        return options;
     }
 
     [[nodiscard]] net::task<> serve(member_machine& own) {
@@ -254,8 +241,8 @@ private:
             co_await ensure_directory("/raft");
             co_await ensure_directory("/data");
         }
-        member_process process(own.runs_on->here(), own, options_of(own), voters_max_, judge_);
-        process.watch.start(process.peer);
+        member_process process(own.runs_on->here(), options_of(own), judge_);
+        process.watch->start(process.peer);
         own.running = &process;
         const replication::scope_exit at_end([this, &own] { process_ends(own); });
         co_await net::with_scope(&agreeing_cluster::serve_until_stopped, this, &own);
@@ -265,10 +252,6 @@ private:
                                                          member_machine* own) {
         member_process& process = *own->running;
         children.spawn(process.peer.run());
-        if (process.voting) {
-            children.spawn(process.voting->run());
-        }
-        children.spawn(process.members.run());
         children.spawn(all->write(*own));
         children.spawn(all->administer(*own));
         children.spawn(leave_when_told(own));
@@ -306,11 +289,12 @@ private:
         for (;;) {
             co_await net::sleep_for(200ms);
             if (own.id == 1 && process.members.status().number == 0) {
-                const list_outcome founded = co_await process.members.found();
+                const replication::result<std::uint64_t> founded = co_await process.members.bootstrap();
                 own.runs_on->note("founds the list: " + text_of(founded));
             } else if (!process.removals.empty()) {
                 const auto next = process.removals.extract(process.removals.begin());
-                const list_outcome removed = co_await process.members.remove(next.key(), next.mapped(), 2s);
+                const replication::result<std::uint64_t> removed =
+                    co_await process.members.remove(node_id(next.key()), next.mapped(), 2s);
                 own.runs_on->note("removes node " + std::to_string(next.key()) + ": " + text_of(removed));
             }
         }
@@ -320,26 +304,26 @@ private:
         member_process& process = *own->running;
         for (;;) {
             co_await process.leave_wanted.wait();
-            const list_outcome left = co_await process.members.leave(2s);
+            const replication::result<std::uint64_t> left = co_await process.members.leave(2s);
             own->runs_on->note("leaves: " + text_of(left));
-            if (left.is_committed()) {
+            if (left.is_ok()) {
                 own->is_wanted = false;
                 process.stop_wanted.set();
             }
-            if (left.kind != list_outcome::result::unknown) {
+            if (left.outcome != replication::outcome::unknown) {
                 process.leave_wanted.reset();
             }
         }
     }
 
-    [[nodiscard]] static std::string text_of(const list_outcome& found) {
-        return found.is_committed() ? "list " + std::to_string(found.number) : found.reason;
+    [[nodiscard]] static std::string text_of(const replication::result<std::uint64_t>& found) {
+        return found.is_ok() ? "list " + std::to_string(found.value) : found.reason;
     }
 
     /// Notes which writes may be lost with a process. A node that has left has no such excuse.
     void process_ends(member_machine& own) {
         member_process& process = *std::exchange(own.running, nullptr);
-        process.watch.stop();
+        process.watch->stop();
         const replication::node_status last = process.peer.status();
         stale_handovers_ += last.delta.stale_handovers;
         if (!own.is_wanted && !own.is_gone) {
@@ -435,12 +419,12 @@ private:
         });
     }
 
-    void ask_to_remove(const member_machine& removed, departure how) {
+    void ask_to_remove(const member_machine& removed, departure kind) {
         const std::size_t first = random_.below(machines_.size());
         for (std::size_t step = 0; step < machines_.size(); ++step) {
             member_machine& asked = machines_[(first + step) % machines_.size()];
             if (asked.running != nullptr && !asked.is_isolated && judge_.members().contains(asked.id)) {
-                asked.running->removals[removed.id] = how;
+                asked.running->removals[removed.id] = kind;
                 return;
             }
         }
@@ -450,7 +434,7 @@ private:
     [[nodiscard]] bool pins_objects(const member_machine& own) const {
         const member_process* const first = machines_.front().running;
         return !own.is_wanted && !judge_.members().contains(own.id) && first != nullptr &&
-               first->peer.status().forgetting.blocked_by == own.id;
+               first->peer.status().gc.blocked_by == own.id;
     }
 
     /// Does what an operator must do once the faults have ended.
@@ -467,7 +451,7 @@ private:
         const bool is_last_voter = std::ranges::none_of(machines_, [&](const member_machine& each) {
             return each.id != own.id && each.can_vote && judge_.members().contains(each.id);
         });
-        if (own.running->peer.is_overtaken() || own.running->needs_restart() ||
+        if (own.running->peer.is_fenced() || own.running->needs_restart() ||
             (own.running->leave_wanted.is_set() && is_last_voter)) {
             // Its clock was set back, it asks for a restart, or all other voters have left while it was leaving.
             restart(own, false, false);
@@ -488,7 +472,7 @@ private:
     // --- The final checks.
 
     [[nodiscard]] std::string judge_convergence() {
-        std::map<std::uint64_t, std::string> wanted;
+        std::map<node_id, std::string> wanted;
         std::size_t disks = 0;
         for (const member_machine& each : machines_) {
             if (!each.is_wanted && each.id != 1) {
@@ -533,12 +517,12 @@ private:
         if (status.has != first.status().has) {
             return "has other batches than node 1";
         }
-        if (status.forgetting.removed_objects != 0) {
+        if (status.gc.removed_objects != 0) {
             return "has not forgotten all deleted keys, and waits for node " +
-                   std::to_string(status.forgetting.blocked_by);
+                   std::to_string(status.gc.blocked_by);
         }
-        const replication::acknowledgements all = process.peer.acknowledged({}, replication::level::all);
-        if (all.nodes.size() + all.missing.size() != judge_.members().size()) {
+        const auto all = process.peer.acknowledged({}, replication::consistency_level::all);
+        if (all.value.nodes.size() + all.value.missing.size() != judge_.members().size()) {
             return "counts a node that is not a member";
         }
         const auto ours = live_contents(process.peer);
@@ -571,7 +555,7 @@ private:
     }
 
     /// True if a stale node had to send or accept whole objects. Removed data may then reappear, and nodes may differ until
-    /// they compare their objects (replication/BEHAVIOUR.md).
+    /// they compare their objects (docs/reference/guarantees.md).
     [[nodiscard]] bool has_stale_handover() const {
         return stale_handovers_ > 0 || std::ranges::any_of(machines_, [](const member_machine& each) {
                    return each.running != nullptr && each.running->peer.status().delta.stale_handovers > 0;
@@ -595,10 +579,10 @@ private:
 
 } // namespace
 
-net::sim::outcome run_members(const net::sim::run_options& how) {
-    net::sim::plan plan = net::sim::plan::drawn_from(how.seed, members_faulty_time);
+net::sim::outcome run_members(const net::sim::run_options& options) {
+    net::sim::plan plan = net::sim::plan::drawn_from(options.seed, members_faulty_time);
     plan.restart_after = 500ms;
-    agreeing_cluster nodes(how, how.adjusted(plan));
+    agreeing_cluster nodes(options, options.adjusted(plan));
     while (nodes.world().elapsed() < members_faulty_time && nodes.violation().empty()) {
         nodes.disturb();
     }

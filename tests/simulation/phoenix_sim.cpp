@@ -14,9 +14,9 @@ int main(int count, char** arguments) {
          {"rolling",
           "all nodes are restarted, one after the other: none opens to clients before it has caught up",
           &run_rolling},
-         {"overtaken",
+         {"fenced",
           "clients write to an isolated node while another machine takes over its id: no write is lost",
-          &run_overtaken},
+          &run_fenced},
          {"clocks", "clocks are wrong by hours, and jump: this ends no link, and restarted nodes open again",
           &run_clocks},
          {"former", "dozens of nodes join, write and leave for good: newcomers still open quickly",
@@ -29,9 +29,9 @@ int main(int count, char** arguments) {
           "nodes keep their objects on disks that fail, and lose power, also all at once: no durable write "
           "is lost",
           &run_durable},
-         {"forgetting",
+         {"gc",
           "nodes restart, leave and return while keys are deleted: none comes back, and all are forgotten",
-          &run_forgetting},
+          &run_gc},
          {"members",
           "3 to 9 nodes join an agreed list, leave, are removed, return and move: no write is lost or comes "
           "back",

@@ -13,9 +13,8 @@ namespace {
     replication::type_registry types;
     types.add<crdt::pn_counter>("counter");
     types.add<placed_text>("text");
-    self->placed.emplace(self->limits, self->layout);
-    replication::node peer(on->here(), types, self->how);
-    peer.add(self->placed->service);
+    replication::node peer(on->here(), types, self->options);
+    self->placed.emplace(peer, self->layout);
     self->running = &peer;
     const replication::scope_exit guard([self] {
         if (self->on_end) {
@@ -28,23 +27,22 @@ namespace {
 
 } // namespace
 
-placed_service::placed_service(const placement::placement_options& how,
-                               const placement::space_options& layout)
-    : service(how), space(service.add_space(layout)),
-      increment(service.define<crdt::pn_counter, std::int64_t>(
+placed_service::placed_service(replication::node& node, const placement::space_options& layout)
+    : space(node.open_keyspace(layout)),
+      increment(space.define<crdt::pn_counter, std::int64_t>(
           "increment", [](auto counter, std::int64_t amount) { counter.increment(amount); })),
-      set(service.define<placed_text, std::string>(
+      set(space.define<placed_text, std::string>(
           "set", [](auto text, const std::string& value, crdt::timestamp now) { text.set(value, now); })) {}
 
-placed_machine::placed_machine(std::uint64_t id, std::uint64_t founders) {
-    how.id = id;
-    how.cluster = "placement";
-    how.secret = "a secret of some length";
-    how.security.frames = replication::frame_authentication::off;
-    how.listen = net::endpoint::any_v4(7000);
-    for (std::uint64_t other = 1; other <= std::max(id, founders); ++other) {
+placed_machine::placed_machine(node_id id, std::uint64_t initial_members) {
+    options.id = id;
+    options.cluster = "placement";
+    options.secret = "a secret of some length";
+    options.security.frames = replication::frame_authentication::off;
+    options.listen = net::endpoint::any_v4(7000);
+    for (std::uint64_t other = 1; other <= std::max<std::uint64_t>(id, initial_members); ++other) {
         if (other != id) {
-            how.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+            options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
         }
     }
 }

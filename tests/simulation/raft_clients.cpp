@@ -23,7 +23,7 @@ void raft_clients::blame(const std::string& what) {
     }
 }
 
-void raft_clients::note_applied(std::uint64_t node, raft::log_index index, std::uint64_t hash) {
+void raft_clients::note_applied(node_id node, raft::log_index index, std::uint64_t hash) {
     if (executed_.emplace(index, hash).first->second != hash) {
         blame("node " + std::to_string(node) + " has another state after entry " +
               std::to_string(index.value));
@@ -34,25 +34,25 @@ net::task<> raft_clients::use(raft::group group, const register_file* state) {
     net::loop& here = co_await net::this_loop();
     while (is_running_) {
         const std::uint64_t luck = here.random() % 8;
-        const std::size_t place = here.random() % register_file::registers;
+        const std::size_t index = here.random() % register_file::registers;
         if (luck == 0) {
             co_await lock(group);
         } else if (luck < 4) {
-            co_await read(group, state, place);
+            co_await read(group, state, index);
         } else {
             const auto what = luck < 6 ? register_command::kind::write : register_command::kind::swap;
-            const register_command wanted{what, place, ++last_value_, state->values[place]};
+            const register_command wanted{what, index, ++last_value_, state->values[index]};
             co_await write(group, wanted);
         }
         co_await net::sleep_for(1ns + 1us * (here.random() % 40'000));
     }
 }
 
-net::task<> raft_clients::read(raft::group group, const register_file* state, std::size_t place) {
+net::task<> raft_clients::read(raft::group group, const register_file* state, std::size_t index) {
     const std::uint64_t begin = now();
     try {
         co_await group.catch_up(1s);
-        histories_[place].push_back({begin, now(), operation_kind::read, state->values[place]});
+        histories_[index].push_back({begin, now(), operation_kind::read, state->values[index]});
         ++operations_;
     } catch (const std::system_error& e) {
         if (net::is_canceled(e.code())) {
@@ -63,15 +63,16 @@ net::task<> raft_clients::read(raft::group group, const register_file* state, st
 
 net::task<> raft_clients::write(raft::group group, register_command wanted) {
     const bool is_swap = wanted.what == register_command::kind::swap;
-    std::vector<register_operation>& history = histories_[wanted.place];
+    std::vector<register_operation>& history = histories_[wanted.index];
     const std::size_t at = history.size();
     history.push_back(
         {now(), 0, is_swap ? operation_kind::swap : operation_kind::write, wanted.value, wanted.expected});
     // Short timeouts cause many unknown outcomes.
     const net::nanoseconds timeout = wanted.value % 4 == 0 ? 5ms : 1s;
-    const raft::outcome found = co_await group.propose(wanted.encode(), timeout);
-    const open_write made{found.id, wanted.place, at};
-    if (found.kind == raft::outcome_kind::expired) {
+    const replication::result<replication::raft::receipt> found =
+        co_await group.propose(wanted.encode(), timeout);
+    const open_write made{found.value.id, wanted.index, at};
+    if (found.error == replication::errc::outcome_expired) {
         blame("the session of a running process has ended");
     }
     record(made, found);
@@ -84,27 +85,29 @@ net::task<> raft_clients::resolve(raft::group group) {
         if (!open_.empty() && is_running_) {
             const open_write next = open_.back();
             open_.pop_back();
-            const raft::outcome found = co_await group.resolve(next.id, 300ms);
+            const replication::result<replication::raft::receipt> found =
+                co_await group.resolve(next.id, 300ms);
             record(next, found);
         }
     }
 }
 
-void raft_clients::record(const open_write& which, const raft::outcome& found) {
-    register_operation& done = histories_[which.place][which.at];
-    if (found.is_committed()) {
+void raft_clients::record(const open_write& which,
+                          const replication::result<replication::raft::receipt>& found) {
+    register_operation& done = histories_[which.index][which.at];
+    if (found.is_ok()) {
         ++operations_;
-        const auto before = crdt::decode<std::uint64_t>(found.result);
+        const auto before = crdt::decode<std::uint64_t>(found.value.reply);
         done.end = now();
         done.has_swapped = before == done.expected;
         if (done.kind == operation_kind::swap && !done.has_swapped) {
             // If a swap wrote nothing, it counts as a read of the value that it found.
             done = {done.begin, done.end, operation_kind::read, before};
         }
-    } else if (found.kind == raft::outcome_kind::rejected) {
+    } else if (found.outcome == replication::outcome::rejected) {
         // A rejected write must have no effect. Remove it from the history, so any read of its value fails the check.
         done = {done.begin, 0, operation_kind::read, 0};
-    } else if (found.kind == raft::outcome_kind::unknown) {
+    } else if (found.error != replication::errc::outcome_expired) {
         open_.push_back(which);
     }
 }
@@ -112,9 +115,9 @@ void raft_clients::record(const open_write& which, const raft::outcome& found) {
 net::task<> raft_clients::lock(raft::group group) {
     const net::nanoseconds began = world_.elapsed();
     const register_command wanted{register_command::kind::lock};
-    const raft::outcome found = co_await group.propose(wanted.encode(), 1s);
-    if (found.is_committed() && crdt::decode<std::uint64_t>(found.result) == 1) {
-        locks_[found.index] = {began, world_.elapsed()};
+    const replication::result<replication::raft::receipt> found = co_await group.propose(wanted.encode(), 1s);
+    if (found.is_ok() && crdt::decode<std::uint64_t>(found.value.reply) == 1) {
+        locks_[found.value.index] = {began, world_.elapsed()};
     }
 }
 
@@ -154,11 +157,11 @@ std::string raft_clients::judge() const {
         }
         last = &each;
     }
-    for (std::size_t place = 0; place < histories_.size(); ++place) {
-        if (!raft::testing::is_linearizable(histories_[place])) {
-            const register_operation found = raft::testing::first_contradiction(histories_[place]);
+    for (std::size_t position = 0; position < histories_.size(); ++position) {
+        if (!raft::testing::is_linearizable(histories_[position])) {
+            const register_operation found = raft::testing::first_contradiction(histories_[position]);
             constexpr std::array names{"read", "write", "swap"};
-            return "register " + std::to_string(place) + " was not linearizable: the " +
+            return "register " + std::to_string(position) + " was not linearizable: the " +
                    names.at(static_cast<std::size_t>(found.kind)) + " of " + std::to_string(found.value) +
                    " from " + std::to_string(found.begin) + " to " + std::to_string(found.end) +
                    " ns contradicts what clients had seen before";

@@ -31,7 +31,7 @@ public:
 
     [[nodiscard]] net::task<> watch(replication::raft::group group);
 
-    void note_applied(std::uint64_t node, replication::raft::log_index index, std::uint64_t hash);
+    void note_applied(node_id node, replication::raft::log_index index, std::uint64_t hash);
 
     /// Stops the clients from starting new operations.
     void stop() noexcept { is_running_ = false; }
@@ -45,7 +45,7 @@ public:
 private:
     struct open_write {
         replication::raft::operation_id id;
-        std::size_t place;
+        std::size_t index;
         /// The position in the register's history.
         std::size_t at;
     };
@@ -56,10 +56,10 @@ private:
     };
 
     [[nodiscard]] net::task<> read(replication::raft::group group, const register_file* state,
-                                   std::size_t place);
+                                   std::size_t index);
     [[nodiscard]] net::task<> write(replication::raft::group group, register_command wanted);
     [[nodiscard]] net::task<> lock(replication::raft::group group);
-    void record(const open_write& which, const replication::raft::outcome& found);
+    void record(const open_write& which, const replication::result<replication::raft::receipt>& found);
     [[nodiscard]] std::uint64_t now() const noexcept;
     void blame(const std::string& what);
 

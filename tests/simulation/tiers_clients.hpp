@@ -5,7 +5,8 @@
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/sim/world.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/state_node.hpp>
+#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/node.hpp>
 
 #include "../replication/raft/linearizable.hpp"
 #include "tiers_ledgers.hpp"
@@ -24,10 +25,10 @@ public:
     /// If `are_clocks_close`, the wall clocks of the world are right.
     tiers_clients(tiers_witness& witness, bool are_clocks_close);
 
-    [[nodiscard]] static replication::state::schema schema();
+    [[nodiscard]] static replication::agents::schema schema();
 
     /// Runs the clients of one process until it is cancelled.
-    [[nodiscard]] net::task<> run(net::sim::node* machine, replication::state_node* self);
+    [[nodiscard]] net::task<> run(net::sim::node* machine, replication::node* self);
 
     /// The ledger of the field whose updates wait for this many disks: 1 to 3.
     [[nodiscard]] const unit_ledger& on_disks(std::size_t disks) const { return on_disks_.at(disks - 1); }
@@ -59,7 +60,7 @@ public:
 
 private:
     struct process;
-    using number_field = replication::state::field<std::uint64_t>;
+    using number_field = replication::agents::field<std::uint64_t>;
 
     /// The kinds of calls that must succeed after the faults.
     enum class success : std::uint8_t {
@@ -83,21 +84,21 @@ private:
                                      std::function<net::task<>()> step);
 
     template <class T>
-    [[nodiscard]] net::task<> use_units(process* own, replication::state::field<T>* target,
+    [[nodiscard]] net::task<> use_units(process* own, replication::agents::field<T>* target,
                                         unit_ledger* ledger, success kind);
     template <class T>
-    [[nodiscard]] net::task<unit_ledger::units> read_units(process* own, replication::state::field<T>* target,
-                                                           unit_ledger* ledger);
+    [[nodiscard]] net::task<unit_ledger::units>
+    read_units(process* own, replication::agents::field<T>* target, unit_ledger* ledger);
     [[nodiscard]] net::task<> use_value(process* own, number_field* target, value_ledger* ledger,
                                         success kind);
     [[nodiscard]] net::task<> use_register(process* own);
     [[nodiscard]] net::task<> use_local(process* own);
-    [[nodiscard]] net::task<> move(process* own, replication::state::field_base* target, std::string name);
+    [[nodiscard]] net::task<> move(process* own, replication::agents::field_base* target, std::string name);
 
     [[nodiscard]] field_call begin_call(const process& own) const noexcept;
     /// Notes the end of an update, and counts it if it is done.
-    void end_update(const process& own, const std::string& what,
-                    const replication::state::update_result& result, success kind);
+    void end_update(const process& own, const std::string& what, const replication::result<>& result,
+                    success kind);
     void count(success kind) noexcept;
 
     tiers_witness& witness_;

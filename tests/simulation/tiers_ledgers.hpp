@@ -1,9 +1,9 @@
 // The records of the scenario `tiers`. Each ledger holds the updates of one field, and checks each read against the
-// promises of replication/state/README.md.
+// promises of docs/guides/agents.md.
 #pragma once
 
 #include <phoenix/net/sim/world.hpp>
-#include <phoenix/replication/state/update_result.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <bitset>
 #include <cstddef>
@@ -20,7 +20,7 @@ namespace phoenix::simulation {
 struct field_call {
     static constexpr net::nanoseconds never = net::nanoseconds::max();
 
-    std::uint64_t node = 0;
+    node_id node = 0;
     std::size_t process = 0;
     net::nanoseconds begin{0};
     net::nanoseconds end = never;
@@ -38,10 +38,10 @@ public:
 
     void end_process(std::size_t process) noexcept { is_running_[process] = false; }
 
-    void lose_disk(std::uint64_t node);
+    void lose_disk(node_id node);
 
     /// Records a disk that may lose any update, including later ones.
-    void distrust_disk(std::uint64_t node);
+    void distrust_disk(node_id node);
 
     /// True if an update must still exist: its process runs, or one of the `disks` that acknowledged it is left.
     [[nodiscard]] bool survives(const field_call& update, std::size_t disks) const;
@@ -68,7 +68,7 @@ public:
 
     /// The guarantees of a finished update.
     struct receipt {
-        replication::state::update_outcome outcome = replication::state::update_outcome::unknown;
+        replication::outcome outcome = replication::outcome::unknown;
         /// The number of disks that hold the update if it is done.
         std::size_t disks = 0;
         /// True if the field was settled in the tier `consensus` throughout the call.
@@ -147,8 +147,8 @@ public:
     [[nodiscard]] std::uint64_t begin_write(const field_call& call);
 
     /// `cluster_time` is the node's cluster time at the end of the call.
-    void end_write(std::uint64_t value, replication::state::update_outcome outcome,
-                   net::nanoseconds cluster_time, bool is_provisional);
+    void end_write(std::uint64_t value, replication::outcome outcome, net::nanoseconds cluster_time,
+                   bool is_provisional);
     void check_read(const field_call& call, std::uint64_t value, net::nanoseconds cluster_time);
 
     /// Returns an empty string if all nodes have read the same since `since`. With a TTL, the field must be empty.
@@ -157,7 +157,7 @@ public:
 private:
     struct write {
         field_call call;
-        replication::state::update_outcome outcome = replication::state::update_outcome::unknown;
+        replication::outcome outcome = replication::outcome::unknown;
         /// The earliest time at which the write was done or read.
         net::nanoseconds applied_by = field_call::never;
     };

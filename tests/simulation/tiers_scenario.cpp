@@ -1,4 +1,4 @@
-// Agents on 3 to 5 nodes use all tiers of replication/state at once, while networks, disks, processes and clocks fail.
+// Agents on 3 to 5 nodes use all tiers of replication/agents at once, while networks, disks, processes and clocks fail.
 // A counter and a set move between the tiers. The ledgers (tiers_ledgers.hpp) check each read.
 //
 // In a quarter of the runs, one node may lose its disk during the faults. In another sixth, one disk may begin to
@@ -37,7 +37,6 @@ struct tiers_shape {
     std::size_t nodes = 3;
     /// The options of all nodes, except for the id and the directory.
     replication::node_options node;
-    replication::state_options state;
     bool are_clocks_close = false;
     bool loses_one_disk = false;
     bool has_damaging_disk = false;
@@ -58,7 +57,7 @@ struct tiers_shape {
         node.secret = "a secret of some length";
         node.security.frames = replication::frame_authentication::off;
         node.listen = net::endpoint::any_v4(7000);
-        for (std::uint64_t id = 1; id <= drawn.nodes; ++id) {
+        for (node_id id = 1; id <= drawn.nodes; ++id) {
             node.members.push_back(id);
             node.peers.push_back("10.0.0." + std::to_string(id) + ":7000");
         }
@@ -74,13 +73,13 @@ struct tiers_shape {
             node.delta.buffer_batches_max = random.between(4, 50);
         }
 
-        replication::raft::service_options& raft = drawn.state.raft;
+        replication::raft::service_options& raft = node.raft;
         raft.log.journal.segment_bytes = 4096 * random.between(2, 16);
         raft.log.checkpoint_after_bytes = random.between(10'000, 100'000);
         raft.snapshot_after_entries = random.between(10, 100);
         raft.group.trailing_entries = random.between(0, 20);
         raft.group.uses_leases = random.below(2) == 0;
-        drawn.state.cache.lease = std::chrono::milliseconds(random.between(300, 1'000));
+        node.cache.lease = std::chrono::milliseconds(random.between(300, 1'000));
         // The guarantees do not survive the loss of yet another disk.
         drawn.has_damaging_disk = !drawn.loses_one_disk && drawn.disks_destroyed == 0 && random.below(3) == 0;
         return drawn;
@@ -94,7 +93,7 @@ struct tiers_shape {
         plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
         if (plan.disk.capacity_bytes > 0) {
             plan.disk.capacity_bytes +=
-                4 * (node.durability.journal.segment_bytes + state.raft.log.journal.segment_bytes);
+                4 * (node.durability.journal.segment_bytes + node.raft.log.journal.segment_bytes);
         }
         if (are_clocks_close) {
             plan.faults.clock_jumps = {};
@@ -114,10 +113,10 @@ struct tiers_shape {
 
 class tiers_run {
 public:
-    tiers_run(const net::sim::run_options& how, tiers_shape shape, const net::sim::plan& plan)
-        : shape_(std::move(shape)), disk_(plan.disk), random_(how.seed, "tiers events"),
+    tiers_run(const net::sim::run_options& options, tiers_shape shape, const net::sim::plan& plan)
+        : shape_(std::move(shape)), disk_(plan.disk), random_(options.seed, "tiers events"),
           machines_(shape_.nodes), witness_(world_), clients_(witness_, shape_.are_clocks_close),
-          world_(how.seed, plan, how.journal) {
+          world_(options.seed, plan, options.journal) {
         for (std::size_t index = 0; index < machines_.size(); ++index) {
             machines_[index].node =
                 &world_.add_node([this, index](net::sim::node& on) { return run_process(&on, index); });
@@ -151,7 +150,7 @@ private:
     struct machine {
         net::sim::node* node = nullptr;
         /// Null unless the process runs.
-        replication::state_node* running = nullptr;
+        replication::node* running = nullptr;
         /// A node that has lost its disk continues in a new directory.
         std::size_t disks_lost = 0;
     };
@@ -161,12 +160,12 @@ private:
     net::task<> run_process(net::sim::node* on, std::size_t index) {
         machine& own = machines_[index];
         const bool began_without_faults = world_.is_calm();
-        replication::node_options how = shape_.node;
-        how.id = index + 1;
-        how.directory = "/disk" + std::to_string(own.disks_lost);
-        co_await ensure_directory(how.directory);
+        replication::node_options options = shape_.node;
+        options.id = node_id(index + 1);
+        options.directory = "/disk" + std::to_string(own.disks_lost);
+        co_await ensure_directory(options.directory);
         try {
-            replication::state_node self(on->here(), tiers_clients::schema(), how, shape_.state);
+            replication::node self(on->here(), options, tiers_clients::schema());
             own.running = &self;
             const replication::scope_exit at_end([&own] { own.running = nullptr; });
             co_await net::with_scope(&tiers_run::serve, this, &own);
@@ -183,12 +182,12 @@ private:
     static net::task<> serve(net::scope& children, tiers_run* all, machine* own) {
         children.spawn(own->running->run());
         children.spawn(all->clients_.run(own->node, own->running));
-        if (own == &all->machines_.front() && !all->is_founded_) {
+        if (own == &all->machines_.front() && !all->is_bootstrapped_) {
             co_await net::yield();
-            co_await own->running->found(recovery_max);
-            all->is_founded_ = true;
+            co_await own->running->bootstrap(recovery_max);
+            all->is_bootstrapped_ = true;
         }
-        while (!own->running->base().is_overtaken()) {
+        while (!own->running->is_fenced()) {
             co_await net::sleep_for(250ms);
         }
         // A clock was set back. Restart the process, as supervisors do.
@@ -254,14 +253,14 @@ private:
 
     void lose_disk(std::size_t index) {
         ++machines_[index].disks_lost;
-        witness_.lose_disk(index + 1);
+        witness_.lose_disk(node_id(index + 1));
     }
 
     void damage_disk(std::size_t index) {
         net::sim::disk_plan damaging = disk_;
         damaging.corrupt_rate = damaging.misdirect_rate = 30'000;
         world_.change_disk(*machines_[index].node, damaging);
-        witness_.distrust_disk(index + 1);
+        witness_.distrust_disk(node_id(index + 1));
     }
 
     // --- Observations.
@@ -272,7 +271,7 @@ private:
             if (each.running == nullptr) {
                 return false;
             }
-            const replication::raft::configuration members = each.running->group().status().members;
+            const replication::raft::configuration members = each.running->agents().group().status().members;
             return members.voters.size() == voters && !members.is_joint();
         });
     }
@@ -306,18 +305,18 @@ private:
     std::vector<machine> machines_;
     tiers_witness witness_;
     tiers_clients clients_;
-    bool is_founded_ = false;
+    bool is_bootstrapped_ = false;
     // Destroyed first, since its tasks use the other members.
     net::sim::world world_;
 };
 
 } // namespace
 
-net::sim::outcome run_tiers(const net::sim::run_options& how) {
-    net::sim::random_source random(how.seed, "tiers");
+net::sim::outcome run_tiers(const net::sim::run_options& options) {
+    net::sim::random_source random(options.seed, "tiers");
     tiers_shape shape = tiers_shape::drawn_from(random);
-    shape.has_damaging_disk = shape.has_damaging_disk && !how.without_faults;
-    return tiers_run(how, shape, how.adjusted(shape.draw_plan(how.seed))).run();
+    shape.has_damaging_disk = shape.has_damaging_disk && !options.without_faults;
+    return tiers_run(options, shape, options.adjusted(shape.draw_plan(options.seed))).run();
 }
 
 } // namespace phoenix::simulation

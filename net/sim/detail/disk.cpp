@@ -18,14 +18,14 @@ bool is_too_far(std::uint64_t offset, std::uint64_t bytes) {
 
 } // namespace
 
-disk::disk(std::uint64_t seed, const disk_plan& how) : random_(seed) {
-    behave(how);
+disk::disk(std::uint64_t seed, const disk_plan& options) : random_(seed) {
+    behave(options);
 }
 
-void disk::behave(const disk_plan& how) {
-    how.validate();
-    plan_ = how;
-    room_->all = (how.capacity_bytes + sector_bytes - 1) / sector_bytes;
+void disk::behave(const disk_plan& options) {
+    options.validate();
+    plan_ = options;
+    room_->all = (options.capacity_bytes + sector_bytes - 1) / sector_bytes;
 }
 
 void disk::calm() noexcept {
@@ -93,7 +93,7 @@ int disk::open(std::string_view path, const file_options& options, descriptor& o
     if (const int refused = refuse_name(false); refused < 0) {
         return refused;
     }
-    disk_names::place where;
+    disk_names::position where;
     disk_entry there;
     int result = names_.locate(path, where);
     if (result == 0 && options.creation != file_creation::never && where.wants_directory &&
@@ -126,7 +126,7 @@ int disk::open(std::string_view path, const file_options& options, descriptor& o
     }
     opened = {.what = there,
               .is_writable = is_writable,
-              .failures_told = there.file != nullptr ? there.file->failed_syncs() : 0};
+              .failures_reported = there.file != nullptr ? there.file->failed_syncs() : 0};
     return 0;
 }
 
@@ -203,7 +203,7 @@ int disk::sync(descriptor& which, change_number until) {
     } else {
         file.sync(until);
     }
-    return std::exchange(which.failures_told, file.failed_syncs()) != file.failed_syncs() ? -EIO : 0;
+    return std::exchange(which.failures_reported, file.failed_syncs()) != file.failed_syncs() ? -EIO : 0;
 }
 
 int disk::size(const descriptor& of, std::uint64_t& bytes) const {

@@ -67,7 +67,7 @@ int disk_names::step(std::string_view name, std::vector<disk_directory*>& way) c
     return 0;
 }
 
-int disk_names::locate(std::string_view path, place& found) {
+int disk_names::locate(std::string_view path, position& found) {
     if (path.size() > path_bytes_max) {
         return -ENAMETOOLONG;
     }
@@ -90,15 +90,14 @@ int disk_names::locate(std::string_view path, place& found) {
             found.name = name;
             return 0;
         }
-        const int result = step(name, found.way);
-        if (result < 0) {
+        if (const int result = step(name, found.way); result < 0) {
             return result;
         }
     }
     return 0;
 }
 
-int disk_names::look(const place& where, disk_entry& found) const {
+int disk_names::look(const position& where, disk_entry& found) const {
     if (where.name.empty()) {
         found = {.file = nullptr, .directory = &where.parent()};
         return 0;
@@ -115,7 +114,7 @@ int disk_names::look(const place& where, disk_entry& found) const {
 }
 
 int disk_names::find(std::string_view path, disk_entry& found) {
-    place where;
+    position where;
     const int result = locate(path, where);
     return result < 0 ? result : look(where, found);
 }
@@ -135,17 +134,13 @@ void disk_names::change(name_change what) {
     }
 }
 
-void disk_names::add_file(change_number number, const place& where, const std::shared_ptr<disk_file>& file) {
-    change({.number = number,
-            .from = nullptr,
-            .old_name = {},
-            .to = &where.parent(),
-            .new_name = where.name,
-            .what = {.file = file}});
+void disk_names::add_file(change_number number, const position& where,
+                          const std::shared_ptr<disk_file>& file) {
+    change({.number = number, .to = &where.parent(), .new_name = where.name, .what = {.file = file}});
 }
 
 int disk_names::make_directory(change_number number, std::string_view path) {
-    place where;
+    position where;
     disk_entry there;
     const int result = locate(path, where);
     if (result < 0) {
@@ -155,8 +150,6 @@ int disk_names::make_directory(change_number number, std::string_view path) {
         return -EEXIST;
     }
     change({.number = number,
-            .from = nullptr,
-            .old_name = {},
             .to = &where.parent(),
             .new_name = where.name,
             .what = {.file = nullptr, .directory = &directories_.emplace_back()}});
@@ -164,7 +157,7 @@ int disk_names::make_directory(change_number number, std::string_view path) {
 }
 
 int disk_names::remove(change_number number, std::string_view path) {
-    place where;
+    position where;
     disk_entry there;
     int result = locate(path, where);
     if (result == 0) {
@@ -176,19 +169,14 @@ int disk_names::remove(change_number number, std::string_view path) {
     if (there.directory != nullptr) {
         return -EISDIR;
     }
-    change({.number = number,
-            .from = &where.parent(),
-            .old_name = where.name,
-            .to = nullptr,
-            .new_name = {},
-            .what = there});
+    change({.number = number, .from = &where.parent(), .old_name = where.name, .what = there});
     return 0;
 }
 
 int disk_names::rename(change_number number, std::string_view from, std::string_view to) {
     // The checks have the same order as in Linux, so that the same error is returned if several apply.
-    place origin;
-    place goal;
+    position origin;
+    position goal;
     int result = locate(from, origin);
     if (result == 0) {
         result = locate(to, goal);

@@ -17,7 +17,6 @@
 #include <phoenix/net/sim/detail/disk_file.hpp>
 
 #include <cstddef>
-#include <cstdint>
 #include <deque>
 #include <functional>
 #include <map>
@@ -50,7 +49,7 @@ public:
     disk_names& operator=(const disk_names&) = delete;
 
     /// The place that a path refers to. The parent directory exists, but the entry itself may not.
-    struct place {
+    struct position {
         /// The directories from the root to the one that contains `name`.
         std::vector<disk_directory*> way;
         /// Empty if the path refers to the last directory of `way` itself, as "/" and "a/.." do.
@@ -61,12 +60,12 @@ public:
         [[nodiscard]] disk_directory& parent() const noexcept { return *way.back(); }
     };
 
-    [[nodiscard]] int locate(std::string_view path, place& found);
+    [[nodiscard]] int locate(std::string_view path, position& found);
     /// Returns -ENOENT if the place has no entry.
-    [[nodiscard]] int look(const place& where, disk_entry& found) const;
+    [[nodiscard]] int look(const position& where, disk_entry& found) const;
     [[nodiscard]] int find(std::string_view path, disk_entry& found);
 
-    void add_file(change_number change, const place& where, const std::shared_ptr<disk_file>& file);
+    void add_file(change_number change, const position& where, const std::shared_ptr<disk_file>& file);
     [[nodiscard]] int make_directory(change_number change, std::string_view path);
     [[nodiscard]] int remove(change_number change, std::string_view path);
     [[nodiscard]] int rename(change_number change, std::string_view from, std::string_view to);
@@ -85,10 +84,10 @@ private:
     /// `from` is null for a new name, and `to` is null for a removed one.
     struct name_change {
         change_number number;
-        disk_directory* from;
-        std::string old_name;
-        disk_directory* to;
-        std::string new_name;
+        disk_directory* from = nullptr;
+        std::string old_name = {};
+        disk_directory* to = nullptr;
+        std::string new_name = {};
         disk_entry what;
 
         /// True if the change affects the directory tree, or moves an entry to another directory.

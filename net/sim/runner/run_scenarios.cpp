@@ -2,19 +2,18 @@
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/net/sim/runner/detail/journal_files.hpp>
 #include <phoenix/net/sim/runner/detail/plan_file.hpp>
-#include <phoenix/net/sim/runner/detail/red_seeds.hpp>
 #include <phoenix/net/sim/runner/detail/seed_runner.hpp>
 #include <phoenix/net/sim/runner/scenario.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <exception>
 #include <filesystem>
-#include <iomanip>
 #include <iostream>
 #include <map>
-#include <sstream>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -32,7 +31,7 @@ using namespace detail;
 using clock_type = std::chrono::steady_clock;
 
 /// Number of red (failed) seeds that are printed immediately. The others appear only in the summary.
-constexpr std::uint64_t told_at_once_max = 5;
+constexpr std::uint64_t printed_at_once_max = 5;
 /// Number of groups that get an event log and a diagram. Seeds that are red for the same reason form a group.
 constexpr std::size_t journals_max = 3;
 /// Number of further groups that are listed, with one line each.
@@ -57,7 +56,7 @@ struct command {
     std::string program;
     std::string scenario;
     seed_range seeds{1, 100};
-    runner_options how;
+    runner_options options;
     bool stops_at_red = false;
     bool traces = false;
     /// Folder for event logs and diagrams. Without this option, files of red seeds go to a temporary folder.
@@ -76,11 +75,11 @@ struct command {
 
     /// Returns the arguments of that command.
     [[nodiscard]] std::string words_for(std::uint64_t seed) const {
-        const bool has_own_timeout = how.seed_time_max != runner_options().seed_time_max;
-        return " --scenario " + scenario + (how.run.without_faults ? " --no-faults" : "") +
-               (how.twice ? " --twice" : "") + (plan.empty() ? "" : " --plan " + shell_word(plan)) +
-               (has_own_timeout ? " --timeout " + std::to_string(how.seed_time_max.count()) : "") +
-               " --seeds " + std::to_string(seed);
+        const bool has_own_timeout = options.seed_time_max != runner_options().seed_time_max;
+        return fmt::format(
+            " --scenario {}{}{}{}{} --seeds {}", scenario, options.run.without_faults ? " --no-faults" : "",
+            options.twice ? " --twice" : "", plan.empty() ? "" : " --plan " + shell_word(plan),
+            has_own_timeout ? fmt::format(" --timeout {}", options.seed_time_max.count()) : "", seed);
     }
 };
 
@@ -98,9 +97,9 @@ seed_range to_range(std::string_view text) {
     const auto number = [text](std::string_view digits) {
         const auto value = try_parse_number<std::uint64_t>(digits);
         if (!value) {
-            throw CLI::ValidationError("--seeds",
-                                       "\"" + std::string(text) +
-                                           "\": expected a seed such as 7, or a range such as 1..1000");
+            throw CLI::ValidationError(
+                "--seeds",
+                fmt::format("\"{}\": expected a seed such as 7, or a range such as 1..1000", text));
         }
         return *value;
     };
@@ -108,24 +107,16 @@ seed_range to_range(std::string_view text) {
     const std::uint64_t first = number(text.substr(0, dots));
     const std::uint64_t last = dots == std::string_view::npos ? first : number(text.substr(dots + 2));
     if (first > last) {
-        throw CLI::ValidationError("--seeds",
-                                   "\"" + std::string(text) + "\": expected the smaller seed first");
+        throw CLI::ValidationError("--seeds", fmt::format("\"{}\": expected the smaller seed first", text));
     }
     if (last - first == ~std::uint64_t{0}) {
-        throw CLI::ValidationError("--seeds",
-                                   "\"" + std::string(text) + "\": expected fewer than 2^64 seeds");
+        throw CLI::ValidationError("--seeds", fmt::format("\"{}\": expected fewer than 2^64 seeds", text));
     }
     return {first, last};
 }
 
 double seconds(auto duration) {
     return std::chrono::duration<double>(duration).count();
-}
-
-std::string fixed(double value, int digits = 1) {
-    std::ostringstream text;
-    text << std::fixed << std::setprecision(digits) << value;
-    return text.str();
 }
 
 class summary {
@@ -148,27 +139,25 @@ public:
 
     /// Returns "12 of 100 seeds, 1 red; per second: 17.0 seeds, 250 simulated seconds".
     [[nodiscard]] std::string progress(std::uint64_t count) const {
-        return std::to_string(green_ + red_) + " of " + std::to_string(count) + " seeds, " +
-               std::to_string(red_) + " red; " + pace();
+        return fmt::format("{} of {} seeds, {} red; {}", green_ + red_, count, red_, pace());
     }
 
     /// Returns a line with the sums of outcome::tallies; an empty string if there are none.
     [[nodiscard]] std::string tallies() const {
         std::string line;
         for (const auto& [name, count] : tallies_) {
-            line += (line.empty() ? "counted: " : ", ") + name + " " + std::to_string(count);
+            line += fmt::format("{}{} {}", line.empty() ? "counted: " : ", ", name, count);
         }
         return line.empty() ? line : line + '\n';
     }
 
     [[nodiscard]] std::string last_line() const {
-        std::string line = std::to_string(green_) + " green, " + std::to_string(red_) + " red in " +
-                           fixed(seconds(clock_type::now() - began_)) + " s; " + pace() + "; " +
-                           std::to_string(operations_) + " operations, " + std::to_string(faults_) +
-                           " faults";
+        std::string line =
+            fmt::format("{} green, {} red in {:.1f} s; {}; {} operations, {} faults", green_, red_,
+                        seconds(clock_type::now() - began_), pace(), operations_, faults_);
         if (longest_healing_ > nanoseconds(0)) {
-            line += "; longest time to heal: " + fixed(seconds(longest_healing_)) + " s (seed " +
-                    std::to_string(slowest_to_heal_) + ")";
+            line += fmt::format("; longest time to heal: {:.1f} s (seed {})", seconds(longest_healing_),
+                                slowest_to_heal_);
         }
         return line;
     }
@@ -179,19 +168,19 @@ public:
             return {};
         }
         if (green_ < asked.count()) {
-            return "only " + std::to_string(green_) + " of " + std::to_string(asked.count()) +
-                   " seeds were run";
+            return fmt::format("only {} of {} seeds were run", green_, asked.count());
         }
         // A single seed may have no faults, and a plan file or --no-faults may disable faults.
-        const bool expects_faults = !asked.is_one() && asked.plan.empty() && !asked.how.run.without_faults;
+        const bool expects_faults =
+            !asked.is_one() && asked.plan.empty() && !asked.options.run.without_faults;
         return !expects_faults || faults_ > 0 ? "" : "no run had any faults, so the result proves nothing";
     }
 
 private:
     [[nodiscard]] std::string pace() const {
         const double took = seconds(clock_type::now() - began_);
-        return "per second: " + fixed(static_cast<double>(green_ + red_) / took) + " seeds, " +
-               fixed(seconds(simulated_) / took, 0) + " simulated seconds";
+        return fmt::format("per second: {:.1f} seeds, {:.0f} simulated seconds",
+                           static_cast<double>(green_ + red_) / took, seconds(simulated_) / took);
     }
 
     const clock_type::time_point began_ = clock_type::now();
@@ -215,14 +204,15 @@ void print_one(const seed_result& one, bool is_twice) {
               << " clock jumps, " << counted.resolve_errors << " lookup errors, " << one.found.disks.faults()
               << " disk faults; " << counted.connections << " connections, " << counted.messages
               << " messages, " << counted.bytes << " bytes, " << counted.steps << " steps\n"
-              << (one.failure.empty() ? "healed after " + fixed(seconds(one.found.healing), 3) + " s\n" : "")
+              << (one.failure.empty() ? fmt::format("healed after {:.3f} s\n", seconds(one.found.healing))
+                                      : "")
               << "trace " << one.found.trace << (is_twice ? " in both runs" : "") << '\n';
 }
 
 void write_journal(journal_files& journals, const scenario& what, const command& asked,
                    const seed_result& one) {
     try {
-        const auto written = journals.write(what, asked.how, one, asked.replay(one.seed));
+        const auto written = journals.write(what, asked.options, one, asked.replay(one.seed));
         std::cout << "    event log: " << written.log.string()
                   << "\n    diagram: " << written.diagram.string() << std::endl;
     } catch (const std::system_error& e) {
@@ -234,12 +224,12 @@ void write_journal(journal_files& journals, const scenario& what, const command&
 std::filesystem::path folder_of(const std::filesystem::path& program) {
     std::error_code none;
     const std::filesystem::path temporary = std::filesystem::temp_directory_path(none);
-    return (none ? "/tmp" : temporary) / (program.filename().string() + "-" + std::to_string(::getuid()));
+    return (none ? "/tmp" : temporary) / (fmt::format("{}-{}", program.filename().string(), ::getuid()));
 }
 
 void print_red(const red_seeds& red, const scenario& what, const command& asked, journal_files& journals) {
     const std::vector<red_seeds::kind> kinds = red.kinds();
-    std::uint64_t untold = 0;
+    std::uint64_t unlisted = 0;
     for (std::size_t at = 0; at < kinds.size(); ++at) {
         const auto& [count, shortest] = kinds[at];
         if (at < journals_max) {
@@ -252,14 +242,14 @@ void print_red(const red_seeds& red, const scenario& what, const command& asked,
             write_journal(journals, what, asked, shortest);
         } else if (at < journals_max + kinds_max) {
             std::cout << "seed " << shortest.seed
-                      << (count > 1 ? " (" + std::to_string(count - 1) + " more like it): " : ": ")
+                      << (count > 1 ? fmt::format(" ({} more like it): ", count - 1) : ": ")
                       << shortest.failure << '\n';
         } else {
-            untold += count;
+            unlisted += count;
         }
     }
-    if (untold > 0) {
-        std::cout << untold << " more seeds are red for other reasons\n";
+    if (unlisted > 0) {
+        std::cout << unlisted << " more seeds are red for other reasons\n";
     }
 }
 
@@ -273,21 +263,21 @@ int run(const scenario& what, const command& asked) {
     journal_files journals(asked.journal.empty() ? folder_of(asked.program)
                                                  : std::filesystem::path(asked.journal));
     red_seeds red;
-    run_seeds(what, asked.seeds, asked.how, [&](const seed_result& one) {
+    run_seeds(what, asked.seeds, asked.options, [&](const seed_result& one) {
         all.add(one);
         journals.remove(what, one.seed, asked.words_for(one.seed));
         const bool is_red = !one.failure.empty();
         // A seed that crashed has no counters.
         if (asked.is_one() && one.found.trace != 0) {
-            print_one(one, asked.how.twice && !is_red);
+            print_one(one, asked.options.twice && !is_red);
         } else if (asked.traces) {
             std::cout << "seed " << one.seed << " trace " << one.found.trace << '\n';
         }
         if (is_red) {
             red.add(one);
-            if (!asked.is_one() && all.red() <= told_at_once_max) {
+            if (!asked.is_one() && all.red() <= printed_at_once_max) {
                 std::cout << "seed " << one.seed << " is red: " << one.failure << std::endl;
-            } else if (all.red() == told_at_once_max + 1) {
+            } else if (all.red() == printed_at_once_max + 1) {
                 std::cout << "more seeds are red; see the summary at the end" << std::endl;
             }
         } else if (asked.is_one() && !asked.journal.empty()) {
@@ -325,10 +315,11 @@ std::function<void(plan&)> adjustment(bool without_faults, std::vector<plan_sett
 }
 
 /// Prints a journal entry. Skips all `sent` entries. Skips an `arrived` entry if the message took under 100 ms.
-void show(const journal_entry& told) {
-    const bool is_in_time = told.what == happening::arrived && told.duration < std::chrono::milliseconds(100);
-    if (told.what != happening::sent && !is_in_time) {
-        std::cerr << to_line(told);
+void show(const journal_entry& entry) {
+    const bool is_in_time =
+        entry.what == happening::arrived && entry.duration < std::chrono::milliseconds(100);
+    if (entry.what != happening::sent && !is_in_time) {
+        std::cerr << to_line(entry);
     }
 }
 
@@ -338,14 +329,14 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
     PHOENIX_ASSERT(!all.empty(), "run_scenarios needs at least one scenario");
     std::string names;
     for (const scenario& each : all) {
-        names += "\n  " + each.name + ": " + each.about;
+        names += fmt::format("\n  {}: {}", each.name, each.about);
     }
     command asked;
     asked.program = arguments[0];
     asked.scenario = all.front().name;
     std::string seeds = "1..100";
-    std::string jobs = std::to_string(asked.how.jobs);
-    std::string timeout = std::to_string(asked.how.seed_time_max.count());
+    std::string jobs = std::to_string(asked.options.jobs);
+    std::string timeout = std::to_string(asked.options.seed_time_max.count());
     bool shows_log = false;
     CLI::App app(
         "Runs scenarios in simulated worlds, one per seed. A seed that fails is called red. Scenarios:" +
@@ -359,7 +350,7 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
         ->check([&](const std::string& name) {
             return std::ranges::find(all, name, &scenario::name) != all.end()
                        ? std::string()
-                       : "there is no scenario \"" + name + "\"; there are:" + names;
+                       : fmt::format("there is no scenario \"{}\"; there are:{}", name, names);
         });
     app.add_option("--seeds,--seed", seeds, "one seed, or a range such as 1..1000")->capture_default_str();
     app.add_option("--jobs", jobs, "number of parallel processes")
@@ -368,10 +359,10 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
     app.add_option("--timeout", timeout, "time limit for each seed, in seconds; a slower seed fails")
         ->capture_default_str()
         ->type_name("INTEGER");
-    app.add_flag("--twice", asked.how.twice, "run each seed twice, and compare the traces");
+    app.add_flag("--twice", asked.options.twice, "run each seed twice, and compare the traces");
     app.add_option("--plan", asked.plan,
                    "a file with settings that override those drawn from the seed, see below");
-    app.add_flag("--no-faults", asked.how.run.without_faults, "disable all faults");
+    app.add_flag("--no-faults", asked.options.run.without_faults, "disable all faults");
     app.add_flag("--stop", asked.stops_at_red, "stop at the first red seed");
     app.add_flag("--traces", asked.traces,
                  "print a hash of each seed's events; the hash is the same for all machines and compilers");
@@ -382,17 +373,17 @@ int run_scenarios(int count, char** arguments, const std::vector<scenario>& all)
     try {
         app.parse(count, arguments);
         asked.seeds = to_range(seeds);
-        asked.how.seed_time_max = std::chrono::seconds(parse_positive("--timeout", timeout, 86'400));
-        asked.how.jobs = parse_positive("--jobs", jobs, 1024);
+        asked.options.seed_time_max = std::chrono::seconds(parse_positive("--timeout", timeout, 86'400));
+        asked.options.jobs = parse_positive("--jobs", jobs, 1024);
     } catch (const CLI::ParseError& e) {
         return app.exit(e) == 0 ? 0 : 2;
     }
     try {
-        asked.how.run.adjust =
-            adjustment(asked.how.run.without_faults,
+        asked.options.run.adjust =
+            adjustment(asked.options.run.without_faults,
                        asked.plan.empty() ? std::vector<plan_setting>() : read_plan(asked.plan));
         if (shows_log) {
-            asked.how.run.journal = &show;
+            asked.options.run.journal = &show;
         }
         return run(*std::ranges::find(all, asked.scenario, &scenario::name), asked);
     } catch (const std::exception& e) {

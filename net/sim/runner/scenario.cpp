@@ -2,6 +2,8 @@
 
 #include <phoenix/net/sim/world.hpp>
 
+#include <fmt/format.h>
+
 #include <utility>
 
 namespace phoenix::net::sim {
@@ -11,7 +13,7 @@ namespace {
 std::string failure_of_programs(const world& all) {
     for (const auto& each : all.nodes()) {
         if (!each->failure().empty()) {
-            return "node " + std::to_string(each->number()) + " threw: " + each->failure();
+            return fmt::format("node {} threw: {}", each->number(), each->failure());
         }
     }
     return {};

@@ -1,5 +1,7 @@
 #include <phoenix/replication/causal/detail/operation_fetcher.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <exception>
 #include <utility>
@@ -27,9 +29,9 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, codec::ca
     const std::uint64_t before = shared_.counters.delivered;
     for (codec::causal_operation& each : message.operations) {
         if (!message.is_reply && from_wire(each.origin) != peer) {
-            throw_error(errc::protocol_violation, "expected " + to_text(peer) +
-                                                      " to push only its own operations, found one of " +
-                                                      to_text(from_wire(each.origin)));
+            throw_error(errc::protocol_violation,
+                        fmt::format("expected {} to push only its own operations, found one of {}",
+                                    to_string(peer), to_string(from_wire(each.origin))));
         }
         operation received{from_wire(each.origin), checked_vector(each.past), std::move(each.payload)};
         // An operation that this process has never published is dropped. Its sender may only have relayed it.
@@ -39,7 +41,7 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, codec::ca
     }
     if (message.is_reply && shared_.counters.delivered == before) {
         // Without a pause, a peer that keeps giving useless answers would be asked in a tight loop.
-        links_[from].due = net::later(now, shared_.how.fetch_delay);
+        links_[from].due = net::later(now, shared_.options.fetch_delay);
     }
 }
 
@@ -53,10 +55,10 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, const cod
         fail(now, from, part.error);
         return;
     }
-    if (part.total_bytes > shared_.how.state_bytes_max) {
+    if (part.total_bytes > shared_.options.state_bytes_max) {
         fail(now, from,
-             "the state has " + std::to_string(part.total_bytes) + " bytes, expected at most " +
-                 std::to_string(shared_.how.state_bytes_max) + ": raise causal_options::state_bytes_max");
+             fmt::format("the state has {} bytes, expected at most {}: raise causal_options::state_bytes_max",
+                         part.total_bytes, shared_.options.state_bytes_max));
         return;
     }
     if (part.offset == 0) {
@@ -65,16 +67,15 @@ void operation_fetcher::receive(net::monotonic_time now, link_id from, const cod
     } else if (!state) {
         return; // a late answer: this node has abandoned the transfer
     } else if (part.offset != state->bytes.size() || part.total_bytes != state->total_bytes) {
-        throw_error(errc::protocol_violation, "expected the part at " + std::to_string(state->bytes.size()) +
-                                                  " of " + std::to_string(state->total_bytes) +
-                                                  " bytes, found the one at " + std::to_string(part.offset) +
-                                                  " of " + std::to_string(part.total_bytes));
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected the part at {} of {} bytes, found the one at {} of {}",
+                                state->bytes.size(), state->total_bytes, part.offset, part.total_bytes));
     }
     state->bytes.insert(state->bytes.end(), part.data.begin(), part.data.end());
     if (state->bytes.size() == state->total_bytes) {
         merge(now, *state);
     } else {
-        state->deadline = net::later(now, shared_.how.state_timeout);
+        state->deadline = net::later(now, shared_.options.state_timeout);
         state_ = std::move(state);
     }
 }
@@ -86,18 +87,19 @@ void operation_fetcher::merge(net::monotonic_time now, const incoming_state& com
     try {
         order_.merge_state(complete.bytes, complete.covered);
         failure_.clear();
-        links_[complete.from].due = net::later(now, shared_.how.fetch_delay);
+        links_[complete.from].due = net::later(now, shared_.options.fetch_delay);
     } catch (const std::exception& e) {
         fail(now, complete.from, std::string("the handler's merge_state() failed: ") + e.what());
     }
 }
 
 void operation_fetcher::fail(net::monotonic_time now, link_id from, const std::string& reason) {
-    failure_ = "this node lacks operations that node " + std::to_string(shared_.links.at(from).peer.node) +
-               " no longer keeps, and cannot use that node's state: " + reason;
+    failure_ = fmt::format(
+        "this node lacks operations that node {} no longer keeps, and cannot use that node's state: {}",
+        shared_.links.at(from).peer.node, reason);
     ++shared_.counters.states_failed;
     shared_.log(net::log_level::error, "causal_state_failed", failure_);
-    links_[from].due = net::later(now, shared_.how.state_timeout);
+    links_[from].due = net::later(now, shared_.options.state_timeout);
 }
 
 void operation_fetcher::link_down(link_id link) noexcept {
@@ -123,7 +125,7 @@ void operation_fetcher::update_wanted(net::monotonic_time now, source& peer,
         }
         if (!peer.wanted) {
             peer.wanted = reported;
-            peer.due = net::later(now, shared_.how.fetch_delay);
+            peer.due = net::later(now, shared_.options.fetch_delay);
         }
         // A linked origin pushes its operations. Those of any other origin arrive only if they are fetched.
         if (std::ranges::none_of(shared_.links,
@@ -172,7 +174,7 @@ void operation_fetcher::ask(net::monotonic_time now, link_id link, std::uint64_t
     out.send(link, codec::encode(codec::causal_fetch{to_wire(order_.delivered()), state_offset}));
     links_[link].is_asked = true;
     asked_ = link;
-    answer_deadline_ = net::later(now, shared_.how.fetch_timeout);
+    answer_deadline_ = net::later(now, shared_.options.fetch_timeout);
     ++shared_.counters.fetches;
 }
 

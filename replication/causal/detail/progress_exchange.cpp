@@ -1,5 +1,7 @@
 #include <phoenix/replication/causal/detail/progress_exchange.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <tuple>
 
@@ -14,12 +16,17 @@ constexpr std::size_t backlog_bytes_max = 64UL * 1024;
 
 void progress_exchange::receive(link_id from, const codec::causal_report& message) {
     causal_link& link = shared_.links.at(from);
-    progress report{from_wire(message.about),          message.serial,    message.view, message.is_open,
-                    checked_vector(message.delivered), message.neighbours};
+    progress report{from_wire(message.about),
+                    message.serial,
+                    message.view,
+                    message.is_open,
+                    checked_vector(message.delivered),
+                    from_wire(message.neighbours)};
     const bool is_direct = report.replica == link.peer;
     if (!is_direct && !link.report) {
-        throw_error(errc::protocol_violation, "expected a first report about " + to_text(link.peer) +
-                                                  ", found one about " + to_text(report.replica));
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected a first report about {}, found one about {}", to_string(link.peer),
+                                to_string(report.replica)));
     }
     if (is_direct && link.report && !link.report->delivered.leq(report.delivered)) {
         throw_error(errc::protocol_violation,
@@ -42,7 +49,7 @@ void progress_exchange::receive(link_id from, const codec::causal_report& messag
 }
 
 void progress_exchange::update_own(const crdt::version_vector& delivered, bool is_open) {
-    std::vector<std::uint64_t> neighbours;
+    std::vector<node_id> neighbours;
     for (const auto& [id, link] : shared_.links) {
         if (link.report) {
             neighbours.push_back(link.peer.node);
@@ -72,24 +79,24 @@ void progress_exchange::tick(net::monotonic_time now, const crdt::version_vector
             shared_.wake_at(sent.earliest);
             continue;
         }
-        sent.earliest = net::later(now, shared_.how.report_interval);
+        sent.earliest = net::later(now, shared_.options.report_interval);
         if (!is_first && link.backlog && link.backlog() > backlog_bytes_max) {
             shared_.wake_at(sent.earliest);
             continue;
         }
-        send_news(id, link, out);
+        send_reports(id, link, out);
         sent.changes = changes_;
     }
 }
 
-void progress_exchange::send_news(link_id id, const causal_link& link, protocol_output& out) {
+void progress_exchange::send_reports(link_id id, const causal_link& link, protocol_output& out) {
     sent_reports& sent = links_[id];
     const auto send = [&](const progress& report) {
         const std::pair version(report.replica, report.serial);
         if (auto& latest = sent.latest[report.replica.node]; latest != version) {
-            out.send(id, codec::encode(codec::causal_report{to_wire(report.replica), report.serial,
-                                                            report.view, report.is_open,
-                                                            to_wire(report.delivered), report.neighbours}));
+            out.send(id, codec::encode(codec::causal_report{
+                             to_wire(report.replica), report.serial, report.view, report.is_open,
+                             to_wire(report.delivered), to_wire(report.neighbours)}));
             latest = version;
         }
     };

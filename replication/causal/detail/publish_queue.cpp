@@ -1,5 +1,7 @@
 #include <phoenix/replication/causal/detail/publish_queue.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -7,11 +9,11 @@ namespace phoenix::replication::causal::detail {
 
 void publish_queue::push(std::vector<std::byte> payload, const crdt::version_vector& after) {
     const std::size_t bytes = memory_bytes(after, payload.size());
-    if (bytes > shared_.how.queue_bytes_max - bytes_) {
-        throw_error(errc::limit_exceeded, "queueing an operation: expected at most " +
-                                              std::to_string(shared_.how.queue_bytes_max) +
-                                              " bytes in the queue, found " + std::to_string(bytes_ + bytes) +
-                                              ": try again later, or raise causal_options::queue_bytes_max");
+    if (bytes > shared_.options.queue_bytes_max - bytes_) {
+        throw_error(errc::limit_exceeded,
+                    fmt::format("queueing an operation: expected at most {} bytes in the queue, found {}: "
+                                "try again later, or raise causal_options::queue_bytes_max",
+                                shared_.options.queue_bytes_max, bytes_ + bytes));
     }
     operations_.push_back({std::move(payload), after});
     bytes_ += bytes;
@@ -27,7 +29,7 @@ std::list<queued_operation> publish_queue::take(net::monotonic_time now,
     std::list<queued_operation> taken;
     for (auto next = operations_.begin(); next != operations_.end();) {
         const auto each = next++;
-        each->deadline = std::min(each->deadline, net::later(now, shared_.how.queue_timeout));
+        each->deadline = std::min(each->deadline, net::later(now, shared_.options.queue_timeout));
         if (now >= each->deadline || is_due(*each)) {
             bytes_ -= memory_bytes(each->after, each->payload.size());
             taken.splice(taken.end(), operations_, each);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/codec/causal_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/causal/causal_options.hpp>
 #include <phoenix/replication/causal/causal_status.hpp>
 #include <phoenix/replication/causal/handler.hpp>
@@ -29,7 +30,7 @@ struct progress {
     std::uint64_t view = 0;
     bool is_open = false;
     crdt::version_vector delivered;
-    std::vector<std::uint64_t> neighbours;
+    std::vector<node_id> neighbours;
     bool is_relayed = false;
 };
 
@@ -45,7 +46,7 @@ struct causal_link {
 };
 
 struct shared_state {
-    shared_state(handler& receiver, const causal_options& how) : receiver(receiver), how(how) {}
+    shared_state(handler& receiver, const causal_options& options) : receiver(receiver), options(options) {}
 
     void wake_at(net::monotonic_time time) noexcept { next_tick = std::min(next_tick, time); }
 
@@ -67,7 +68,7 @@ struct shared_state {
     }
 
     handler& receiver;
-    const causal_options how;
+    const causal_options options;
     crdt::replica_id self;
     std::map<link_id, causal_link> links;
     causal_counters counters;

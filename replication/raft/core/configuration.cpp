@@ -2,6 +2,8 @@
 
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <array>
 #include <string>
 
@@ -23,7 +25,7 @@ void write_members(crdt::byte_writer& out, const std::vector<member>& members) {
     constexpr std::size_t member_bytes_min = 11;
     std::vector<member> members(in.read_count(member_bytes_min, "members"));
     for (member& each : members) {
-        each.id.node = in.read_varint();
+        each.id.node = node_id(in.read_varint());
         each.id.disk = in.read_fixed64();
         each.priority = static_cast<std::uint32_t>(in.read_varint(~std::uint32_t{0}, "a priority"));
         each.is_joining = in.read_varint(1, "a flag") != 0;
@@ -40,13 +42,12 @@ void expect(bool is_met, const std::string& expected) {
 /// Checks a list of voters or of learners.
 void check_list(const std::vector<member>& members, const std::string& name) {
     expect(members.size() <= configuration::members_max,
-           "at most " + std::to_string(configuration::members_max) + " " + name + ", found " +
-               std::to_string(members.size()));
+           fmt::format("at most {} {}, found {}", configuration::members_max, name, members.size()));
     for (std::size_t at = 0; at < members.size(); ++at) {
         expect(static_cast<bool>(members[at].id), "the ids of all " + name + " to be set");
         expect(at == 0 || members[at - 1].id < members[at].id,
-               "the " + name + " to be sorted by id, each once; found node " +
-                   std::to_string(members[at].id.node) + " out of order");
+               fmt::format("the {} to be sorted by id, each once; found node {} out of order", name,
+                           members[at].id.node));
     }
 }
 
@@ -57,11 +58,11 @@ void place_member(std::vector<member>& in, const member& added) {
     in.insert(std::ranges::upper_bound(in, added.id, {}, &member::id), added);
 }
 
-void remove_node(std::vector<member>& from, std::uint64_t node) {
+void remove_node(std::vector<member>& from, node_id node) {
     std::erase_if(from, [node](const member& each) { return each.id.node == node; });
 }
 
-const member* find_node(const std::vector<member>& in, std::uint64_t node) noexcept {
+const member* find_node(const std::vector<member>& in, node_id node) noexcept {
     const auto found = std::ranges::find(in, node, [](const member& each) { return each.id.node; });
     return found != in.end() ? &*found : nullptr;
 }
@@ -102,15 +103,15 @@ void configuration::validate() const {
         return each.is_joining && find_node(voters, each.id.node) == nullptr;
     });
     expect(voters.size() + static_cast<std::size_t>(joining) <= members_max,
-           "at most " + std::to_string(members_max) + " voters, including those that are joining");
+           fmt::format("at most {} voters, including those that are joining", members_max));
     for (const member& each : learners) {
         expect(!contains(voters, each.id),
-               "node " + std::to_string(each.id.node) + " to be a voter or a learner, not both");
+               fmt::format("node {} to be a voter or a learner, not both", each.id.node));
     }
 }
 
 void configuration::write(crdt::byte_writer& out) const {
-    out.write_fixed64(founding);
+    out.write_fixed64(cluster_id);
     write_members(out, voters);
     write_members(out, old_voters);
     write_members(out, learners);
@@ -131,7 +132,7 @@ configuration configuration::decode(const shared_bytes& from) {
 
 configuration configuration::read(crdt::byte_reader& in) {
     configuration made;
-    made.founding = in.read_fixed64();
+    made.cluster_id = in.read_fixed64();
     made.voters = read_members(in);
     made.old_voters = read_members(in);
     made.learners = read_members(in);

@@ -4,8 +4,8 @@
 // majority of the new ones. Source: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 4.3.
 #pragma once
 
-#include <phoenix/config.hpp>
 #include <phoenix/crdt/core/byte_stream.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/core/entry.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 
@@ -33,16 +33,16 @@ struct member {
 void place_member(std::vector<member>& in, const member& added);
 
 /// Removes all members on a node from a list.
-void remove_node(std::vector<member>& from, std::uint64_t node);
+void remove_node(std::vector<member>& from, node_id node);
 
 /// Returns the first member on a node; null if there is none.
-[[nodiscard]] const member* find_node(const std::vector<member>& in, std::uint64_t node) noexcept;
+[[nodiscard]] const member* find_node(const std::vector<member>& in, node_id node) noexcept;
 
 struct configuration {
     static constexpr std::size_t members_max = 32;
 
-    /// A random id chosen when the group is founded or recovered. It distinguishes groups that have the same name.
-    std::uint64_t founding = 0;
+    /// A random id chosen when the group is bootstrapped or recovered. It distinguishes groups that have the same name.
+    std::uint64_t cluster_id = 0;
     /// Each list is sorted by id.
     std::vector<member> voters;
     /// The voters of the previous configuration while this one is joint; empty otherwise.
@@ -111,9 +111,7 @@ private:
             return 0;
         }
         const auto quorum = numbers.begin() + among.size() / 2;
-        if (!PHOENIX_PLANTED(unsorted_commit_index)) {
-            std::ranges::nth_element(numbers.begin(), quorum, end, std::greater<>());
-        }
+        std::ranges::nth_element(numbers.begin(), quorum, end, std::greater<>());
         return *quorum;
     }
 };

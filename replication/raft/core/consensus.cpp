@@ -2,20 +2,23 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/raft/core/input_checks.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <iterator>
-#include <string>
 #include <system_error>
+#include <tuple>
 #include <utility>
 #include <variant>
 
 namespace phoenix::replication::raft {
 
-consensus::consensus(const member_id& self, saved_state before, const raft_options& how, std::uint64_t seed,
-                     net::monotonic_time now)
-    : options_(how), log_(std::move(before.snapshot), std::move(before.entries), before.committed),
+consensus::consensus(const member_id& self, saved_state before, const raft_options& options,
+                     std::uint64_t seed, net::monotonic_time now)
+    : options_(options), log_(std::move(before.snapshot), std::move(before.entries), before.committed),
       out_(self, before.vote), timer_(options_.election_timeout, seed, now) {
     options_.validate();
     adopt_snapshot_term(now);
@@ -44,10 +47,6 @@ void consensus::step(net::monotonic_time now, const message& received) {
         if (const auto* const request = std::get_if<append_request>(&received.body)) {
             refuse(received, *request); // tells an old leader the new term
         }
-        const auto* const reply = std::get_if<append_reply>(&received.body);
-        if (PHOENIX_PLANTED(stale_reply_counted) && reply != nullptr && leading_) {
-            leading_->receive(now, received.from, *reply);
-        }
     } else {
         if (received.term > present) {
             follow(now, received.term, {});
@@ -59,9 +58,9 @@ void consensus::step(net::monotonic_time now, const message& received) {
 
 void consensus::check_as_leader(const message& received) const {
     if (std::holds_alternative<append_request>(received.body)) {
-        throw_error(errc::protocol_violation, "expected no append request in term " +
-                                                  std::to_string(received.term.value) + ", which node " +
-                                                  std::to_string(self().node) + " leads");
+        throw_error(errc::protocol_violation,
+                    fmt::format("expected no append request in term {}, which node {} leads",
+                                received.term.value, self().node));
     }
     if (const auto* const reply = std::get_if<append_reply>(&received.body)) {
         expect_between("a reply to a round", 0, leading_->round(), reply->round);
@@ -84,7 +83,7 @@ bool consensus::is_stray(const message& received) const noexcept {
     const bool is_member = log_.members().has(received.from);
     const bool is_later = received.term > vote().term;
     if (std::holds_alternative<append_request>(received.body)) {
-        // A member that lags behind may not know the new leader, so it accepts a stranger once it has no other.
+        // A member that lags behind may not know the new leader, so it accepts a non-member once it has no other.
         return leader_ && (!is_later || (!is_member && log_.members().has(self())));
     }
     if (std::holds_alternative<vote_request>(received.body)) {
@@ -309,7 +308,7 @@ void consensus::change(net::monotonic_time now, std::uint64_t id, configuration 
     }
 }
 
-void consensus::transfer(net::monotonic_time now, std::uint64_t node) {
+void consensus::transfer(net::monotonic_time now, node_id node) {
     if (leading_) {
         leading_->transfer(now, node, election_cause::requested);
     } else if (leader_) {
@@ -485,6 +484,226 @@ void consensus::check() const noexcept {
     PHOENIX_ASSERT(!leading_ || leader_ == self(), "a leader knows itself", leader_.node, self().node);
     PHOENIX_ASSERT(log_.last_term() <= vote().term || log_.last() == log_.base(),
                    "the log has no entries of later terms", log_.last_term().value, vote().term.value);
+}
+
+bool consensus::is_bound(net::monotonic_time now) const noexcept {
+    return leading_ || is_quiet_ || timer_.has_promised(now);
+}
+
+void consensus::receive(net::monotonic_time now, const message& from, const vote_request& request) {
+    // A former member may not know that it was removed, and may keep asking for votes forever. Its requests must not
+    // wake a quiet group (an idle group whose heartbeats are paused).
+    const bool is_member = log_.members().has(from.from);
+    if (leading_ && is_member) {
+        leading_->wake(now); // tells the candidate that there is a leader
+    }
+    if (is_quiet_ && is_member) {
+        is_quiet_ = false;
+        // Either the leader has failed, or only the candidate cannot reach it. In the second case, an unsolicited reply
+        // makes the leader send heartbeats again before this member's timer expires.
+        append_reply reminder;
+        reminder.is_unfit = is_unfit_;
+        out_.send(leader_, reminder);
+        timer_.hear_leader(now);
+        restart_timer(now);
+    }
+    if (request.is_pre_vote && from.from == leader_ && from.term > vote().term) {
+        set_leader({}); // the leader is campaigning, so it has stepped down
+        timer_.hurry(now);
+    }
+    const bool is_refused = !(request.is_transfer && is_member) && is_bound(now);
+    if (is_refused && !request.is_pre_vote) {
+        return; // without adopting the term, which would depose the leader
+    }
+    const bool is_complete = log_.is_covered_by(request.last, request.last_term);
+    if (request.is_pre_vote) {
+        const bool is_granted = !is_refused && is_complete && from.term > vote().term;
+        if (is_granted) {
+            yield_to(now, from.from, request);
+        }
+        out_.send_in(is_granted ? from.term : vote().term, from.from, vote_reply{true, is_granted});
+        return;
+    }
+    if (from.term > vote().term) {
+        follow(now, from.term, {});
+    }
+    const bool is_free = !vote().voted_for && !leader_;
+    const bool is_granted =
+        is_complete && from.term == vote().term && (is_free || vote().voted_for == from.from);
+    if (is_granted) {
+        out_.set_vote({vote().term, from.from});
+        restart_timer(now);
+    }
+    out_.send(from.from, vote_reply{false, is_granted});
+}
+
+void consensus::receive(net::monotonic_time now, const message& from, const vote_reply& reply) {
+    const bool is_pre_vote_won = reply.is_pre_vote && reply.is_granted;
+    const term expected = is_pre_vote_won ? vote().term.next() : vote().term;
+    if (!is_pre_vote_won && from.term > vote().term) {
+        follow(now, from.term, {});
+        return;
+    }
+    const raft::role asked_as = reply.is_pre_vote ? raft::role::pre_candidate : raft::role::candidate;
+    if (from.term != expected || role_ != asked_as || !log_.members().has(from.from)) {
+        return;
+    }
+    if (std::ranges::find(votes_, from.from, &received_vote::from) == votes_.end()) {
+        votes_.push_back({from.from, reply.is_granted});
+    }
+    if (!reply.is_granted) {
+        // The vote may be split, so retry early. But leave time for a deciding vote to be written to disk.
+        timer_.hurry(net::later(now, reply.is_pre_vote ? net::nanoseconds(0) : vote_write_time_));
+    }
+    count_votes(now);
+}
+
+void consensus::yield_to(net::monotonic_time now, const member_id& rival, const vote_request& request) {
+    const bool is_better = std::tuple(request.last_term, request.last, self()) >
+                           std::tuple(log_.last_term(), log_.last(), rival);
+    // Yield only once per term, since the rival may be unable to reach a quorum.
+    if (role_ == raft::role::pre_candidate && is_better && yielded_in_ != vote().term) {
+        yielded_in_ = vote().term;
+        follow(now, vote().term, {});
+    }
+}
+
+void consensus::count_votes(net::monotonic_time now) {
+    const auto count = [&](bool is_granted) {
+        return log_.members().has_quorum([&](const member_id& id) {
+            const auto found = std::ranges::find(votes_, id, &received_vote::from);
+            return found != votes_.end() && found->is_granted == is_granted;
+        });
+    };
+    if (count(true)) {
+        if (role_ == raft::role::pre_candidate) {
+            start_election(now, false);
+        } else {
+            lead(now);
+        }
+    } else if (count(false)) {
+        follow(now, vote().term, {});
+    }
+}
+
+bool consensus::can_lead() const noexcept {
+    // A voter whose removal is not committed must still campaign: it may be the only voter with a complete log. Every
+    // configuration but the latest counts as committed, even if the commit index lags after a restart.
+    const log_index latest = log_.members_since();
+    const log_index settled = latest > log_.committed() ? latest.previous() : log_.committed();
+    const bool is_voter = log_.members().is_voter(self()) || log_.members_at(settled).is_voter(self());
+    return is_voter && !leading_;
+}
+
+void consensus::campaign(net::monotonic_time now) {
+    // An unfit member may be the only one with a complete log. If so, it leads until another member catches up.
+    if (can_lead() && (!is_unfit_ || timer_.silence(now) >= 10 * options_.election_timeout)) {
+        start_pre_vote(now);
+    }
+    check();
+}
+
+void consensus::recover(net::monotonic_time now, std::uint64_t cluster_id, election_cause cause) {
+    follow(now, vote().term.next(), {});
+    configuration alone;
+    alone.cluster_id = cluster_id;
+    alone.voters = {member{self()}};
+    log_.append({vote().term, log_.last_time(), entry_kind::configuration, alone.encoded()});
+    cause_ = cause;
+    start_election(now, false);
+    check();
+}
+
+void consensus::start_pre_vote(net::monotonic_time now) {
+    set_leader({});
+    role_ = raft::role::pre_candidate;
+    is_quiet_ = false;
+    ask_for_votes(now, vote().term.next(), false);
+    if (role_ == raft::role::pre_candidate) {
+        timer_.hurry(now); // retry early: pre-votes are harmless, and late answers count for the retry
+    }
+}
+
+void consensus::start_election(net::monotonic_time now, bool is_transfer) {
+    if (!can_lead()) {
+        return;
+    }
+    set_leader({});
+    role_ = raft::role::candidate;
+    is_quiet_ = false;
+    out_.set_vote({vote().term.next(), self()});
+    ask_for_votes(now, vote().term, is_transfer);
+}
+
+void consensus::ask_for_votes(net::monotonic_time now, term wanted, bool is_transfer) {
+    restart_timer(now);
+    votes_ = {{self(), true}};
+    vote_request request;
+    request.last = log_.last();
+    request.last_term = log_.last_term();
+    request.is_pre_vote = role_ == raft::role::pre_candidate;
+    request.is_transfer = is_transfer;
+    for (const member& each : log_.members().all()) {
+        if (each.id != self() && log_.members().is_voter(each.id)) {
+            out_.send_in(wanted, each.id, request);
+        }
+    }
+    count_votes(now);
+}
+
+void consensus::lead(net::monotonic_time now) {
+    role_ = raft::role::leader;
+    contradicted_.reset();
+    set_leader(self());
+    leading_.emplace(log_, options_, out_, cause_, now);
+}
+
+void consensus::follow(net::monotonic_time now, term present, const member_id& leader) {
+    PHOENIX_ASSERT(present >= vote().term, "terms never decrease", present.value, vote().term.value);
+    if (leading_) {
+        leading_->end();
+        leading_.reset();
+    }
+    role_ = raft::role::follower;
+    is_quiet_ = false;
+    votes_.clear();
+    if (present > vote().term) {
+        out_.set_vote({present, {}});
+    }
+    set_leader(leader);
+    restart_timer(now);
+}
+
+void consensus::restart_timer(net::monotonic_time now) noexcept {
+    const std::uint32_t own = log_.members().priority_of(self());
+    timer_.restart(now, std::ranges::any_of(log_.members().voters,
+                                            [&](const member& each) { return each.priority > own; }));
+}
+
+void consensus::set_leader(const member_id& leader) {
+    if (leader_ == leader) {
+        return;
+    }
+    leader_ = leader;
+    for (const std::uint64_t each : std::exchange(forwarded_reads_, {})) {
+        out_.out.reads.push_back({each, {}, refusal::leader_changed});
+    }
+}
+
+void raft_options::validate() const {
+    constexpr options_check expect("raft_options");
+    constexpr net::nanoseconds zero(0);
+    expect(heartbeat_interval >= std::chrono::milliseconds(1), "heartbeat_interval", "at least 1 ms");
+    expect(election_timeout >= 2 * heartbeat_interval, "election_timeout",
+           "at least twice heartbeat_interval");
+    expect(disk_timeout > zero, "disk_timeout", "more than zero");
+    expect(clock_drift_percent < 100, "clock_drift_percent", "less than 100");
+    expect(append_bytes_max > 0, "append_bytes_max", "at least 1");
+    expect(in_flight_messages_max > 0, "in_flight_messages_max", "at least 1");
+    expect(in_flight_bytes_max >= append_bytes_max, "in_flight_bytes_max", "at least append_bytes_max");
+    expect(forwarded_bytes_max > 0, "forwarded_bytes_max", "at least 1");
+    expect(uncommitted_bytes_max > 0, "uncommitted_bytes_max", "at least 1");
+    expect(quiet_after >= heartbeat_interval, "quiet_after", "at least heartbeat_interval");
 }
 
 } // namespace phoenix::replication::raft

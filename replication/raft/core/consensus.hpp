@@ -14,6 +14,7 @@
 // Sources: D. Ongaro, "Consensus: Bridging Theory and Practice", 2014; H. Howard et al., "Raft Refloated", 2015.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/election_timer.hpp>
 #include <phoenix/replication/raft/core/entry_log.hpp>
@@ -25,7 +26,6 @@
 
 #include <cstdint>
 #include <optional>
-#include <string_view>
 #include <vector>
 
 namespace phoenix::replication::raft {
@@ -60,7 +60,7 @@ struct contradiction {
 class consensus {
 public:
     /// `seed` must differ between members, and between restarts.
-    consensus(const member_id& self, saved_state before, const raft_options& how, std::uint64_t seed,
+    consensus(const member_id& self, saved_state before, const raft_options& options, std::uint64_t seed,
               net::monotonic_time now);
 
     consensus(const consensus&) = delete;
@@ -83,7 +83,7 @@ public:
     void change(net::monotonic_time now, std::uint64_t id, configuration wanted);
 
     /// Transfers leadership to the voter on `node`. The leader gives up if this takes more than two election timeouts.
-    void transfer(net::monotonic_time now, std::uint64_t node);
+    void transfer(net::monotonic_time now, node_id node);
 
     /// Hands leadership to another voter before the process exits. Call it repeatedly until this member no longer
     /// leads.
@@ -91,8 +91,8 @@ public:
 
     /// Makes this member the only one, and commits its whole log. That log may lack entries that other members had
     /// committed, so call this only if the majority is lost for good. `founding` is the group's new
-    /// configuration::founding; changing that id keeps former members from disturbing the group.
-    void recover(net::monotonic_time now, std::uint64_t founding,
+    /// configuration::bootstrapping; changing that id keeps former members from disturbing the group.
+    void recover(net::monotonic_time now, std::uint64_t cluster_id,
                  election_cause cause = election_cause::recovery);
 
     /// Starts an election now.

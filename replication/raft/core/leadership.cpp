@@ -1,19 +1,16 @@
 #include <phoenix/replication/raft/core/leadership.hpp>
 
-#include <phoenix/config.hpp>
-
 #include <algorithm>
 #include <utility>
 
 namespace phoenix::replication::raft {
 
-leadership::leadership(entry_log& log, const raft_options& how, outbox& out, election_cause cause,
+leadership::leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
                        net::monotonic_time now)
-    : log_(log), options_(how), out_(out), began_(now),
-      time_before_(log.last_time() + std::chrono::seconds(PHOENIX_PLANTED(lease_ends_early) ? 1 : 0)),
-      first_(log.last().next()), rounds_(how.election_timeout / 100 * (100 - how.clock_drift_percent)),
-      heartbeat_due_(now), worked_at_(now), awake_since_(now),
-      preference_due_(net::later(now, 10 * how.election_timeout)) {
+    : log_(log), options_(options), out_(out), began_(now), time_before_(log.last_time()),
+      first_(log.last().next()),
+      rounds_(options.election_timeout / 100 * (100 - options.clock_drift_percent)), heartbeat_due_(now),
+      worked_at_(now), awake_since_(now), preference_due_(net::later(now, 10 * options.election_timeout)) {
     add_peers(first_);
     crdt::byte_writer data;
     data.write_byte(static_cast<std::uint8_t>(cause));
@@ -77,7 +74,7 @@ void leadership::read(net::monotonic_time now, const member_id& from, std::uint6
 
 bool leadership::is_ready_to_read() const noexcept {
     // Until this leader has committed an entry of its own term, it may not know which earlier entries are committed.
-    return log_.committed() >= first_ || PHOENIX_PLANTED(read_before_no_op);
+    return log_.committed() >= first_;
 }
 
 void leadership::answer(const read_rounds::read& asked, log_index index, refusal why) {
@@ -165,11 +162,11 @@ void leadership::lost(net::monotonic_time now, const member_id& peer) {
 void leadership::update_commit(net::monotonic_time now) {
     const log_index agreed(log_.members().reached([&](const member_id& id) {
         const replica_progress* const peer = find(id);
-        const log_index own = PHOENIX_PLANTED(applied_before_durable) ? log_.last() : log_.durable();
+        const log_index own = log_.durable();
         return (peer != nullptr ? peer->matched() : id == out_.self() ? own : log_index()).value;
     }));
     // Entries of earlier terms are committed only together with an entry of this term (Ongaro, section 3.6.2).
-    const bool is_of_this_term = agreed >= first_ || PHOENIX_PLANTED(older_term_committed);
+    const bool is_of_this_term = agreed >= first_;
     if (agreed <= log_.committed() || !is_of_this_term) {
         return;
     }
@@ -198,7 +195,7 @@ bool leadership::is_idle(net::monotonic_time now) const noexcept {
            std::ranges::all_of(peers_, [&](const replica_progress& each) {
                return is_silent(each, now) ||
                       (each.state() == replication_state::replicating && each.matched() == log_.last() &&
-                       each.told_commit == log_.committed());
+                       each.sent_commit == log_.committed());
            });
 }
 
@@ -270,7 +267,7 @@ bool leadership::send_entries(replica_progress& to, std::uint64_t round, net::mo
                                              : options_.append_bytes_max;
         const index_range sent = log_.prefix({to.next(), log_.last()}, bytes_wanted);
         request.entries = log_.copy(sent);
-        to.told_commit = std::max(to.told_commit, std::min(log_.committed(), sent.last));
+        to.sent_commit = std::max(to.sent_commit, std::min(log_.committed(), sent.last));
         to.sent(sent.last, log_.cost(sent));
         out_.send(to.id, std::move(request));
         has_sent = true;
@@ -288,7 +285,7 @@ void leadership::send_heartbeat(replica_progress& to, std::uint64_t round) {
     }
     append_request request = request_after(to, previous, round);
     request.is_last = is_quiet_;
-    to.told_commit = std::max(to.told_commit, std::min(log_.committed(), previous));
+    to.sent_commit = std::max(to.sent_commit, std::min(log_.committed(), previous));
     out_.send(to.id, std::move(request));
 }
 
@@ -302,6 +299,183 @@ append_request leadership::request_after(const replica_progress& to, log_index p
     made.fingerprint = log_.fingerprint(previous);
     made.committed = log_.committed();
     return made;
+}
+
+// --- Members.
+
+void leadership::add_peers(log_index next) {
+    for (const member& each : log_.members().all()) {
+        if (each.id != out_.self() && find(each.id) == nullptr) {
+            peers_.emplace_back(each.id, next);
+        }
+    }
+}
+
+void leadership::tell_if_removed(net::monotonic_time now, const member_id& peer) {
+    if (peer.node != out_.self().node && find(peer) == nullptr) {
+        wake(now);
+        peers_.emplace_back(peer, log_.last().next()).heard_at = now;
+    }
+}
+
+void leadership::drop_former_peers(net::monotonic_time now) {
+    // A member that has removed itself waits for the commit. So it is kept until then, even if it is slow.
+    if (log_.committed() < log_.members_since()) {
+        return;
+    }
+    for (replica_progress& each : peers_) {
+        const net::monotonic_time limit = net::later(now, 4 * options_.election_timeout);
+        each.kept_until = log_.members().has(each.id) ? net::no_deadline : std::min(each.kept_until, limit);
+    }
+    std::erase_if(peers_, [&](const replica_progress& each) {
+        const bool is_informed = each.state() == replication_state::replicating &&
+                                 each.next() > log_.members_since() &&
+                                 each.sent_commit >= log_.members_since();
+        return !log_.members().has(each.id) &&
+               (is_informed || each.kept_until <= now || is_silent(each, now) ||
+                each.state() == replication_state::unreliable);
+    });
+}
+
+bool leadership::is_responsive(const replica_progress& peer, net::monotonic_time now) const noexcept {
+    return peer.state() == replication_state::replicating &&
+           peer.has_answered_within(options_.election_timeout, now);
+}
+
+void leadership::append(const configuration& members, net::monotonic_time now) {
+    append(entry_kind::configuration, members.encoded(), now);
+    add_peers(log_.last());
+}
+
+std::optional<refusal> leadership::check_change(net::monotonic_time now, log_index base,
+                                                const configuration& wanted) const {
+    // A leader that has not committed an entry of its term may be unaware of a change by its predecessor.
+    const bool is_settled = log_.committed() >= std::max(first_, log_.members_since());
+    if (transfer_ || !is_settled || base < log_.members_since() || log_.members().is_joint() ||
+        log_.spans_recovery()) {
+        return refusal::change_pending;
+    }
+    const bool has_new_quorum = wanted.has_quorum([&](const member_id& id) {
+        const auto peer = std::ranges::find(peers_, id, &replica_progress::id);
+        return peer == peers_.end() || is_responsive(*peer, now);
+    });
+    if (has_new_quorum) {
+        return std::nullopt;
+    }
+    return now - awake_since_ < options_.election_timeout ? refusal::change_pending : refusal::no_new_quorum;
+}
+
+void leadership::change(net::monotonic_time now, const member_id& from, const change_request& request) {
+    wake(now);
+    configuration wanted = configuration::decode(request.wanted);
+    const configuration& present = log_.members();
+    if (const std::optional<refusal> why = check_change(now, request.base, wanted)) {
+        refuse(from, request.id, *why);
+        return;
+    }
+    // Voters that do not exist would stop the group for good, so other members can only promote learners.
+    const auto is_known = [&](const member& each) {
+        return present.has(each.id);
+    };
+    if (from != out_.self() && (!present.has(from) || !std::ranges::all_of(wanted.voters, is_known))) {
+        refuse(from, request.id, refusal::invalid_members);
+        return;
+    }
+    const bool has_same_voters =
+        std::ranges::equal(wanted.voters, present.voters, {}, &member::id, &member::id);
+    wanted.cluster_id = present.cluster_id;
+    wanted.old_voters = has_same_voters ? std::vector<member>() : present.voters;
+    append(wanted, now);
+}
+
+void leadership::advance_members(net::monotonic_time now) {
+    const configuration& present = log_.members();
+    if (log_.committed() < std::max(log_.members_since(), first_)) {
+        return;
+    }
+    if (present.is_joint()) {
+        configuration next = present;
+        next.old_voters.clear();
+        append(next, now);
+        return;
+    }
+    const auto ready = std::ranges::find_if(present.learners, [&](const member& each) {
+        const replica_progress* const peer = find(each.id);
+        return each.is_joining && peer != nullptr && peer->state() == replication_state::replicating &&
+               peer->matched() >= log_.members_since();
+    });
+    if (ready != present.learners.end() && !transfer_) {
+        append(present.promoting(*ready), now);
+    }
+}
+
+// --- Handing over.
+
+const replica_progress* leadership::successor(net::monotonic_time now) const noexcept {
+    const replica_progress* best = nullptr;
+    for (const replica_progress& each : peers_) {
+        if (log_.members().is_voter(each.id) && is_responsive(each, now) && !each.is_unfit &&
+            (best == nullptr || each.matched() > best->matched())) {
+            best = &each;
+        }
+    }
+    return best;
+}
+
+void leadership::transfer(net::monotonic_time now, node_id node, election_cause cause) {
+    wake(now);
+    const member* const to = find_node(log_.members().voters, node);
+    if (!transfer_ && to != nullptr && to->id != out_.self()) {
+        transfer_ = handover{to->id, cause, net::later(now, 2 * options_.election_timeout)};
+    }
+}
+
+void leadership::resign(net::monotonic_time now, election_cause cause) {
+    if (is_quiet_) {
+        wake(now); // choosing a successor needs recent replies, and a quiet group has none
+    } else if (const replica_progress* const next = successor(now)) {
+        transfer(now, next->id.node, cause);
+    }
+}
+
+void leadership::check_own_fitness(net::monotonic_time now) {
+    if (transfer_) {
+        return;
+    }
+    if (unwritten_since_ != net::no_deadline && now - unwritten_since_ >= options_.disk_timeout) {
+        // If all disks have stalled, another leader would be no better.
+        const replica_progress* const next = successor(now);
+        if (next != nullptr && next->matched() > log_.durable()) {
+            transfer(now, next->id.node, election_cause::disk_stalled);
+        }
+        return;
+    }
+    if (now < preference_due_) {
+        return;
+    }
+    const std::uint32_t own = log_.members().priority_of(out_.self());
+    for (const replica_progress& each : peers_) {
+        if (log_.members().priority_of(each.id) > own && is_responsive(each, now) && !each.is_unfit &&
+            each.matched() >= log_.committed()) {
+            transfer(now, each.id.node, election_cause::priority);
+            // Proposals are refused during a transfer, so wait a long time before retrying a failed transfer.
+            preference_due_ = net::later(now, 50 * options_.election_timeout);
+        }
+    }
+}
+
+void leadership::advance_transfer(net::monotonic_time now) {
+    if (!transfer_) {
+        return;
+    }
+    const replica_progress* const target = find(transfer_->to);
+    if (target == nullptr || now >= transfer_->deadline) {
+        transfer_.reset();
+    } else if (!transfer_->has_asked && target->matched() == log_.last()) {
+        transfer_->has_asked = true;
+        rounds_.give_up_lease();
+        out_.send(transfer_->to, campaign_request{transfer_->cause});
+    }
 }
 
 } // namespace phoenix::replication::raft

@@ -4,6 +4,7 @@
 // all proposals of one event loop turn travel in one message to each follower.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/configuration.hpp>
 #include <phoenix/replication/raft/core/entry_log.hpp>
@@ -22,8 +23,9 @@ namespace phoenix::replication::raft {
 
 class leadership {
 public:
-    /// Begins the term `out.vote().term` by appending a `no_op` entry. `log`, `how` and `out` must outlive this object.
-    leadership(entry_log& log, const raft_options& how, outbox& out, election_cause cause,
+    /// Begins the term `out.vote().term` by appending a `no_op` entry. `log`, `options` and `out` must outlive this
+    /// object.
+    leadership(entry_log& log, const raft_options& options, outbox& out, election_cause cause,
                net::monotonic_time now);
 
     // --- Requests. `from` is the member that receives the answer, if one is needed.
@@ -32,7 +34,7 @@ public:
     void read(net::monotonic_time now, const member_id& from, std::uint64_t id);
     void change(net::monotonic_time now, const member_id& from, const change_request& request);
     /// Hands over to the voter on a node. Does nothing while another transfer is in progress.
-    void transfer(net::monotonic_time now, std::uint64_t node, election_cause cause);
+    void transfer(net::monotonic_time now, node_id node, election_cause cause);
     /// Hands over to the voter with the longest log, among those that have answered recently. Does nothing if there is
     /// no such voter; try again later.
     void resign(net::monotonic_time now, election_cause cause);

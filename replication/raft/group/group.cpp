@@ -1,8 +1,11 @@
 #include <phoenix/replication/raft/group/group.hpp>
 
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
 #include <phoenix/replication/raft/group/detail/member_changes.hpp>
 #include <phoenix/replication/raft/group/detail/snapshot_store.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <string>
@@ -14,26 +17,30 @@ namespace {
 
 // The tasks of a group take the hosted_group as an argument, so that they do not depend on the lifetime of the handle.
 
-[[nodiscard]] net::task<outcome> propose_at_leader(hosted_group* to, std::vector<std::byte> command,
-                                                   net::nanoseconds timeout) {
+[[nodiscard]] net::task<result<receipt>> propose_at_leader(hosted_group* to, std::vector<std::byte> command,
+                                                           net::nanoseconds timeout) {
     const member_id leader = to->is_running() ? to->core().leader() : member_id();
     if (leader && leader == to->core().self()) {
         co_return co_await to->run(command_entry, std::move(command), timeout);
     }
-    outcome refused{.kind = outcome_kind::rejected, .leader = leader.node};
-    refused.reason = leader ? "node " + std::to_string(leader.node) + " leads the group"
-                            : std::string("the group has no leader at the moment");
+    result<receipt> refused =
+        result<>::rejected(errc::not_leader, leader ? fmt::format("node {} leads the group", leader.node)
+                                                    : "the group has no leader at the moment");
+    refused.value.leader = leader.node;
     co_return refused;
 }
 
-[[nodiscard]] net::task<outcome> settle_operation(hosted_group* in, operation_id which,
-                                                  net::nanoseconds timeout) {
-    outcome fence = co_await in->run(fence_entry, encode_fence(which), timeout);
-    if (fence.is_committed()) {
-        co_return decode_verdict(which, fence.result);
+[[nodiscard]] net::task<result<receipt>> settle_operation(hosted_group* in, operation_id which,
+                                                          net::nanoseconds timeout) {
+    result<receipt> fence = co_await in->run(fence_entry, encode_fence(which), timeout);
+    if (fence.is_ok()) {
+        co_return decode_verdict(which, fence.value.reply);
     }
-    fence.kind = outcome_kind::unknown;
-    fence.id = which;
+    if (fence.error == errc::outcome_expired) {
+        fence.error = errc::unavailable; // only the fence was forgotten, so another call may succeed
+    }
+    fence.outcome = outcome::unknown;
+    fence.value.id = which;
     co_return fence;
 }
 
@@ -46,15 +53,16 @@ namespace {
 
 } // namespace
 
-net::task<outcome> group::propose(std::vector<std::byte> command, net::nanoseconds timeout) {
+net::task<result<receipt>> group::propose(std::vector<std::byte> command, net::nanoseconds timeout) {
     return hosted_->run(command_entry, std::move(command), timeout);
 }
 
-net::task<outcome> group::propose_if_leading(std::vector<std::byte> command, net::nanoseconds timeout) {
+net::task<result<receipt>> group::propose_if_leading(std::vector<std::byte> command,
+                                                     net::nanoseconds timeout) {
     return propose_at_leader(hosted_, std::move(command), timeout);
 }
 
-net::task<outcome> group::resolve(operation_id which, net::nanoseconds timeout) {
+net::task<result<receipt>> group::resolve(operation_id which, net::nanoseconds timeout) {
     return settle_operation(hosted_, which, timeout);
 }
 
@@ -78,20 +86,17 @@ raft::watch group::watch(log_index from) {
     return {*hosted_, std::max(from, log_index(1))};
 }
 
-net::task<> group::found(std::string backup, net::nanoseconds timeout) {
-    return found_group(hosted_, std::move(backup), false, timeout);
+net::task<> group::bootstrap(std::string backup, net::nanoseconds timeout) {
+    return bootstrap_group(hosted_, std::move(backup), false, timeout);
 }
 
-net::task<> group::found_if_missing(net::nanoseconds timeout) {
-    return found_group(hosted_, {}, true, timeout);
-}
-
-net::task<> group::force_found(std::string backup) {
-    return found_without_asking(hosted_, std::move(backup));
+net::task<> group::force_bootstrap(std::string backup) {
+    return bootstrap_without_asking(hosted_, std::move(backup));
 }
 
 void group::follow_members(std::size_t voters_max) noexcept {
-    PHOENIX_ASSERT(!hosted_->is_running(), "follow_members() is called before run()", hosted_->name());
+    PHOENIX_ASSERT(!hosted_->is_running(), "follow_members() is called right after open_group()",
+                   hosted_->name());
     hosted_->voters_wanted = std::min(voters_max, configuration::members_max);
 }
 
@@ -99,16 +104,16 @@ bool group::follows_members() const noexcept {
     return hosted_->voters_wanted != 0;
 }
 
-net::task<> group::add_member(std::uint64_t node, member_kind kind, std::uint32_t priority,
+net::task<> group::add_member(node_id node, member_kind kind, std::uint32_t priority,
                               net::nanoseconds timeout) {
     return add_to_group(hosted_, node, kind == member_kind::voter, priority, timeout);
 }
 
-net::task<> group::remove_member(std::uint64_t node, net::nanoseconds timeout) {
+net::task<> group::remove_member(node_id node, net::nanoseconds timeout) {
     return remove_from_group(hosted_, node, timeout);
 }
 
-net::task<> group::transfer(std::uint64_t node, net::nanoseconds timeout) {
+net::task<> group::transfer(node_id node, net::nanoseconds timeout) {
     return transfer_leadership(hosted_, node, timeout);
 }
 
@@ -124,8 +129,8 @@ net::task<> group::discard(net::nanoseconds timeout) {
     return discard_group(hosted_, timeout);
 }
 
-void group::prefer_founding(std::uint64_t founding) noexcept {
-    hosted_->preferred_founding = founding;
+void group::prefer_cluster_id(std::uint64_t cluster_id) noexcept {
+    hosted_->preferred_cluster_id = cluster_id;
 }
 
 group_status group::status() const {
@@ -138,6 +143,25 @@ bool group::is_durable() const noexcept {
 
 const consensus* group::core() const noexcept {
     return hosted_->is_running() ? &hosted_->core() : nullptr;
+}
+
+net::task<change> watch::next() {
+    for (;;) {
+        co_await group_->until_applied(next_);
+        const entry_log& log = group_->core().log();
+        if (next_ <= log.base()) {
+            throw_error(errc::compacted, fmt::format("watching group {} from entry {}: the log begins with "
+                                                     "entry {}: read the state, and watch from there on",
+                                                     group_->name(), next_.value, log.base().next().value));
+        }
+        const log_index index = std::exchange(next_, next_.next());
+        if (group_->has_executed(index)) {
+            const entry& found = log.at(index);
+            const std::span<const std::byte> data = operation::decode(found.data.bytes()).data;
+            change made{index, found.time, {data.begin(), data.end()}};
+            co_return made;
+        }
+    }
 }
 
 } // namespace phoenix::replication::raft

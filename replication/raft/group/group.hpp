@@ -1,7 +1,7 @@
 // A Raft group, as its users see it.
 //
-//   const raft::outcome sold = co_await stock.propose(encode(order));
-//   if (!sold.is_committed()) { ... sold.kind, sold.reason ... }
+//   const result<raft::receipt> sold = co_await stock.propose(encode(order));
+//   if (!sold) { ... sold.outcome, sold.error, sold.reason ... }
 //
 //   co_await stock.catch_up();          // then read the state machine before the next co_await: it is up to date
 //
@@ -9,15 +9,15 @@
 // fails. They can be cancelled. If no majority answers, requests end within two election timeouts, with an error that
 // names the missing nodes. A node that has just started waits longer, so that it can reach the others first.
 //
-// A group is a handle that can be copied. Use it only on the loop's thread, and only while its raft_service exists.
+// A group is a handle that can be copied. Use it only on the loop's thread, and only while its node exists.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/raft/group/group_status.hpp>
-#include <phoenix/replication/raft/group/outcome.hpp>
-#include <phoenix/replication/raft/group/watch.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include <chrono>
 #include <cstddef>
@@ -35,6 +35,59 @@ inline constexpr net::nanoseconds default_timeout = std::chrono::seconds(5);
 /// The size of the largest command, in bytes.
 inline constexpr std::size_t command_bytes_max = 512UL * 1024;
 
+/// Identifies a proposal. Any node of the group can use this id to find out whether the proposal was applied.
+struct operation_id {
+    /// The session of the process that made the proposal.
+    std::uint64_t session = 0;
+    std::uint64_t number = 0;
+
+    friend auto operator<=>(const operation_id&, const operation_id&) = default;
+};
+
+/// The value in the result of a proposal.
+struct receipt {
+    /// The index of the command in the log, if it was committed.
+    log_index index = {};
+    /// The return value of state_machine::apply(), if the command was committed.
+    std::vector<std::byte> reply = {};
+    /// The argument for group::resolve(), if the outcome is unknown.
+    operation_id id = {};
+    /// With errc::not_leader: the node that leads the group; 0 if none is known.
+    node_id leader = {};
+};
+
+/// A copy of an applied command.
+struct change {
+    log_index index;
+    std::chrono::microseconds time{0};
+    std::vector<std::byte> data;
+};
+
+/// The commands that a Raft group has applied, in order and exactly once each, even across leader changes.
+///
+///   co_await stock.catch_up();                             // then read the state
+///   raft::watch changes = stock.watch(stock.applied().next());
+///   for (;;) { const raft::change next = co_await changes.next(); ... }
+///
+/// Indexes are the same on all nodes. So a client whose node has failed can connect to another node, and continue from
+/// the last index that it received. A watch must not outlive its node.
+class watch {
+public:
+    watch(hosted_group& of, log_index from) noexcept : group_(&of), next_(from) {}
+
+    /// The index at which next() resumes.
+    [[nodiscard]] log_index position() const noexcept { return next_; }
+
+    /// Waits for the next command. A cancelled wait skips nothing. Throws errc::compacted if a snapshot has replaced
+    /// the entries; in that case, read the state and start a new watch from there. Throws errc::unavailable if this
+    /// node has stopped applying entries, or is no longer a member.
+    [[nodiscard]] net::task<change> next();
+
+private:
+    hosted_group* group_;
+    log_index next_;
+};
+
 enum class member_kind : std::uint8_t {
     voter,
     learner, ///< has the state and serves clients, but neither votes nor counts towards a majority
@@ -48,18 +101,22 @@ public:
 
     /// Proposes a command, and waits until this node has applied it. The command is applied at most once, even if the
     /// leader fails meanwhile. A cancelled command may still be applied. A command that fails
-    /// state_machine::validate() is rejected.
-    [[nodiscard]] net::task<outcome> propose(std::vector<std::byte> command,
-                                             net::nanoseconds timeout = default_timeout);
+    /// state_machine::validate() is rejected with errc::invalid_request, and one that is too large with
+    /// `limit_exceeded`. An `ok` command is durable on a quorum. Without an answer, the error is errc::unavailable or
+    /// net::errc::timed_out, and the outcome is `rejected` or `unknown`; resolve() settles the latter.
+    [[nodiscard]] net::task<result<receipt>> propose(std::vector<std::byte> command,
+                                                     net::nanoseconds timeout = default_timeout);
 
-    /// Like propose(), but rejects the command if another node leads the group. outcome::leader then names that node,
+    /// Like propose(), but rejects the command if another node leads the group. receipt::leader then names that node,
     /// so that the client can send its commands there.
-    [[nodiscard]] net::task<outcome> propose_if_leading(std::vector<std::byte> command,
-                                                        net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<result<receipt>> propose_if_leading(std::vector<std::byte> command,
+                                                                net::nanoseconds timeout = default_timeout);
 
     /// Settles a proposal whose outcome is unknown, even if another node made it. Afterwards, the proposal either has
-    /// been applied or never will be. The outcome is `unknown` only if the group does not answer in time.
-    [[nodiscard]] net::task<outcome> resolve(operation_id which, net::nanoseconds timeout = default_timeout);
+    /// been applied or never will be. The outcome is `unknown` only if the group does not answer in time, or has
+    /// forgotten the proposal for good (errc::outcome_expired).
+    [[nodiscard]] net::task<result<receipt>> resolve(operation_id which,
+                                                     net::nanoseconds timeout = default_timeout);
 
     // --- Reading. The state machine is incomplete while a snapshot is being restored, so read it only right after one
     // of the next two calls, or after a committed proposal.
@@ -84,38 +141,38 @@ public:
     // --- Administration. These functions throw errc::invalid_request if they are refused, and errc::unavailable if
     // they do not complete in time. A change that has timed out may still complete.
 
-    /// Creates the group, with this node as its only member. First waits, for at most `timeout`, until all of the node's
-    /// peers and members are linked, and have confirmed that they do not have the group. Refused if any node has it. If
-    /// several nodes call this at once, one succeeds. Not needed with service_options::bootstrap_expect.
+    /// Creates the group, with this node as its only member. First waits, for at most `timeout`, until all of the
+    /// node's peers and members are linked, and have confirmed that they do not have the group. Refused if any node has
+    /// it. If several nodes call this at once, one succeeds. Most programs use node_options::bootstrap_expect or
+    /// node::bootstrap().
     ///
     /// If `backup` is the path of a backup, the group starts from the saved state, and continues after the backup's
-    /// last index. In that case, found() also throws errc::unreadable_data and the errors of net::file.
-    [[nodiscard]] net::task<> found(std::string backup = {}, net::nanoseconds timeout = default_timeout);
+    /// last index. In that case, bootstrap() also throws errc::unreadable_data and the errors of net::file.
+    [[nodiscard]] net::task<> bootstrap(std::string backup = {}, net::nanoseconds timeout = default_timeout);
 
-    /// Like found(), but does nothing if the group exists.
-    [[nodiscard]] net::task<> found_if_missing(net::nanoseconds timeout = default_timeout);
-
-    /// Like found(), but asks no other node. The caller must know that no other group of this name can still commit.
-    [[nodiscard]] net::task<> force_found(std::string backup = {});
+    /// Like bootstrap(), but asks no other node. The caller must know that no other group of this name can still
+    /// commit.
+    [[nodiscard]] net::task<> force_bootstrap(std::string backup = {});
 
     /// Makes the leader add all members of the cluster, let up to `voters_max` of them vote, and remove former members
-    /// (member_plan.hpp). It undoes manual changes that contradict this. 0 turns it off, which is the default without
-    /// service_options::bootstrap_expect. Call this on all nodes, before raft_service::run().
+    /// (member_plan.hpp). It undoes manual changes that contradict this. The default is service_options::voters_max;
+    /// 0 leaves the members to add_member() and remove_member(). Call this on all nodes, right after
+    /// node::open_group().
     void follow_members(std::size_t voters_max) noexcept;
 
     [[nodiscard]] bool follows_members() const noexcept;
 
     /// Adds a node, or changes its kind or priority. A new voter first receives the state as a learner. Among the
     /// voters with an up-to-date log, one with the highest priority becomes the leader.
-    [[nodiscard]] net::task<> add_member(std::uint64_t node, member_kind kind = member_kind::voter,
+    [[nodiscard]] net::task<> add_member(node_id node, member_kind kind = member_kind::voter,
                                          std::uint32_t priority = 0,
                                          net::nanoseconds timeout = default_timeout);
 
     /// Removes a node. Refused if the node is the last voter, or if too few of the remaining voters answer.
-    [[nodiscard]] net::task<> remove_member(std::uint64_t node, net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<> remove_member(node_id node, net::nanoseconds timeout = default_timeout);
 
     /// Makes a voter the leader.
-    [[nodiscard]] net::task<> transfer(std::uint64_t node, net::nanoseconds timeout = default_timeout);
+    [[nodiscard]] net::task<> transfer(node_id node, net::nanoseconds timeout = default_timeout);
 
     /// Replaces the file `to` with a backup of all commands that were committed before the call. Also throws the
     /// errors of net::file. A call that fails or is cancelled leaves no unfinished file.
@@ -140,13 +197,13 @@ public:
 
     /// Names the valid one among the groups of this name, by its `configuration::founding`; 0 names none. If this node
     /// belongs to another group, it does a discard() as soon as the leader of the valid one adds it. Not kept on disk.
-    void prefer_founding(std::uint64_t founding) noexcept;
+    void prefer_cluster_id(std::uint64_t cluster_id) noexcept;
 
     // --- Inspection.
 
     [[nodiscard]] group_status status() const;
 
-    /// True if this node's raft_service has a directory. The node then applies an entry only once it is on disk.
+    /// True if this node keeps its groups on disk. The node then applies an entry only once it is on disk.
     [[nodiscard]] bool is_durable() const noexcept;
 
     /// This member's instance of the Raft algorithm, for tests and diagnostics. Null unless the service is running.

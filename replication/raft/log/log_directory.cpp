@@ -7,7 +7,11 @@
 #include <phoenix/replication/raft/log/record_file.hpp>
 #include <phoenix/replication/raft/log/snapshot_stream.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <array>
+#include <charconv>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -16,10 +20,48 @@ namespace phoenix::replication::raft {
 
 namespace {
 
+/// Indexed by group_file::kind.
+constexpr std::array<std::string_view, 5> file_prefixes{"snapshot-", "incoming-", "entries-", "discarded-",
+                                                        "promise-"};
+
+[[nodiscard]] std::string name_of(const group_file& file) {
+    const std::string name =
+        fmt::format("{}{:016x}", file_prefixes.at(static_cast<std::size_t>(file.what)), file.group);
+    const bool has_index = file.what == group_file::kind::incoming || file.what == group_file::kind::segment;
+    return has_index ? fmt::format("{}-{:016x}", name, file.index.value) : name;
+}
+
+} // namespace
+
+std::string group_file::path_in(const std::string& folder) const {
+    return folder + "/" + name_of(*this);
+}
+
+std::optional<group_file> group_file::parse(std::string_view name) {
+    for (const kind each : {kind::snapshot, kind::incoming, kind::segment, kind::discarded, kind::promise}) {
+        const std::string_view prefix = file_prefixes.at(static_cast<std::size_t>(each));
+        if (!name.starts_with(prefix)) {
+            continue;
+        }
+        group_file found{each, 0};
+        const char* const end = name.data() + name.size();
+        const char* const rest = std::from_chars(name.data() + prefix.size(), end, found.group, 16).ptr;
+        if (rest != end) {
+            std::from_chars(rest + 1, end, found.index.value, 16);
+        }
+        if (name_of(found) == name) {
+            return found;
+        }
+    }
+    return std::nullopt;
+}
+
+namespace {
+
 constexpr std::string_view checkpoint_name = "checkpoint";
 
 [[nodiscard]] std::string checkpoint_path(const std::string& folder) {
-    return folder + "/" + std::string(checkpoint_name);
+    return fmt::format("{}/{}", folder, checkpoint_name);
 }
 
 [[nodiscard]] net::task<std::uint64_t> read_checkpoint_file(std::string folder) {
@@ -151,7 +193,7 @@ net::task<> mark_discarded(std::string folder, std::uint64_t group) {
 }
 
 net::task<> set_aside(std::string folder, std::string_view reason, std::uint64_t number) {
-    const std::string prefix = folder + "/" + std::string(reason) + std::to_string(number) + "-";
+    const std::string prefix = fmt::format("{}/{}{}-", folder, reason, number);
     const std::vector<std::string> names = co_await net::list_directory(folder);
     for (const std::string& name : names) {
         if (is_segment_name(name) || group_file::parse(name) || name == checkpoint_name) {

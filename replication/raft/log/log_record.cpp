@@ -4,6 +4,8 @@
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/raft/core/input_checks.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <string>
@@ -24,7 +26,7 @@ constexpr std::uint8_t has_commit = 4;
     if ((flags & has_vote) != 0) {
         vote_record& vote = head.vote.emplace();
         vote.term = term(in.read_varint());
-        vote.voted_for.node = in.read_varint();
+        vote.voted_for.node = node_id(in.read_varint());
         vote.voted_for.disk = in.read_fixed64();
     }
     if ((flags & has_snapshot) != 0) {
@@ -49,22 +51,22 @@ constexpr std::uint8_t has_commit = 4;
 
 /// Precondition: the index is not before the snapshot.
 [[nodiscard]] bool has_entry(const saved_state& log, log_index index, term in) noexcept {
-    const std::uint64_t place = index.value - log.snapshot.index.value;
-    return place == 0 ? log.snapshot.term == in
-                      : place <= log.entries.size() && log.entries[place - 1].term == in;
+    const std::uint64_t position = index.value - log.snapshot.index.value;
+    return position == 0 ? log.snapshot.term == in
+                         : position <= log.entries.size() && log.entries[position - 1].term == in;
 }
 
 void take_checkpoint(saved_state& log, const log_record& head) {
     if (head.snapshot->index > log.snapshot.index) {
-        throw_error(errc::unreadable_data, "the snapshot of a Raft group at entry " +
-                                               std::to_string(head.snapshot->index.value) + " is missing");
+        throw_error(errc::unreadable_data, fmt::format("the snapshot of a Raft group at entry {} is missing",
+                                                       head.snapshot->index.value));
     }
     if (head.previous > log.snapshot.index && !has_entry(log, head.previous, head.previous_term)) {
         throw_error(errc::unreadable_data,
-                    "the log of a Raft group ends before entry " + std::to_string(head.previous.value));
+                    fmt::format("the log of a Raft group ends before entry {}", head.previous.value));
     }
     if (log.snapshot.index == log_index()) {
-        log.snapshot = *head.snapshot; // the founding members, which no snapshot file contains
+        log.snapshot = *head.snapshot; // the bootstrap members, which no snapshot file contains
     }
 }
 
@@ -176,7 +178,7 @@ std::map<std::uint64_t, saved_state> log_replay::finish() {
             check_saved(log);
         } catch (const std::system_error& e) {
             throw_error(errc::unreadable_data,
-                        "reading the log of Raft group " + std::to_string(group) + ": " + e.what());
+                        fmt::format("reading the log of Raft group {}: {}", group, e.what()));
         }
     }
     return std::move(groups_);

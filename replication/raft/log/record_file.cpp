@@ -3,11 +3,12 @@
 #include <phoenix/codec/state_compression.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/core/error.hpp>
-#include <phoenix/replication/durability/block_file.hpp>
-#include <phoenix/replication/durability/data_directory.hpp>
-#include <phoenix/replication/journal/patient_read.hpp>
+#include <phoenix/replication/storage/block_file.hpp>
+#include <phoenix/replication/storage/data_directory.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
 
-#include <array>
+#include <fmt/format.h>
+
 #include <optional>
 
 namespace phoenix::replication::raft {
@@ -25,15 +26,14 @@ std::vector<std::byte> make_record(record_kind kind, std::uint64_t number,
                                    std::span<const std::byte> payload) {
     std::vector<std::byte> made;
     made.reserve(record_bytes(payload.size()));
-    const std::array pieces{payload};
-    append_record(made, {kind, number, 0, 0}, pieces);
+    append_record(made, {kind, number, 0, 0}, payload);
     return made;
 }
 
 record open_record(std::span<const std::byte> bytes, std::uint64_t number) {
     const std::optional<record> found = read_record(bytes, 0);
     if (!found || found->number != number || record_bytes(found->payload.size()) != bytes.size()) {
-        throw_error(errc::unreadable_data, "reading record " + std::to_string(number));
+        throw_error(errc::unreadable_data, fmt::format("reading record {}", number));
     }
     return *found;
 }
@@ -49,10 +49,10 @@ net::task<std::span<const std::byte>> file_records::next() {
         co_return std::span<const std::byte>();
     }
     record_.assign(record_header_bytes, std::byte{0});
-    std::size_t found = co_await read_patiently(file_, position_, record_);
+    std::size_t found = co_await read_with_retry(file_, position_, record_);
     if (const std::optional<std::size_t> bytes = record_size(record_); bytes && *bytes <= size_ - position_) {
         record_.resize(*bytes);
-        found = co_await read_patiently(file_, position_, record_);
+        found = co_await read_with_retry(file_, position_, record_);
     }
     const std::size_t stored_bytes = record_.size();
     std::optional<record> stored = read_record(std::span(record_).first(found), 0);
@@ -62,8 +62,7 @@ net::task<std::span<const std::byte>> file_records::next() {
         stored = read_record(record_, 0);
     }
     if (!stored) {
-        throw_error(errc::unreadable_data,
-                    "reading " + file_.path() + " at byte " + std::to_string(position_));
+        throw_error(errc::unreadable_data, fmt::format("reading {} at byte {}", file_.path(), position_));
     }
     position_ += stored_bytes;
     co_return std::span<const std::byte>(record_);
@@ -80,11 +79,8 @@ net::task<std::span<const std::byte>> memory_records::next() {
 
 net::task<record_writer> record_writer::create(std::string path, codec::compression algorithm,
                                                std::uint64_t kept_bytes) {
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
-    how.truncate = kept_bytes == 0;
-    net::file file = co_await net::file::open(std::move(path), how);
+    const net::file_options options = kept_bytes == 0 ? write_truncated : write_or_create;
+    net::file file = co_await net::file::open(std::move(path), options);
     if (kept_bytes > 0) {
         co_await file.resize(kept_bytes);
     }

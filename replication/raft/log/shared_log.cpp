@@ -7,20 +7,23 @@
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/log/log_record.hpp>
 #include <phoenix/replication/raft/log/record_file.hpp>
+#include <phoenix/replication/storage/file_io.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 #include <chrono>
-#include <system_error>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication::raft {
 
-shared_log::shared_log(net::loop& owner, std::string folder, const log_options& how, std::uint64_t node,
+shared_log::shared_log(net::loop& owner, std::string folder, const log_options& options, node_id node,
                        directory_content before, std::function<void()> progressed)
-    : loop_(owner), folder_(std::move(folder)), options_(how), bytes_since_checkpoint_(before.journal_bytes),
-      journal_(owner, folder_, how.journal, {0, node, 0}, std::move(before.journal), std::move(progressed)) {
+    : loop_(owner), folder_(std::move(folder)), options_(options),
+      bytes_since_checkpoint_(before.journal_bytes),
+      journal_(owner, folder_, options.journal, {0, node, 0}, std::move(before.journal),
+               std::move(progressed)) {
     for (auto& [group, saved] : before.groups) {
         groups_[group].recovered.emplace(std::move(saved.snapshot), std::move(saved.entries),
                                          saved.committed);
@@ -54,15 +57,13 @@ net::task<> shared_log::until_ready() {
 
 saved_state shared_log::take(std::uint64_t group) {
     saved_state found;
-    const auto place = groups_.find(group);
-    if (place != groups_.end()) {
-        const entry_log& log = *place->second.recovered;
-        found.vote = place->second.recovered_vote;
+    const auto index = groups_.find(group);
+    if (index != groups_.end()) {
+        const entry_log& log = *index->second.recovered;
+        found.vote = index->second.recovered_vote;
         found.snapshot = log.snapshot();
         found.committed = log.ever_committed();
-        for (log_index at = log.base().next(); at <= log.last(); at = at.next()) {
-            found.entries.push_back(log.at(at));
-        }
+        found.entries = log.copy({log.base().next(), log.last()});
     }
     return found;
 }
@@ -70,6 +71,16 @@ saved_state shared_log::take(std::uint64_t group) {
 bool shared_log::has_entries(std::uint64_t group) const noexcept {
     const auto found = groups_.find(group);
     return found != groups_.end() && found->second.log().last() != log_index();
+}
+
+std::vector<configuration> shared_log::untracked_configurations() const {
+    std::vector<configuration> all;
+    for (const auto& [group, each] : groups_) {
+        if (each.recovered) {
+            all.push_back(each.recovered->members());
+        }
+    }
+    return all;
 }
 
 void shared_log::track(std::uint64_t group, const consensus& member) {
@@ -85,8 +96,7 @@ log_index shared_log::group_log::filed() const noexcept {
 
 std::uint64_t shared_log::append_record(std::span<const std::byte> payload) {
     is_used_.set();
-    const std::array pieces{payload};
-    const std::uint64_t number = journal_.append(log_record_kind, pieces);
+    const std::uint64_t number = journal_.append(log_record_kind, payload);
     journal_.commit();
     return number;
 }
@@ -122,15 +132,7 @@ net::task<> shared_log::run_both(net::scope& children, shared_log* self) {
     children.spawn(self->journal_.run());
     for (;;) {
         co_await self->checkpoint_due_.wait();
-        std::string failure;
-        try {
-            co_await self->checkpoint();
-        } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
-            failure = e.what();
-        }
+        const std::string failure = co_await io_failure_of(self->checkpoint());
         if (!failure.empty()) {
             self->loop_.log(net::log_level::error, raft_component, "raft_checkpoint_failed",
                             "the log of the Raft groups cannot be shortened: " + failure,
@@ -199,7 +201,7 @@ net::task<> shared_log::write_segment(std::uint64_t group, group_log* of) {
     }
     const group_file made{group_file::kind::segment, group, log_index(head.previous.value + entries.size())};
     record_writer file =
-        co_await record_writer::create(folder_ + "/entries" + std::string(unfinished_ending));
+        co_await record_writer::create(fmt::format("{}/entries{}", folder_, unfinished_ending));
     auto next = entries.begin();
     for (std::uint64_t number = 0; next != entries.end(); ++number) {
         crdt::byte_writer payload = head.begin();

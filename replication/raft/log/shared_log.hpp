@@ -12,14 +12,15 @@
 // a busy one. A segment is removed once a snapshot covers it.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
-#include <phoenix/replication/journal/journal.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/log/log_directory.hpp>
 #include <phoenix/replication/raft/log/log_options.hpp>
+#include <phoenix/replication/storage/journal.hpp>
 
 #include <cstdint>
 #include <deque>
@@ -35,7 +36,7 @@ namespace phoenix::replication::raft {
 class shared_log {
 public:
     /// `progressed` is called when durable() or has_failed() may have changed.
-    shared_log(net::loop& owner, std::string folder, const log_options& how, std::uint64_t node,
+    shared_log(net::loop& owner, std::string folder, const log_options& options, node_id node,
                directory_content before, std::function<void()> progressed);
 
     /// Writes records and checkpoints until the task is cancelled.
@@ -51,6 +52,9 @@ public:
     /// True if the log has entries of a group, even of one that was never taken.
     [[nodiscard]] bool has_entries(std::uint64_t group) const noexcept;
 
+    /// Returns the members of each group that has data, but was not passed to track().
+    [[nodiscard]] std::vector<configuration> untracked_configurations() const;
+
     /// Makes checkpoints include this member's vote and log. The member must live until run() has ended.
     void track(std::uint64_t group, const consensus& member);
 
@@ -58,7 +62,8 @@ public:
     /// See log_record::committed for the last argument.
     std::uint64_t append(std::uint64_t group, const output& work, log_index committed = {});
 
-    /// Appends a checkpoint record for one group. Call it after the group was founded, or has installed a snapshot.
+    /// Appends a checkpoint record for one group. Call it after the group was bootstrapped, or has installed a
+    /// snapshot.
     void append_checkpoint(std::uint64_t group);
 
     /// The number of the last durable record.

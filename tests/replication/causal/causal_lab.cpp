@@ -19,17 +19,17 @@ namespace {
 
 } // namespace
 
-lab_process::lab_process(const crdt::replica_id& self, const std::vector<std::uint64_t>& configured,
-                         const causal::causal_options& how, causal::causal_service* other_service)
-    : self(self), listed(self.node, configured), no_peers_(self.node), own_service_(*this, how),
+lab_process::lab_process(const crdt::replica_id& self, const std::vector<node_id>& configured,
+                         const causal::causal_options& options, causal::causal_service* other_service)
+    : self(self), listed(self.node, configured), own_service_(*this, options),
       service(other_service != nullptr ? *other_service : own_service_) {
     service.set_host([this] { wants_tick_ = true; });
-    static_cast<membership_client&>(service).attach(this->self, *this);
+    service.observe(this->self, *this);
 }
 
-causal::publish_result lab_process::say(std::string_view word, const crdt::version_vector& after) {
+std::error_code lab_process::say(std::string_view word, const crdt::version_vector& after) {
     const auto bytes = key_bytes_of(word);
-    return service.publish({bytes.begin(), bytes.end()}, after);
+    return service.publish({bytes.begin(), bytes.end()}, after).error;
 }
 
 void lab_process::deliver(const causal::operation& delivered) {
@@ -61,7 +61,7 @@ void lab_process::dropped(std::span<const std::byte> payload, const std::system_
     lost.emplace(key_text(payload), why.code());
 }
 
-lab_process& causal_lab::start(std::uint64_t node, causal::causal_service* service) {
+lab_process& causal_lab::start(node_id node, causal::causal_service* service) {
     const crdt::replica_id self{node, processes_.size() + 1};
     lab_process& made = processes_.emplace_back(self, configured_, options, service);
     made.listed.merge({.node = node, .incarnation = self.incarnation, .frame_bytes_max = frame_bytes_max});
@@ -74,7 +74,7 @@ void causal_lab::connect(lab_process& one, lab_process& other) {
         wires_.push_back({from, to, link});
         const codec::member& row = from->listed.rows().at(from->self.node);
         to->listed.merge(row);
-        protocol_of(*to).link_up(now_, link, {.replica = from->self, .abilities = row});
+        protocol_of(*to).link_up(now_, link, {.replica = from->self, .capabilities = row});
         to->wants_tick_ = true;
     }
 }

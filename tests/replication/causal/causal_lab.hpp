@@ -10,7 +10,7 @@
 #pragma once
 
 #include <phoenix/replication/causal/causal_service.hpp>
-#include <phoenix/replication/membership/membership.hpp>
+#include <phoenix/replication/cluster/membership.hpp>
 
 #include <cstdint>
 #include <deque>
@@ -26,10 +26,10 @@ namespace phoenix::replication::testing {
 /// One incarnation of a node. Its operations are words, and its state is the set of these words.
 class lab_process final : private causal::handler, private membership {
 public:
-    lab_process(const crdt::replica_id& self, const std::vector<std::uint64_t>& configured,
-                const causal::causal_options& how, causal::causal_service* other_service);
+    lab_process(const crdt::replica_id& self, const std::vector<node_id>& configured,
+                const causal::causal_options& options, causal::causal_service* other_service);
 
-    causal::publish_result say(std::string_view word, const crdt::version_vector& after = {});
+    std::error_code say(std::string_view word, const crdt::version_vector& after = {});
 
     [[nodiscard]] causal::causal_counters counted() const { return service.status().counters; }
 
@@ -67,18 +67,23 @@ private:
     // Causal delivery uses none of the following.
     [[nodiscard]] const crdt::version_vector& joined() const noexcept override { return no_batches_; }
 
-    [[nodiscard]] const peer_table& peers() const noexcept override { return no_peers_; }
+    [[nodiscard]] std::size_t known_nodes() const noexcept override { return 0; }
 
     [[nodiscard]] bool knows_members() const override { return true; }
 
-    [[nodiscard]] std::size_t holders(const crdt::version_vector&) const noexcept override { return 0; }
+    [[nodiscard]] bool has_opened() const noexcept override { return true; }
 
-    [[nodiscard]] std::uint64_t settled_until() const noexcept override { return 0; }
+    [[nodiscard]] std::vector<node_id> other_members() const override { return {}; }
 
-    [[nodiscard]] std::uint64_t last_change_at(const crdt::replica_id&) const noexcept override { return 0; }
+    [[nodiscard]] std::uint64_t incarnation_of(node_id) const noexcept override { return 0; }
+
+    [[nodiscard]] bool has_joined(node_id, const crdt::version_vector&) const noexcept override {
+        return false;
+    }
+
+    [[nodiscard]] bool are_linked(const crdt::replica_id&, node_id) const noexcept override { return false; }
 
     const crdt::version_vector no_batches_;
-    const peer_table no_peers_;
     std::vector<std::string> words_;
     crdt::version_vector stable_;
     /// True if a node would call tick() at the end of this turn.
@@ -107,11 +112,11 @@ public:
     };
 
     /// `configured` is the list of members; if it is empty, every known node is one.
-    explicit causal_lab(std::vector<std::uint64_t> configured = {}, const causal::causal_options& how = {})
-        : options(how), configured_(std::move(configured)) {}
+    explicit causal_lab(std::vector<node_id> configured = {}, const causal::causal_options& settings = {})
+        : options(settings), configured_(std::move(configured)) {}
 
     /// Starts a new incarnation of a node, with `options`. If `service` is given, it replaces the process's own.
-    lab_process& start(std::uint64_t node, causal::causal_service* service = nullptr);
+    lab_process& start(node_id node, causal::causal_service* service = nullptr);
 
     void connect(lab_process& one, lab_process& other);
 
@@ -136,7 +141,7 @@ private:
     /// Returns true if anything happened.
     bool step();
 
-    const std::vector<std::uint64_t> configured_;
+    const std::vector<node_id> configured_;
     std::list<lab_process> processes_;
     std::list<wire> wires_;
     std::uint64_t links_ = 0;

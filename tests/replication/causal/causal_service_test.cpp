@@ -16,14 +16,13 @@ namespace phoenix::replication::testing {
 BOOST_AUTO_TEST_SUITE(causal_service_test)
 
 using namespace std::chrono_literals;
-using causal::publish_result;
 
 namespace {
 
 /// Three members in a full mesh, all of which have loaded.
 struct trio : causal_lab {
-    explicit trio(const causal::causal_options& how = {}, std::vector<std::uint64_t> members = {1, 2, 3})
-        : causal_lab(std::move(members), how), ann(start(1)), bob(start(2)), cat(start(3)) {
+    explicit trio(const causal::causal_options& options = {}, std::vector<node_id> members = {1, 2, 3})
+        : causal_lab(std::move(members), options), ann(start(1)), bob(start(2)), cat(start(3)) {
         link(ann, bob);
         link(bob, cat);
         link(ann, cat);
@@ -54,7 +53,7 @@ struct trio : causal_lab {
 
 BOOST_FIXTURE_TEST_CASE(an_answer_waits_for_its_question, trio) {
     between(ann, cat).is_held = true;
-    BOOST_TEST((ann.say("tea?") == publish_result::delivered));
+    BOOST_TEST((ann.say("tea?") == std::error_code()));
     run_for(1ms);
     bob.say("yes");
     run_for(1ms);
@@ -81,8 +80,8 @@ BOOST_FIXTURE_TEST_CASE(an_operation_that_is_fetched_and_then_pushed_is_delivere
 
 BOOST_FIXTURE_TEST_CASE(an_operation_with_a_token_is_queued_and_holds_up_no_other, trio) {
     ann.say("tea?");
-    BOOST_TEST((cat.say("yes", ann.service.delivered()) == publish_result::queued));
-    BOOST_TEST((cat.say("hello") == publish_result::delivered));
+    BOOST_TEST((cat.say("yes", ann.service.delivered()) == errc::queued));
+    BOOST_TEST((cat.say("hello") == std::error_code()));
     run_for(1s);
     BOOST_TEST(cat.heard == "hello tea? yes ");
     BOOST_TEST(bob.heard == "tea? hello yes ");
@@ -91,7 +90,7 @@ BOOST_FIXTURE_TEST_CASE(an_operation_with_a_token_is_queued_and_holds_up_no_othe
 BOOST_FIXTURE_TEST_CASE(a_handler_may_publish, trio) {
     bob.on_word = [&](const std::string& word) {
         if (word == "ping") {
-            BOOST_TEST((bob.say("pong") == publish_result::queued));
+            BOOST_TEST((bob.say("pong") == errc::queued));
         }
     };
     bob.say("ping");
@@ -168,7 +167,7 @@ BOOST_FIXTURE_TEST_CASE(nothing_waits_for_ever_for_an_operation_whose_only_holde
     isolate(ann);
     isolate(bob);
     BOOST_TEST(cat.service.status().pending.operations == 0U);
-    BOOST_TEST((cat.say("anyone?") == publish_result::delivered));
+    BOOST_TEST((cat.say("anyone?") == std::error_code()));
     run_for(31s);
     BOOST_TEST(cat.heard == "anyone? ");
     BOOST_TEST((cat.lost["rumour"] == std::errc::timed_out));
@@ -257,7 +256,7 @@ BOOST_AUTO_TEST_CASE(an_absent_member_holds_up_stability_until_it_is_forgotten) 
     BOOST_TEST(here.ann.service.status().log.operations == 1U);
     BOOST_TEST(here.ann.service.status().stability_blocker == 3U);
 
-    here.bob.listed.forget(3);
+    here.bob.listed.remove_member(3);
     here.run_for(1s);
     BOOST_TEST(here.ann.is_all_stable());
     BOOST_TEST(here.ann.service.status().log.operations == 0U);
@@ -305,7 +304,7 @@ BOOST_FIXTURE_TEST_CASE(nothing_is_stable_while_a_former_incarnation_is_linked, 
     run_for(5s);
     BOOST_TEST(new_cat.heard == "tea? ");
     BOOST_TEST(ann.service.stable().empty());
-    BOOST_TEST((refusal_of(cat, "more") == errc::overtaken));
+    BOOST_TEST((refusal_of(cat, "more") == errc::fenced));
 
     between(cat, bob).is_held = false;
     run_for(1s);
@@ -325,7 +324,7 @@ BOOST_FIXTURE_TEST_CASE(a_restarted_node_gets_the_state_in_parts_before_it_publi
     isolate(cat);
     frame_bytes_max = 1024;
     lab_process& new_cat = start(3);
-    BOOST_TEST((new_cat.say("back") == publish_result::queued));
+    BOOST_TEST((new_cat.say("back") == errc::queued));
     link(ann, new_cat);
     BOOST_TEST(new_cat.heard == "[" + long_word + "] back ");
     BOOST_TEST(new_cat.counted().fetches == 4U);
@@ -443,7 +442,7 @@ BOOST_FIXTURE_TEST_CASE(frames_that_break_the_protocol_are_refused, trio) {
     bob.say("tea?");
     run_for(1s);
     for (const frame_kind kind : static_cast<const protocol&>(ann.service).kinds()) {
-        refuses(bob, frame::of(kind, lane::control, key_bytes_of("no FlatBuffer")), to_text(kind));
+        refuses(bob, frame::of(kind, lane::control, key_bytes_of("no FlatBuffer")), to_string(kind));
     }
     refuses(bob, encode(causal_report{.about = bobs}), "all operations of the previous one");
     refuses(bob, encode(causal_operations{{{cats}}}), "only its own operations");

@@ -1,14 +1,15 @@
-// Checks the examples in codec/WIRE.md against the bytes that nodes send. Updates the file if `PHOENIX_REWRITE` is set.
+// Checks the examples in docs/reference/wire.md against the bytes that nodes send. Updates the file if
+// `PHOENIX_REWRITE` is set.
+#include <phoenix/codec/frame_compression.hpp>
 #include <phoenix/codec/frame_shortener.hpp>
 #include <phoenix/codec/messages.hpp>
-#include <phoenix/codec/packing.hpp>
 #include <phoenix/crdt/pure_types.hpp>
 #include <phoenix/crdt/sequence.hpp>
-#include <phoenix/replication/anti_entropy/anti_entropy.hpp>
 #include <phoenix/replication/core/identity.hpp>
-#include <phoenix/replication/session/handshake.hpp>
+#include <phoenix/replication/shard/repair/anti_entropy.hpp>
+#include <phoenix/replication/transport/handshake.hpp>
 
-#include "../session/memory_transport.hpp"
+#include "../transport/memory_transport.hpp"
 #include "lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -46,7 +47,7 @@ constexpr std::string_view block_mark = "```hex ";
 
 [[nodiscard]] std::string path_of_document() {
     const char* const source = std::getenv("PHOENIX_SOURCE");
-    return std::string(source != nullptr ? source : ".") + "/codec/WIRE.md";
+    return std::string(source != nullptr ? source : ".") + "/docs/reference/wire.md";
 }
 
 [[nodiscard]] std::string in_hexadecimal(const std::vector<std::byte>& bytes) {
@@ -91,7 +92,8 @@ constexpr std::string_view block_mark = "```hex ";
                                  : is_row ? line.substr(2, line.find(" |", 2) - 2)
                                           : std::string();
         const auto example = made.extract(name);
-        BOOST_TEST((!is_block || !example.empty()), "WIRE.md: this test has no bytes for " << line);
+        BOOST_TEST((!is_block || !example.empty()),
+                   "docs/reference/wire.md: this test has no bytes for " << line);
         if (!example.empty() && is_block) {
             line += "\n" + in_hexadecimal(example.mapped()) + "```";
             in.ignore(std::numeric_limits<std::streamsize>::max(), '`').ignore(3);
@@ -101,28 +103,28 @@ constexpr std::string_view block_mark = "```hex ";
         out += line + "\n";
     }
     for (const auto& [name, bytes] : made) {
-        BOOST_TEST(false, "WIRE.md: expected an example named " << name);
+        BOOST_TEST(false, "docs/reference/wire.md: expected an example named " << name);
     }
     return out;
 }
 
-[[nodiscard]] handshake_options options_of(std::uint64_t node, const type_registry& types) {
-    handshake_options how;
-    how.self = {node, 1000 + node};
-    how.cluster = "tea";
-    how.secret = "sixteen bytes or more";
-    how.types = {{"set", types.at<text_set>().fingerprint()}};
-    how.compressions = 0b11110 | codec::short_forms_bit;
-    how.security.frames = frame_authentication::off;
-    return how;
+[[nodiscard]] handshake_options options_of(node_id node, const type_registry& types) {
+    handshake_options options;
+    options.self = {node, 1000 + node};
+    options.cluster = "tea";
+    options.secret = "sixteen bytes or more";
+    options.types = {{"set", types.at<text_set>().fingerprint()}};
+    options.compressions = 0b11110 | codec::short_forms_bit;
+    options.security.frames = frame_authentication::off;
+    return options;
 }
 
 /// Node 1 dials, and node 2 accepts.
-[[nodiscard]] handshake handshake_of(const handshake_options& how) {
+[[nodiscard]] handshake handshake_of(const handshake_options& options) {
     handshake::moment fresh{.time_us = 1'000'000};
-    fresh.nonce.fill(static_cast<std::byte>(how.self.node));
-    return {how.self.node == 1 ? handshake::side::dialer : handshake::side::acceptor, how, fresh,
-            [](std::uint64_t /*node*/) -> std::uint64_t {
+    fresh.nonce.fill(static_cast<std::byte>(std::uint64_t{options.self.node}));
+    return {options.self.node == 1 ? handshake::side::dialer : handshake::side::acceptor, options, fresh,
+            [](node_id /*node*/) -> std::uint64_t {
                 return 0;
             }};
 }
@@ -170,18 +172,18 @@ void acknowledge_a_batch(examples& made) {
     bench.connect(0, 1);
     bench.settle();
     add(bench, 0, "x", "tea");
-    const std::size_t earlier_reports = bench.sent(1, 0, frame_kind::report).size();
-    bench.pass(report_options().interval);
+    const std::size_t earlier_reports = bench.sent(1, 0, frame_kind::ack).size();
+    bench.pass(ack_options().interval);
     const auto batches = bench.sent(0, 1, frame_kind::batch);
-    const auto reports = bench.sent(1, 0, frame_kind::report);
+    const auto acks = bench.sent(1, 0, frame_kind::ack);
     BOOST_TEST_REQUIRE(batches.size() == 1U);
-    BOOST_TEST_REQUIRE(reports.size() == earlier_reports + 1);
+    BOOST_TEST_REQUIRE(acks.size() == earlier_reports + 1);
     const codec::entry only = codec::batch_view::read(batches[0].payload(), {}).entries()[0];
     BOOST_TEST(std::ranges::equal(only.key, std::as_bytes(std::span("x", 1))));
     made["batch"] = copy_of(batches[0].bytes());
-    const auto with = codec::make_compressor(codec::compression::zlib, codec::packing_window_min);
+    const auto with = codec::make_compressor(codec::compression::zlib, codec::compression_window_min);
     made["packed-batch"] = copy_of(codec::pack(*with, codec::compression::zlib, batches[0].bytes()).bytes());
-    made["report"] = copy_of(reports.back().bytes());
+    made["ack"] = copy_of(acks.back().bytes());
 }
 
 void send_short_forms(examples& made) {
@@ -190,7 +192,7 @@ void send_short_forms(examples& made) {
     bench.settle();
     for (const char* const key : {"x", "y"}) {
         add(bench, 0, key, "tea");
-        bench.pass(report_options().interval);
+        bench.pass(ack_options().interval);
     }
     const codec::identity first = to_wire(bench.replica(0));
     const codec::identity second = to_wire(bench.replica(1));
@@ -200,9 +202,9 @@ void send_short_forms(examples& made) {
         const codec::frame envelope = codec::encode_envelope({1, 2, 3, 4}, {&each, 1});
         made["short-envelope"] = copy_of(batches.shorten(envelope).bytes());
     }
-    codec::frame_shortener reports(second, first, codec::limits().frame_bytes_max);
-    for (const codec::frame& each : bench.sent(1, 0, frame_kind::report)) {
-        const codec::frame sent = reports.shorten(each);
+    codec::frame_shortener acks(second, first, codec::limits().frame_bytes_max);
+    for (const codec::frame& each : bench.sent(1, 0, frame_kind::ack)) {
+        const codec::frame sent = acks.shorten(each);
         made.try_emplace("compact-report", copy_of(sent.bytes()));
         made["short-report"] = copy_of(sent.bytes());
     }
@@ -211,7 +213,7 @@ void send_short_forms(examples& made) {
 /// The `anti_entropy` protocol of one lab node. It is linked to the other node.
 struct comparing_node {
     comparing_node(lab& bench, std::size_t node)
-        : repair(bench.objects(node), bench.machine(node).reports(), {}, {}, {}) {
+        : repair(bench.objects(node), bench.machine(node).acks(), {}, {}, {}) {
         repair.link_up(bench.now(), link, {.replica = bench.replica(1 - node)});
     }
 
@@ -220,7 +222,7 @@ struct comparing_node {
         protocol_output out;
         repair.tick(bench.now(), out);
         for (const auto& [to, frame] : out.frames) {
-            std::string name(codec::to_text(frame.kind()));
+            std::string name(codec::to_string(frame.kind()));
             std::ranges::replace(name, '_', '-');
             made.try_emplace(name, copy_of(frame.bytes()));
             other.repair.receive(bench.now(), link, frame);

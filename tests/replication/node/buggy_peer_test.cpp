@@ -4,12 +4,12 @@
 #include <phoenix/codec/member_messages.hpp>
 #include <phoenix/codec/presence_messages.hpp>
 #include <phoenix/codec/session_messages.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/level.hpp>
 #include <phoenix/replication/presence.hpp>
-#include <phoenix/replication/session/close_reason.hpp>
+#include <phoenix/replication/transport/close_reason.hpp>
 
 #include "sim_lab.hpp"
 
@@ -34,7 +34,7 @@ using words = crdt::or_set<std::string>;
 /// Adds frames to those of an ordinary node.
 class frame_injector final : public protocol {
 public:
-    void send(std::uint64_t node, codec::frame frame) {
+    void send(node_id node, codec::frame frame) {
         waiting_.send(links_.at(node), std::move(frame));
         request_tick();
     }
@@ -64,20 +64,20 @@ struct buggy_trio {
         write(one, "first");
     }
 
-    [[nodiscard]] static node_options options(std::uint64_t id) {
+    [[nodiscard]] static node_options options(node_id id) {
         node_options made = sim_lab::options(id, {"10.0.0.1:7000", "10.0.0.2:7000"});
         made.directory = id < 3 ? "/" : "";
         made.durability.journal.segment_bytes = made.durability.snapshot_after_bytes = 64UL * 1024;
         return made;
     }
 
-    void send(std::uint64_t node, codec::frame frame) {
+    void send(node_id node, codec::frame frame) {
         injector.send(node, std::move(frame));
         lab.all.run_for(500ms);
     }
 
     void write(const sim_peer& peer, const std::string& word) {
-        peer->open<words>("words").edit([&](auto set) { set.add(word); });
+        peer->open<words>("words").update([&](auto set) { set.add(word); });
         lab.all.run_for(100ms);
     }
 
@@ -99,7 +99,7 @@ struct buggy_trio {
 
     /// Returns a report in which node 3 acknowledges one batch more than node 1 has made.
     [[nodiscard]] codec::frame high_acknowledgement() const {
-        return codec::encode(codec::report{
+        return codec::encode(codec::ack{
             {{.about = to_wire(buggy->self()), .has = {{to_wire(one->self()), one->mark().number + 1}}}}});
     }
 
@@ -120,8 +120,9 @@ struct buggy_trio {
     void expect_service() {
         for (const auto& [writer, other] : {std::pair(&one, 2U), std::pair(&two, 1U)}) {
             write(*writer, "more");
-            BOOST_TEST(
-                std::ranges::count((*writer)->acknowledged((*writer)->mark(), level::all).nodes, other) == 1);
+            BOOST_TEST(std::ranges::count(
+                           (*writer)->acknowledged((*writer)->mark(), consistency_level::all).value.nodes,
+                           node_id(other)) == 1);
         }
     }
 
@@ -143,7 +144,8 @@ BOOST_FIXTURE_TEST_CASE(wire_ack_one_too_high, buggy_trio) {
     send(2, high_acknowledgement());
     two->cut(3);
     write(one, "second");
-    BOOST_TEST(one->acknowledged(one->mark(), level::all).missing == std::vector<std::uint64_t>{3});
+    BOOST_TEST(one->acknowledged(one->mark(), consistency_level::all).value.missing ==
+               std::vector<node_id>{3});
     BOOST_TEST((one->self() == before));
     BOOST_TEST(!two.has_said("reported batch"));
     expect_service();
@@ -164,7 +166,7 @@ BOOST_FIXTURE_TEST_CASE(an_unmade_batch_cannot_be_confirmed_as_durable, buggy_tr
     send(1, codec::encode(codec::durable_batches{{{to_wire(one->self()), 2}}}));
     write(one, "second");
     lab.all.run_for(2s);
-    BOOST_TEST(!one->acknowledged(one->mark(), level::all.durable()).is_met);
+    BOOST_TEST(!one->acknowledged(one->mark(), consistency_level::all.durable()).is_ok());
 }
 
 BOOST_FIXTURE_TEST_CASE(wire_stamp_returns_from_journal, buggy_trio) {
@@ -190,7 +192,7 @@ BOOST_AUTO_TEST_CASE(a_node_outlives_any_incarnation_that_a_peer_makes_up) {
         const std::uint64_t claimed[] = {all.one->self().incarnation + 1,
                                          incarnation_max_at(all.two->cluster_time()), number_max};
         all.send(2, codec::encode(codec::members{{{.node = 1, .incarnation = claimed[choice]}}}));
-        BOOST_TEST(!all.one->is_overtaken());
+        BOOST_TEST(!all.one->is_fenced());
         all.lab.all.run_for(3s);
         all.expect_service();
         all.restart();
@@ -201,12 +203,12 @@ BOOST_AUTO_TEST_CASE(a_node_outlives_any_incarnation_that_a_peer_makes_up) {
 BOOST_FIXTURE_TEST_CASE(a_process_is_overtaken_only_while_the_later_one_runs, buggy_trio) {
     const sim_peer& later = lab.add(options(1));
     lab.all.run_for(40s);
-    BOOST_TEST((one->is_overtaken() && !later->is_overtaken()));
+    BOOST_TEST((one->is_fenced() && !later->is_fenced()));
     lab.all.isolate(one.machine());
     lab.all.run_for(40s);
     lab.all.rejoin(one.machine());
     lab.all.run_for(10s);
-    BOOST_TEST((one->is_overtaken() && !later->is_overtaken()));
+    BOOST_TEST((one->is_fenced() && !later->is_fenced()));
     lab.all.kill(later.machine());
     lab.all.run_for(12s);
     expect_service();
@@ -218,11 +220,11 @@ BOOST_FIXTURE_TEST_CASE(a_node_with_the_highest_listing_can_be_forgotten, buggy_
     }
     const sim_peer& newcomer = lab.add(options(4));
     lab.all.run_for(1s);
-    BOOST_TEST(newcomer->forget(9));
+    BOOST_TEST(newcomer->remove_member(9));
     restart();
     expect_service();
     BOOST_TEST(one->status().peer_counts.linked == 2U);
-    BOOST_TEST(!one->forget(9));
+    BOOST_TEST(!one->remove_member(9));
 }
 
 BOOST_FIXTURE_TEST_CASE(an_invalid_entry_is_named_and_leaves_the_nodes_equal, buggy_trio) {
@@ -230,7 +232,7 @@ BOOST_FIXTURE_TEST_CASE(an_invalid_entry_is_named_and_leaves_the_nodes_equal, bu
     writer.add(set_type(), key_bytes_of("good"), tea());
     writer.add(set_type(), key_bytes_of("wrong\n"), key_bytes_of("junk"));
     send(1, writer.finish(codec::batch_head{to_wire(buggy->self()), 1, 1, {}}));
-    BOOST_TEST(one.has_said("node " + to_text(buggy->self()) + " sent batch 1"));
+    BOOST_TEST(one.has_said("node " + to_string(buggy->self()) + " sent batch 1"));
     BOOST_TEST(one.has_said(R"(key "wrong\x0a" of type "set")"));
     BOOST_TEST(one->open<words>("good")->size() == two->open<words>("good")->size());
 }
@@ -242,7 +244,8 @@ BOOST_FIXTURE_TEST_CASE(a_type_is_skipped_only_if_some_node_has_announced_it, bu
     send(2, codec::encode(
                 codec::members{{{.node = 3, .incarnation = buggy->self().incarnation, .skipped = {0x77}}}}));
     send(2, batch(0x77));
-    BOOST_TEST(two.has_said("skipped data from node " + to_text(buggy->self()) + " of the unknown type 0x"));
+    BOOST_TEST(
+        two.has_said("skipped data from node " + to_string(buggy->self()) + " of the unknown type 0x"));
 }
 
 BOOST_FIXTURE_TEST_CASE(a_falsely_announced_type_does_not_outlast_its_member, buggy_trio) {
@@ -252,7 +255,7 @@ BOOST_FIXTURE_TEST_CASE(a_falsely_announced_type_does_not_outlast_its_member, bu
     BOOST_TEST_REQUIRE(!one->objects().skipped_types().empty());
     lab.all.kill(buggy.machine());
     lab.all.run_for(10s);
-    BOOST_TEST(one->forget(3));
+    BOOST_TEST(one->remove_member(3));
     expect_service();
     restart();
     expect_service();
@@ -292,7 +295,7 @@ BOOST_FIXTURE_TEST_CASE(a_batch_cannot_claim_the_numbers_of_later_ones, buggy_tr
 
 BOOST_FIXTURE_TEST_CASE(a_watermark_of_unreported_batches_drops_no_state, buggy_trio) {
     send(2, codec::encode(codec::watermark{.has = {{to_wire(one->self()), 2}}}));
-    BOOST_TEST(two->status().forgetting.reloads == 0U);
+    BOOST_TEST(two->status().gc.reloads == 0U);
     BOOST_TEST(two.has_said("sent a watermark"));
     expect_service();
 }

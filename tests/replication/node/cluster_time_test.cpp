@@ -31,7 +31,7 @@ void add_timed_types(type_registry& types) {
 
 void fill(const sim_peer& peer, const std::string& key, std::chrono::seconds life) {
     object<basket> handle = peer->open<basket>(key);
-    handle.edit([](auto set) { set.add("tea"); });
+    handle.update([](auto set) { set.add("tea"); });
     handle.expire_after(life);
 }
 
@@ -47,7 +47,7 @@ void fill(const sim_peer& peer, const std::string& key, std::chrono::seconds lif
 struct fleet : sim_lab {
     /// The clocks are slow by `slow` at the first start, and are then set right.
     explicit fleet(std::chrono::seconds slow = 0s) {
-        for (std::uint64_t id = 1; id <= 3; ++id) {
+        for (node_id id = 1; id <= 3; ++id) {
             node_options chosen = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
             chosen.directory = "/";
             chosen.durability.journal.segment_bytes = 256UL * 1024;
@@ -198,7 +198,7 @@ BOOST_AUTO_TEST_CASE(a_majority_confirms_the_time_without_the_absent_member) {
 BOOST_AUTO_TEST_CASE(one_disk_keeps_the_time_for_nodes_without_disks) {
     fleet here(1h);
     here.power_off({1, 2, 3});
-    here[1].how.directory = here[2].how.directory = "";
+    here[1].options.directory = here[2].options.directory = "";
     here.start({1, 2, 3});
     here.expect_session();
 }
@@ -207,7 +207,7 @@ BOOST_AUTO_TEST_CASE(the_offset_survives_snapshots_that_are_written_with_a_provi
     fleet here(1h);
     const sim_peer& alone = here.restart_alone(0s);
     for (char letter = 'a'; letter < 'm'; ++letter) {
-        alone->open<basket>("large").edit([&](auto set) { set.add(std::string(60'000, letter)); });
+        alone->open<basket>("large").update([&](auto set) { set.add(std::string(60'000, letter)); });
         here.all.run_for(500ms);
     }
     BOOST_TEST_REQUIRE(alone->status().durability.value_or(durability_status()).snapshots > 0U);
@@ -235,19 +235,19 @@ BOOST_AUTO_TEST_CASE(deadlines_that_were_set_with_a_wrong_time_are_corrected) {
     for (const bool has_disk : {true, false}) {
         for (const std::chrono::hours wrong : {-1h, 1h}) {
             fleet here;
-            here[3].how.directory = has_disk ? "/" : "";
+            here[3].options.directory = has_disk ? "/" : "";
             fill(here.restart_alone(wrong, 70s), "new", 1min);
             const net::nanoseconds end = here.all.elapsed() + 1min;
             here.heal();
             here.expect_end("new", end);
-            BOOST_TEST(!here[3]->is_overtaken());
+            BOOST_TEST(!here[3]->is_fenced());
         }
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_stamp_of_a_fast_clock_does_not_win_against_later_writes) {
     const auto write = [](const sim_peer& peer, const std::string& text) {
-        peer->open<title>("title").change([&](title& state, const crdt::replica_id& self) {
+        peer->open<title>("title").update([&](title& state, const crdt::replica_id& self) {
             return state.set(self, text, peer->objects().stamp());
         });
     };
@@ -276,8 +276,8 @@ BOOST_AUTO_TEST_CASE(a_node_that_has_met_nobody_deletes_only_if_it_names_no_peer
 BOOST_AUTO_TEST_CASE(a_node_that_took_itself_for_the_whole_cluster_is_outvoted) {
     fleet here;
     here.power_off({3});
-    here[3].how.directory = "";
-    here[3].how.peers.clear();
+    here[3].options.directory = "";
+    here[3].options.peers.clear();
     here.set_clocks({3}, 1h);
     here.all.isolate(here[3].machine());
     here.start({3});

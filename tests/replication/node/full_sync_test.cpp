@@ -1,6 +1,6 @@
 // Full syncs on request, and the ratio of converged members.
 #include <phoenix/net/deadline.hpp>
-#include <phoenix/replication/delta/full_sync.hpp>
+#include <phoenix/replication/result.hpp>
 
 #include "../telemetry/scrape.hpp"
 #include "sim_lab.hpp"
@@ -19,11 +19,12 @@ namespace {
 
 using namespace std::chrono_literals;
 using basket = crdt::or_set<std::string>;
-using pending_sync = std::shared_ptr<std::optional<full_sync_result>>;
+using pending_sync = std::shared_ptr<std::optional<result<transfer_status>>>;
 
-net::task<> keep_result(net::task<full_sync_result> work, net::nanoseconds timeout, pending_sync pending) {
+net::task<> keep_result(net::task<result<transfer_status>> work, net::nanoseconds timeout,
+                        pending_sync pending) {
     try {
-        const full_sync_result result = co_await net::with_deadline(std::move(work), timeout);
+        const result<transfer_status> result = co_await net::with_deadline(std::move(work), timeout);
         *pending = result;
     } catch (const std::system_error& e) {
         BOOST_TEST((e.code() == net::errc::timed_out), e.what());
@@ -34,7 +35,7 @@ net::task<> keep_result(net::task<full_sync_result> work, net::nanoseconds timeo
 /// transfer.
 struct sync_lab : sim_lab {
     explicit sync_lab(void (*adjust)(node_options&) = [](node_options&) {}) {
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             node_options chosen = options(id, {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"});
             chosen.repair.interval = chosen.repair.scrub_interval = 0s;
             chosen.delta.transfer_window_bytes = 1;
@@ -48,13 +49,13 @@ struct sync_lab : sim_lab {
         all.run_for(3s);
     }
 
-    [[nodiscard]] sim_peer& at(std::uint64_t id) const { return *peers[id - 1]; }
+    [[nodiscard]] sim_peer& at(node_id id) const { return *peers[id - 1]; }
 
-    void put(std::uint64_t id, const std::string& key, const std::string& element) const {
-        at(id)->open<basket>(key).edit([&](auto set) { set.add(element); });
+    void put(node_id id, const std::string& key, const std::string& element) const {
+        at(id)->open<basket>(key).update([&](auto set) { set.add(element); });
     }
 
-    [[nodiscard]] bool has(std::uint64_t id, const std::string& key) const {
+    [[nodiscard]] bool has(node_id id, const std::string& key) const {
         return !at(id)->open<basket>(key)->empty();
     }
 
@@ -65,8 +66,8 @@ struct sync_lab : sim_lab {
     }
 
     /// Makes node 1 request a full sync.
-    pending_sync start(std::uint64_t peer, net::nanoseconds timeout = 10min) const {
-        auto pending = std::make_shared<std::optional<full_sync_result>>();
+    pending_sync start(node_id peer, net::nanoseconds timeout = 10min) const {
+        auto pending = std::make_shared<std::optional<result<transfer_status>>>();
         at(1).machine().here().spawn(keep_result(at(1)->request_full_sync(peer), timeout, pending));
         return pending;
     }
@@ -82,12 +83,17 @@ struct sync_lab : sim_lab {
         return pending;
     }
 
+    /// The result of the last finish().
+    result<> last;
+
     [[nodiscard]] std::string finish(const pending_sync& pending) {
         BOOST_TEST_REQUIRE(all.run_until([&] { return pending->has_value(); }, 60s));
-        return to_text(pending->value());
+        const result<transfer_status>& synced = pending->value();
+        last = synced;
+        return synced ? "received " + std::to_string(synced.value.objects) + " objects" : synced.reason;
     }
 
-    [[nodiscard]] std::string sync(std::uint64_t peer) { return finish(start(peer)); }
+    [[nodiscard]] std::string sync(node_id peer) { return finish(start(peer)); }
 
     std::vector<sim_peer*> peers;
 };
@@ -101,7 +107,7 @@ BOOST_AUTO_TEST_CASE(a_full_sync_brings_all_objects_although_the_vectors_are_equ
         nodes.all.run_for(3s);
         BOOST_TEST((nodes.at(1)->status().has == nodes.at(2)->status().has));
         BOOST_TEST(!nodes.has(1, key));
-        BOOST_TEST(nodes.sync(2) == "received 10 objects from node 2");
+        BOOST_TEST(nodes.sync(2) == "received 10 objects");
         BOOST_TEST(nodes.has(1, key));
     }
 }
@@ -109,6 +115,7 @@ BOOST_AUTO_TEST_CASE(a_full_sync_brings_all_objects_although_the_vectors_are_equ
 BOOST_AUTO_TEST_CASE(a_full_sync_needs_a_link) {
     sync_lab nodes;
     BOOST_TEST(nodes.sync(9).starts_with("expected a link to node 9"));
+    BOOST_TEST((nodes.last.error == errc::not_linked && nodes.last.outcome == outcome::rejected));
     BOOST_TEST(nodes.sync(1).starts_with("expected a link to node 1"));
 }
 
@@ -116,7 +123,8 @@ BOOST_AUTO_TEST_CASE(a_second_request_is_refused_while_the_first_goes_on) {
     sync_lab nodes;
     const pending_sync first = nodes.start_and_reach_middle();
     BOOST_TEST(nodes.sync(3).starts_with("expected one state transfer at a time"));
-    BOOST_TEST(nodes.finish(first) == "received 10 objects from node 2");
+    BOOST_TEST((nodes.last.error == errc::busy && nodes.last.outcome == outcome::rejected));
+    BOOST_TEST(nodes.finish(first) == "received 10 objects");
 }
 
 BOOST_AUTO_TEST_CASE(a_broken_link_is_reported_and_the_next_full_sync_starts_anew) {
@@ -124,9 +132,10 @@ BOOST_AUTO_TEST_CASE(a_broken_link_is_reported_and_the_next_full_sync_starts_ane
     const pending_sync first = nodes.start_and_reach_middle();
     nodes.at(2)->cut(1);
     BOOST_TEST(nodes.finish(first).starts_with("the link to node 2 ended"));
+    BOOST_TEST((nodes.last.error == errc::closed && nodes.last.outcome == outcome::unknown));
     nodes.at(2)->heal(1);
     nodes.all.run_for(15s);
-    BOOST_TEST(nodes.sync(2) == "received 10 objects from node 2");
+    BOOST_TEST(nodes.sync(2) == "received 10 objects");
 }
 
 BOOST_AUTO_TEST_CASE(the_transfer_outlives_a_cancelled_wait) {
@@ -157,18 +166,18 @@ BOOST_AUTO_TEST_CASE(concurrent_writes_and_removals_hold_and_survive_a_power_los
     nodes.all.lose_power(nodes.at(1).machine());
     nodes.all.start(nodes.at(1).machine());
     nodes.all.run_for(15s);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         BOOST_TEST((nodes.has(id, "mine") && nodes.has(id, "theirs")));
         BOOST_TEST(nodes.at(id)->status().objects == 2U);
     }
 }
 
 BOOST_AUTO_TEST_CASE(removals_that_only_the_peer_remembers_are_not_published_again) {
-    sync_lab nodes([](node_options& options) { options.forgetting.is_enabled = options.id != 2; });
+    sync_lab nodes([](node_options& options) { options.gc.is_enabled = options.id != 2; });
     BOOST_TEST(nodes.at(2)->open<basket>("0").remove());
     nodes.all.run_for(5s);
     BOOST_TEST(nodes.at(1)->status().objects == 9U);
-    BOOST_TEST(nodes.sync(2) == "received 10 objects from node 2");
+    BOOST_TEST(nodes.sync(2) == "received 10 objects");
     nodes.all.run_for(5s);
     BOOST_TEST(nodes.at(1)->status().objects == 9U);
     BOOST_TEST(nodes.at(1)->status().delta.objects_published == 0U);
@@ -178,7 +187,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_has_missed_a_forgotten_removal_is_not_asked) {
     sync_lab nodes;
     nodes.all.isolate(nodes.at(3).machine());
     nodes.all.run_for(7s);
-    BOOST_TEST_REQUIRE(nodes.at(1)->forget(3));
+    BOOST_TEST_REQUIRE(nodes.at(1)->remove_member(3));
     BOOST_TEST(nodes.at(1)->open<basket>("0").remove());
     nodes.all.run_for(5s);
     BOOST_TEST_REQUIRE(nodes.at(1)->status().objects == 9U);
@@ -191,7 +200,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_has_missed_a_forgotten_removal_is_not_asked) {
         nodes.all.run_for(attempt * attempt * 5us);
     }
     BOOST_TEST(results.find("lacks removals") != std::string::npos);
-    BOOST_TEST(results.ends_with("received 9 objects from node 3"));
+    BOOST_TEST(results.ends_with("received 9 objects"));
 }
 
 BOOST_AUTO_TEST_CASE(an_object_that_is_too_large_fails_the_sync_but_leaves_the_node_complete) {
@@ -204,6 +213,7 @@ BOOST_AUTO_TEST_CASE(an_object_that_is_too_large_fails_the_sync_but_leaves_the_n
         nodes.all.run_for(1s);
     }
     BOOST_TEST(nodes.sync(2).starts_with("expected all data from node 2"));
+    BOOST_TEST((nodes.last.error == errc::incomplete));
     BOOST_TEST(nodes.at(1)->objects().skipped_types().empty());
 }
 
@@ -224,7 +234,7 @@ BOOST_AUTO_TEST_CASE(only_linked_members_that_were_found_equal_count_as_converge
     BOOST_TEST(ratio() == 0.5);
     nodes.all.kill(nodes.at(2).machine());
     BOOST_TEST(ratio() == 0);
-    BOOST_TEST((nodes.at(1)->forget(2) && nodes.at(1)->forget(3)));
+    BOOST_TEST((nodes.at(1)->remove_member(2) && nodes.at(1)->remove_member(3)));
     BOOST_TEST(ratio() == 1);
 }
 

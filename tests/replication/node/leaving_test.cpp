@@ -1,7 +1,7 @@
-// Nodes leave an agreed member list, and hand over their data, their key groups and their votes.
+// Nodes leave an agreed member list, and hand over their data, their shards and their votes.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/causal/causal_service.hpp>
-#include <phoenix/replication/level.hpp>
+#include <phoenix/replication/consistency_level.hpp>
 
 #include "../from_environment.hpp"
 #include "member_lab.hpp"
@@ -61,12 +61,13 @@ struct placed_load {
     net::task<> run(placed_counters* through) {
         for (int next = 0; !is_stopping; ++next) {
             const std::string key = std::to_string(next % keys);
-            const placement::write_result written =
-                co_await through->space.write(through->increment, key, 1, level::majority, 1s);
+            const result<acknowledgements> written =
+                co_await through->space.update(through->increment, key, 1, consistency_level::majority, 1s);
             ++(written ? acknowledged : unacknowledged);
             least[key] += written ? 1 : 0;
-            const auto found = co_await through->space.read<crdt::folding_counter>(key, level::majority, 1s);
-            stale_reads += found && (found.value ? found.value->value() : 0) < least[key] ? 1 : 0;
+            const auto found =
+                co_await through->space.read<crdt::folding_counter>(key, consistency_level::majority, 1s);
+            stale_reads += found && found.value.value() < least[key] ? 1 : 0;
             co_await net::sleep_for(2ms);
         }
     }
@@ -75,8 +76,9 @@ struct placed_load {
     net::task<> add_up(placed_counters* through) {
         for (int next = 0; next < keys; ++next) {
             const std::string key = std::to_string(next);
-            const auto found = co_await through->space.read<crdt::folding_counter>(key, level::majority, 1s);
-            total += found && found.value ? found.value->value() : 0;
+            const auto found =
+                co_await through->space.read<crdt::folding_counter>(key, consistency_level::majority, 1s);
+            total += found ? found.value.value() : 0;
         }
     }
 
@@ -95,7 +97,7 @@ BOOST_AUTO_TEST_SUITE(leaving_test)
 
 BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
     lab here;
-    here.found({disk, memory});
+    here.bootstrap({disk, memory});
     const host& first = here[1];
     here.all.cut(*first.machine, *here[3].machine);
     first.write("last");
@@ -104,7 +106,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
     BOOST_CHECK_THROW(first.write("late"), std::system_error);
 
     first.self->heal(2);
-    BOOST_TEST(here.finish(first, first.members->leave()).is_committed());
+    BOOST_TEST(here.finish(first, first.members->leave()).is_ok());
     BOOST_TEST(here[3].holds("last"));
     here.all.stop(*first.machine);
     here.all.run_for(1500ms);
@@ -118,42 +120,42 @@ BOOST_AUTO_TEST_CASE(a_leaving_leader_hands_over_its_writes_and_its_vote) {
 BOOST_AUTO_TEST_CASE(a_second_request_to_leave_does_not_set_back_the_first) {
     step_recorder recorder;
     lab here;
-    here.found({disk, memory});
+    here.bootstrap({disk, memory});
     host& leaving = here[3];
     leaving.own_protocol = &recorder;
     leaving.before_leaving = &take_a_tenth_of;
     here.restart(leaving);
     here.all.run_for(4s);
-    std::optional<list_outcome> first;
+    std::optional<result<std::uint64_t>> first;
     leaving.machine->here().spawn(store_outcome(leaving.members->leave(5s), &first));
-    BOOST_TEST(here.finish(leaving, leaving.members->leave(30s)).is_committed());
-    BOOST_TEST(first.value().is_committed());
+    BOOST_TEST(here.finish(leaving, leaving.members->leave(30s)).is_ok());
+    BOOST_TEST(first.value().is_ok());
     BOOST_TEST((recorder.steps == std::vector{leaving_step::handing_over, leaving_step::done}));
 }
 
 BOOST_AUTO_TEST_CASE(if_the_last_two_voters_leave_at_once_one_stays_and_writes_again) {
     lab here;
-    here.found({disk, memory});
-    std::optional<list_outcome> first;
+    here.bootstrap({disk, memory});
+    std::optional<result<std::uint64_t>> first;
     here[1].machine->here().spawn(store_outcome(here[1].members->leave(), &first));
-    const list_outcome second = here.finish(here[2], here[2].members->leave());
+    const result<std::uint64_t> second = here.finish(here[2], here[2].members->leave());
     here.all.run_for(10s);
-    const list_outcome other = first.value_or(list_outcome());
-    BOOST_TEST_REQUIRE(other.is_committed() != second.is_committed());
-    BOOST_TEST(is_outcome(second.is_committed() ? other : second, rejected, "no other member can vote"));
+    const result<std::uint64_t> other = first.value();
+    BOOST_TEST_REQUIRE(other.is_ok() != second.is_ok());
+    BOOST_TEST(is_outcome(second.is_ok() ? other : second, rejected, "no other member can vote"));
 
-    const host& staying = here[second.is_committed() ? 1 : 2];
+    const host& staying = here[second.is_ok() ? 1 : 2];
     staying.write("again");
     const host& newcomer = here.add(disk, &staying);
     here.all.run_for(4s);
     BOOST_TEST(newcomer.holds("again"));
     BOOST_TEST(staying.members->status().voters == (ids{staying.id, 4}));
-    BOOST_TEST(here.finish(staying, staying.members->leave()).is_committed());
+    BOOST_TEST(here.finish(staying, staying.members->leave()).is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_waits_for_every_linked_member_since_a_majority_may_be_leaving_too) {
     lab here;
-    here.found({memory, memory, memory});
+    here.bootstrap({memory, memory, memory});
     for (const std::size_t id : {2, 3, 4}) {
         here.all.clog(*here[id].machine, *here[1].machine);
     }
@@ -162,13 +164,13 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_waits_for_every_linked_member_since_a_majori
     BOOST_TEST((here[2].holds("last") && here[3].holds("last")));
 
     here.all.unclog(*here[4].machine, *here[1].machine);
-    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_ok());
     BOOST_TEST(here[1].holds("last"));
 }
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_also_hands_over_the_writes_that_it_has_acknowledged_while_waiting) {
     lab here;
-    here.found({memory, memory, memory, memory});
+    here.bootstrap({memory, memory, memory, memory});
     const host& leaving = here[5];
     here.all.kill(*here[3].machine);
     here.all.kill(*here[4].machine);
@@ -179,16 +181,16 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_also_hands_over_the_writes_that_it_has_ackno
     here.all.run_for(7s);
 
     // Nodes 1 and 2 become a majority of the other members. Both have the early write, but node 2 lacks the late one.
-    BOOST_TEST(here.finish(here[1], here[1].members->remove(4)).is_committed());
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(4)).is_ok());
     BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(2s)), unknown, "too few members have"));
     here.all.rejoin(*here[2].machine);
-    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_committed());
+    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_ok());
     BOOST_TEST(here[2].holds("late"));
 }
 
 BOOST_AUTO_TEST_CASE(a_durable_write_survives_a_power_failure_right_after_its_node_has_left) {
     lab here;
-    here.found({disk_with_data, disk_with_data});
+    here.bootstrap({disk_with_data, disk_with_data});
     const host& staying = here[2];
     const host& leaving = here[3];
     here.all.stall_disk(*staying.machine, 4s);
@@ -196,7 +198,7 @@ BOOST_AUTO_TEST_CASE(a_durable_write_survives_a_power_failure_right_after_its_no
     BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(2s)), unknown,
                           "node 2 has not confirmed that the data is on its disk"));
 
-    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_committed());
+    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_ok());
     for (const host& each : here.hosts) {
         here.all.lose_power(*each.machine);
     }
@@ -209,13 +211,13 @@ BOOST_AUTO_TEST_CASE(a_durable_write_survives_a_power_failure_right_after_its_no
 
 BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_can_return_with_the_only_copy_of_a_reset) {
     lab here;
-    here.found({disk_with_data, memory});
+    here.bootstrap({disk_with_data, memory});
     const host& leaving = here[2];
     const host& counting = here[3];
     for (int run = 0; run < 2; ++run) {
         here.restart(counting);
         here.all.run_for(4s);
-        counting.hits().edit([](auto hits) { hits.increment(); });
+        counting.hits().update([](auto hits) { hits.increment(); });
         here.all.run_for(1s);
     }
     // A fourth node keeps the counts, and misses the reset.
@@ -223,8 +225,8 @@ BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_can_return_with_the_only_co
     here.all.run_for(4s);
     here.all.isolate(*keeping.machine);
     here.all.run_for(7s);
-    leaving.hits().edit([](auto hits) { hits.reset(); });
-    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave()), committed, "keep the directory"));
+    leaving.hits().update([](auto hits) { hits.reset(); });
+    BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave()), ok, "keep the directory"));
     BOOST_TEST(leaving.has_logged("left_for_now"));
     here.all.stop(*leaving.machine);
     here.all.run_for(2s);
@@ -235,7 +237,7 @@ BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_can_return_with_the_only_co
     here.all.rejoin(*keeping.machine);
     here.all.run_for(20s);
     BOOST_TEST_REQUIRE(counting.hits()->value() == 2);
-    BOOST_TEST(counting.self->status().forgetting.fold_blocked_by == 2U);
+    BOOST_TEST(counting.self->status().gc.fold_blocked_by == 2U);
 
     here.all.start(*leaving.machine);
     here.all.run_for(20s);
@@ -244,20 +246,20 @@ BOOST_AUTO_TEST_CASE(the_last_node_with_data_on_disk_can_return_with_the_only_co
 
 BOOST_AUTO_TEST_CASE(if_the_last_two_nodes_with_data_on_disk_leave_at_once_one_is_expected_back) {
     lab here;
-    here.found({disk_with_data, disk_with_data});
-    std::optional<list_outcome> other;
+    here.bootstrap({disk_with_data, disk_with_data});
+    std::optional<result<std::uint64_t>> other;
     here[2].machine->here().spawn(store_outcome(here[2].members->leave(), &other));
-    BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_ok());
     here.all.run_for(10s);
-    BOOST_TEST(other.value_or(list_outcome()).is_committed());
+    BOOST_TEST(other.value().is_ok());
     BOOST_TEST(here[2].has_logged("left_for_now") != here[3].has_logged("left_for_now"));
 }
 
 BOOST_AUTO_TEST_CASE(the_last_two_nodes_with_data_on_disk_do_not_rely_on_a_newcomer_that_has_saved_nothing) {
     lab here;
-    here.found({disk, disk, disk_with_data, disk_with_data, disk_with_data});
+    here.bootstrap({disk, disk, disk_with_data, disk_with_data, disk_with_data});
     const host& newcomer = here[4];
-    BOOST_TEST(here.finish(newcomer, newcomer.members->leave()).is_committed());
+    BOOST_TEST(here.finish(newcomer, newcomer.members->leave()).is_ok());
     here.all.kill(*newcomer.machine);
     here[5].write("last");
     here.all.run_for(1s);
@@ -268,15 +270,15 @@ BOOST_AUTO_TEST_CASE(the_last_two_nodes_with_data_on_disk_do_not_rely_on_a_newco
     here.all.start(*newcomer.machine);
     here.all.run_for(500ms);
     here.all.stall_disk(*newcomer.machine, 8s);
-    std::optional<list_outcome> other;
+    std::optional<result<std::uint64_t>> other;
     here[5].machine->here().spawn(store_outcome(here[5].members->leave(30s), &other));
     BOOST_TEST(
         is_outcome(here.finish(here[6], here[6].members->leave(5s)), unknown, "node 4 has not confirmed"));
     BOOST_TEST(!other.has_value());
 
-    BOOST_TEST(here.finish(here[6], here[6].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[6], here[6].members->leave()).is_ok());
     here.all.run_for(2s);
-    BOOST_TEST(other.value_or(list_outcome()).is_committed());
+    BOOST_TEST(other.value().is_ok());
     for (const host& each : here.hosts) {
         here.all.lose_power(*each.machine);
     }
@@ -287,48 +289,48 @@ BOOST_AUTO_TEST_CASE(the_last_two_nodes_with_data_on_disk_do_not_rely_on_a_newco
 
 BOOST_AUTO_TEST_CASE(a_node_that_was_removed_for_now_leaves_for_good) {
     lab here;
-    here.found({memory, memory});
+    here.bootstrap({memory, memory});
     here.all.isolate(*here[3].machine);
     for (int run = 0; run < 2; ++run) {
-        here[2].hits().edit([](auto hits) { hits.increment(); });
+        here[2].hits().update([](auto hits) { hits.increment(); });
         here.all.run_for(1s);
         here.restart(here[2]);
         here.all.run_for(7s);
     }
-    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_committed());
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_ok());
     BOOST_TEST(is_outcome(here.finish(here[3], here[3].members->leave()), unknown, "the voters"));
-    BOOST_TEST(here[2].self->status().forgetting.fold_blocked_by == 3U);
+    BOOST_TEST(here[2].self->status().gc.fold_blocked_by == 3U);
 
     here.all.rejoin(*here[3].machine);
-    BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_ok());
     here.all.kill(*here[3].machine);
     here.all.run_for(10s);
-    BOOST_TEST(here[2].self->status().forgetting.fold_blocked_by == 0U);
+    BOOST_TEST(here[2].self->status().gc.fold_blocked_by == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(nodes_that_leave_at_once_wait_for_the_disk_of_the_one_that_stays) {
     lab here;
-    here.found({disk_with_data, disk_with_data, disk_with_data, disk_with_data});
+    here.bootstrap({disk_with_data, disk_with_data, disk_with_data, disk_with_data});
     here.all.stall_disk(*here[5].machine, 5s);
     here[2].write("last");
-    std::array<std::optional<list_outcome>, 3> left;
-    for (std::size_t place = 0; place < left.size(); ++place) {
-        const host& leaving = here[2 + place];
+    std::array<std::optional<result<std::uint64_t>>, 3> left;
+    for (std::size_t index = 0; index < left.size(); ++index) {
+        const host& leaving = here[2 + index];
         here.all.run_for(10ms);
-        leaving.machine->here().spawn(store_outcome(leaving.members->leave(4s), &left.at(place)));
+        leaving.machine->here().spawn(store_outcome(leaving.members->leave(4s), &left.at(index)));
     }
     here.all.run_for(4500ms);
-    for (const std::optional<list_outcome>& each : left) {
-        BOOST_TEST(is_outcome(each.value_or(list_outcome()), unknown, "node 5 has not confirmed"));
+    for (const std::optional<result<std::uint64_t>>& each : left) {
+        BOOST_TEST(is_outcome(each.value(), unknown, "node 5 has not confirmed"));
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_member_that_lacks_a_type_cannot_take_over_the_objects_of_a_leaving_node) {
     lab here;
     here.admits_restrictive_nodes = true;
-    here.found({});
+    here.bootstrap({});
     const host& leaving = here[1];
-    leaving.hits().edit([](auto hits) { hits.increment(); });
+    leaving.hits().update([](auto hits) { hits.increment(); });
     here.can_count = false;
     host& staying = here.add(disk, &leaving);
     here.all.run_for(4s);
@@ -336,7 +338,7 @@ BOOST_AUTO_TEST_CASE(a_member_that_lacks_a_type_cannot_take_over_the_objects_of_
 
     staying.can_count = true;
     here.restart(staying);
-    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_committed());
+    BOOST_TEST(here.finish(leaving, leaving.members->leave()).is_ok());
     BOOST_TEST(staying.hits()->value() == 1);
 }
 
@@ -345,21 +347,21 @@ BOOST_AUTO_TEST_CASE(nodes_that_leave_under_load_hand_over_their_key_groups) {
         BOOST_TEST_INFO_SCOPE("factor " << factor);
         lab here;
         here.factor = factor;
-        here.found({memory, memory, memory, memory, memory});
+        here.bootstrap({memory, memory, memory, memory, memory});
         placed_load load;
         here[1].machine->here().spawn(load.run(here[1].placed));
         here.all.run_for(200ms);
 
         // Each node is switched off as soon as it has left.
-        std::array<std::optional<list_outcome>, 3> left;
-        for (std::size_t place = 0; place < left.size(); ++place) {
-            const host& leaving = here[4 + place];
-            leaving.machine->here().spawn(store_outcome(leaving.members->leave(), &left.at(place)));
+        std::array<std::optional<result<std::uint64_t>>, 3> left;
+        for (std::size_t index = 0; index < left.size(); ++index) {
+            const host& leaving = here[4 + index];
+            leaving.machine->here().spawn(store_outcome(leaving.members->leave(), &left.at(index)));
         }
-        for (std::size_t place = 0; place < left.size(); ++place) {
-            BOOST_TEST_REQUIRE(here.all.run_until([&] { return left.at(place).has_value(); }, 15s));
-            BOOST_TEST(left.at(place).value_or(list_outcome()).is_committed());
-            here.all.kill(*here[4 + place].machine);
+        for (std::size_t index = 0; index < left.size(); ++index) {
+            BOOST_TEST_REQUIRE(here.all.run_until([&] { return left.at(index).has_value(); }, 15s));
+            BOOST_TEST(left.at(index).value().is_ok());
+            here.all.kill(*here[4 + index].machine);
         }
         here.all.run_for(200ms);
         load.is_stopping = true;
@@ -382,15 +384,15 @@ BOOST_AUTO_TEST_CASE(no_placed_write_is_lost_while_nodes_leave_and_return_and_co
         BOOST_TEST_INFO_SCOPE("PHOENIX_TEST_SEED=" << seed);
         std::mt19937_64 random(seed);
         placed_load load;
-        std::map<std::uint64_t, std::optional<list_outcome>> leaving;
+        std::map<std::uint64_t, std::optional<result<std::uint64_t>>> leaving;
         lab here(seed);
         here.factor = static_cast<std::uint32_t>(1 + seed % 3);
-        here.found({memory, memory, memory, memory, memory});
+        here.bootstrap({memory, memory, memory, memory, memory});
         here[1].machine->here().spawn(load.run(here[1].placed));
         const auto switch_off_former_members = [&] {
             return std::erase_if(leaving, [&](const auto& each) {
                        if (each.second) {
-                           BOOST_TEST_REQUIRE(each.second->is_committed(), each.second->reason);
+                           BOOST_TEST_REQUIRE(each.second->is_ok(), each.second->reason);
                            here.all.kill(*here[each.first].machine);
                        }
                        return each.second.has_value();
@@ -425,10 +427,10 @@ BOOST_AUTO_TEST_CASE(no_placed_write_is_lost_while_nodes_leave_and_return_and_co
 BOOST_AUTO_TEST_CASE(key_groups_do_not_move_back_while_a_member_saves_the_list_without_their_former_holder) {
     lab here;
     here.factor = 1;
-    here.found({disk, disk, disk});
+    here.bootstrap({disk, disk, disk});
     const host& slow = here[3];
     here.all.stall_disk(*slow.machine, 2s);
-    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[4], here[4].members->leave()).is_ok());
     here.all.run_for(100ms);
     BOOST_TEST_REQUIRE(slow.listed() == (ids{1, 2, 3, 4}));
     std::size_t held = 0;
@@ -444,7 +446,7 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_stops_publishing_and_hands_over_its_causal_o
     causal::causal_service at_staying(staying);
     causal::causal_service at_leaving(leaving, {.window_bytes = 4096});
     lab here;
-    here.found({memory});
+    here.bootstrap({memory});
     here[1].own_protocol = &at_staying;
     here[2].own_protocol = &at_leaving;
     here.restart(here[1]);
@@ -453,17 +455,17 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_stops_publishing_and_hands_over_its_causal_o
 
     const std::vector<std::byte> payload(4000);
     for (int count = 0; count < 200; ++count) {
-        BOOST_TEST_REQUIRE((at_leaving.publish(payload) == causal::publish_result::delivered));
+        BOOST_TEST_REQUIRE((at_leaving.publish(payload).is_ok()));
     }
-    BOOST_TEST(here.finish(here[2], here[2].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[2], here[2].members->leave()).is_ok());
     BOOST_TEST(staying.delivered == 200);
-    BOOST_CHECK_THROW(at_leaving.publish(payload), std::system_error);
+    BOOST_CHECK_THROW((void)at_leaving.publish(payload), std::system_error);
 }
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_down) {
     lab here;
     here.factor = 1;
-    here.found({memory, memory, memory});
+    here.bootstrap({memory, memory, memory});
     placed_load load;
     here[1].machine->here().spawn(load.run(here[1].placed));
     here.all.run_for(200ms);
@@ -471,10 +473,10 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_d
     here.all.isolate(*here[2].machine);
     const host& leaving = here[4];
     BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave()), unknown,
-                          "has not moved to other members; holders: 2"));
+                          "has not moved to other members; replicas: 2"));
 
     here.all.rejoin(*here[2].machine);
-    BOOST_TEST(here.finish(leaving, leaving.members->leave(20s)).is_committed());
+    BOOST_TEST(here.finish(leaving, leaving.members->leave(20s)).is_ok());
     here.all.kill(*leaving.machine);
     here[3].machine->here().spawn(load.add_up(here[3].placed));
     here.all.run_for(2s);
@@ -484,25 +486,25 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_keeps_its_key_groups_while_a_new_holder_is_d
 BOOST_AUTO_TEST_CASE(if_all_nodes_leave_at_once_the_one_that_must_stay_gets_all_key_groups) {
     lab here;
     here.factor = 1;
-    here.found({disk});
+    here.bootstrap({disk});
     placed_load load;
     here[1].machine->here().spawn(load.run(here[1].placed));
     here.all.run_for(200ms);
     load.is_stopping = true;
-    std::optional<list_outcome> first;
+    std::optional<result<std::uint64_t>> first;
     here[1].machine->here().spawn(store_outcome(here[1].members->leave(), &first));
-    BOOST_TEST(here.finish(here[2], here[2].members->leave()).is_committed());
+    BOOST_TEST(here.finish(here[2], here[2].members->leave()).is_ok());
     here.all.kill(*here[2].machine);
 
     here[1].machine->here().spawn(load.add_up(here[1].placed));
     here.all.run_for(2s);
-    BOOST_TEST(is_outcome(first.value_or(list_outcome()), rejected, "no other member can vote"));
+    BOOST_TEST(is_outcome(first.value(), rejected, "no other member can vote"));
     BOOST_TEST(load.total == load.acknowledged);
 }
 
 BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_later_data_too) {
     lab here;
-    here.found({disk, memory, memory});
+    here.bootstrap({disk, memory, memory});
     const host& leaving = here[3];
     here.all.kill(*here[2].machine);
     BOOST_TEST(is_outcome(here.finish(leaving, leaving.members->leave(1s)), unknown, "the voters"));
@@ -520,21 +522,20 @@ BOOST_AUTO_TEST_CASE(a_leaving_node_that_stops_while_it_is_listed_hands_over_lat
 
 BOOST_AUTO_TEST_CASE(of_two_voters_that_leave_at_the_same_moment_one_succeeds) {
     lab here;
-    here.found({disk});
-    std::optional<list_outcome> first;
-    std::optional<list_outcome> second;
+    here.bootstrap({disk});
+    std::optional<result<std::uint64_t>> first;
+    std::optional<result<std::uint64_t>> second;
     here[1].machine->here().spawn(store_outcome(here[1].members->leave(5s), &first));
     here[2].machine->here().spawn(store_outcome(here[2].members->leave(5s), &second));
     here.all.run_for(6s);
-    BOOST_TEST(first.value_or(list_outcome()).is_committed() !=
-               second.value_or(list_outcome()).is_committed());
+    BOOST_TEST(first.value().is_ok() != second.value().is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_of_an_interrupted_transfer) {
     lab here;
     here.delta.buffer_batches_max = 2;
     here.delta.transfer_window_bytes = 1;
-    here.found({memory});
+    here.bootstrap({memory});
     const host& absent = here[2];
     const auto key = [](int i) {
         return std::string(30'000, 'x') + std::to_string(i);
@@ -549,7 +550,7 @@ BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_
     here.all.isolate(*absent.machine);
     here.all.run_for(7s);
     BOOST_TEST_REQUIRE(absent.self->status().has.empty());
-    BOOST_TEST(here.finish(here[1], here[1].members->remove(2)).is_committed());
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(2)).is_ok());
     for (int i = 0; i < 20; ++i) {
         here[1].self->open<names>(key(i)).remove();
     }
@@ -557,37 +558,36 @@ BOOST_AUTO_TEST_CASE(a_removed_node_that_leaves_does_not_bring_back_the_objects_
     BOOST_TEST_REQUIRE(here[1].self->status().objects == 0U);
 
     here.all.rejoin(*absent.machine);
-    BOOST_TEST(here.finish(absent, absent.members->leave(20s)).is_committed());
+    BOOST_TEST(here.finish(absent, absent.members->leave(20s)).is_ok());
     BOOST_TEST(here[1].self->status().objects == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_can_leave_although_the_changes_that_it_handed_over_before_a_reload_are_lost) {
     lab here;
-    here.found({memory, memory});
+    here.bootstrap({memory, memory});
     const host& absent = here[3];
     here[1].write("deleted");
     here.all.run_for(1s);
     here.all.isolate(*absent.machine);
     absent.write("lost");
     BOOST_TEST(is_outcome(here.finish(absent, absent.members->leave(7s)), unknown, "too few members have"));
-    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_committed());
+    BOOST_TEST(here.finish(here[1], here[1].members->remove(3)).is_ok());
     here[1].self->open<names>("deleted").remove();
     here.all.run_for(5s);
 
     here.all.kill(*here[2].machine);
     here.all.rejoin(*absent.machine);
-    BOOST_TEST_REQUIRE(
-        here.all.run_until([&] { return absent.self->status().forgetting.reloads == 1; }, 15s));
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return absent.self->status().gc.reloads == 1; }, 15s));
     here.restart(here[1]);
     here.all.start(*here[2].machine);
-    BOOST_TEST(here.finish(absent, absent.members->leave(30s)).is_committed());
+    BOOST_TEST(here.finish(absent, absent.members->leave(30s)).is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(a_voter_that_has_left_joins_again_with_its_old_directory) {
     lab here;
-    here.found({disk, disk});
+    here.bootstrap({disk, disk});
     for (int round = 0; round < 2; ++round) {
-        BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_committed());
+        BOOST_TEST(here.finish(here[3], here[3].members->leave()).is_ok());
         here.all.run_for(5s);
         BOOST_TEST(here[1].listed() == (ids{1, 2}));
 

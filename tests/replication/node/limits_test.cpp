@@ -17,18 +17,18 @@ net::task<> join_with_lower_limits(node_lab& here, node_log& /*log*/) {
     first.count(5);
     first.add(std::string(20'000, 'x'));
     static_cast<void>(first->mark());
-    node_options how = options_of_node(2);
-    how.peers = {first.address()};
-    how.delta.frames.frame_bytes_max = 4096;
-    how.delta.frames.key_bytes_max = 1024;
-    how.store.key_bytes_max = 1024;
-    test_node& small = here.start(how);
+    node_options options = options_of_node(2);
+    options.peers = {first.address()};
+    options.delta.frames.frame_bytes_max = 4096;
+    options.delta.frames.key_bytes_max = 1024;
+    options.store.key_bytes_max = 1024;
+    test_node& small = here.start(options);
     here.expect("node 2 receives earlier batches, although their frames exceed its limit",
                 [&] { return small.counted() == 5 && small->open<names>("guests")->size() == 1; });
     co_await here.expected();
     // Node 2 accepts keys of at most 1024 bytes, so node 1 refuses to write an object with a longer key.
     BOOST_CHECK_EXCEPTION(
-        first->open<counter>(std::string(2000, 'k')).edit([](auto hits) { hits.increment(); }),
+        first->open<counter>(std::string(2000, 'k')).update([](auto hits) { hits.increment(); }),
         std::system_error, [](const auto& e) {
             return e.code() == errc::limit_exceeded &&
                    std::string(e.what()).find("at most 1024 bytes") != std::string::npos;

@@ -7,7 +7,6 @@
 #include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
-#include <phoenix/replication/placement/placement_service.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -22,24 +21,23 @@ namespace phoenix::replication::listed {
 
 using namespace std::chrono_literals;
 using names = crdt::or_set<std::string>;
-using ids = std::vector<std::uint64_t>;
+using ids = std::vector<node_id>;
 
 /// `disk` is a disk for the list and its Raft group. With `disk_with_data`, the objects are on disk, too.
 enum class equipment : std::uint8_t { disk, disk_with_data, memory, no_service };
 
 struct placed_counters {
-    explicit placed_counters(std::uint32_t factor) : space(service.add_space({"placed", 16, factor})) {}
+    placed_counters(node& host, std::uint32_t factor) : space(host.open_keyspace({"placed", 16, factor})) {}
 
-    placement::placement_service service;
-    placement::key_space& space;
+    placement::keyspace& space;
     placement::operation<crdt::folding_counter, std::uint32_t> increment =
-        service.define<crdt::folding_counter, std::uint32_t>(
+        space.define<crdt::folding_counter, std::uint32_t>(
             "increment", [](auto counter, std::uint32_t amount) { counter.increment(amount); });
 };
 
 /// A simulated machine. Its settings apply from the next start on.
 struct host {
-    std::uint64_t id = 0;
+    node_id id = 0;
     equipment has = equipment::disk;
     std::vector<std::string> peers = {};
     std::uint16_t port = 7000;
@@ -50,7 +48,7 @@ struct host {
     /// If true, the file with the member list is deleted.
     bool forgets_list = false;
     delta_options delta = {};
-    /// The factor of the key space; 0 for a node without one.
+    /// The factor of the keyspace; 0 for a node without one.
     std::uint32_t factor = 0;
     /// If false, the node does not know the type of hits().
     bool can_count = true;
@@ -80,7 +78,7 @@ struct host {
     }
 
     void write(const std::string& key) const {
-        self->open<names>(key).edit([](auto set) { set.add("tea"); });
+        self->open<names>(key).update([](auto set) { set.add("tea"); });
     }
 
     [[nodiscard]] bool holds(const std::string& key) const { return self->open<names>(key)->contains("tea"); }
@@ -97,7 +95,8 @@ struct host {
 /// Runs one process of a machine.
 net::task<> run_host(net::loop& here, host* own);
 
-inline net::task<> store_outcome(net::task<list_outcome> change, std::optional<list_outcome>* into) {
+inline net::task<> store_outcome(net::task<result<std::uint64_t>> change,
+                                 std::optional<result<std::uint64_t>>* into) {
     *into = co_await std::move(change);
 }
 
@@ -106,7 +105,7 @@ struct lab {
 
     /// Starts a node that knows at most one address.
     host& add(equipment has, const host* through = nullptr) {
-        host& added = hosts.emplace_back(host{hosts.size() + 1, has});
+        host& added = hosts.emplace_back(host{node_id(hosts.size() + 1), has});
         added.delta = delta;
         added.factor = factor;
         added.can_count = can_count;
@@ -124,21 +123,21 @@ struct lab {
         return added;
     }
 
-    /// Founds a list on node 1, and lets further nodes join through it.
-    void found(std::initializer_list<equipment> others) {
+    /// Bootstraps a list on node 1, and lets further nodes join through it.
+    void bootstrap(std::initializer_list<equipment> others) {
         const host& first = add(equipment::disk);
-        BOOST_REQUIRE(finish(first, first.members->found()).is_committed());
+        BOOST_REQUIRE(finish(first, first.members->bootstrap()).is_ok());
         for (const equipment has : others) {
             add(has, &first);
         }
         all.run_for(4s);
     }
 
-    list_outcome finish(const host& on, net::task<list_outcome> change) {
-        std::optional<list_outcome> found;
+    result<std::uint64_t> finish(const host& on, net::task<result<std::uint64_t>> change) {
+        std::optional<result<std::uint64_t>> found;
         on.machine->here().spawn(store_outcome(std::move(change), &found));
         BOOST_REQUIRE(all.run_until([&] { return found.has_value(); }, 1min));
-        return found.value_or(list_outcome());
+        return found.value();
     }
 
     void restart(const host& which) {
@@ -158,13 +157,14 @@ struct lab {
     net::sim::world all;
 };
 
-[[nodiscard]] inline bool is_outcome(const list_outcome& found, list_outcome::result kind,
+[[nodiscard]] inline bool is_outcome(const result<std::uint64_t>& found, outcome kind,
                                      std::string_view reason) {
+    BOOST_TEST(found.is_ok() == !found.error);
     BOOST_TEST_INFO(found.reason);
-    return found.kind == kind && found.reason.find(reason) != std::string::npos;
+    return found.outcome == kind && found.reason.find(reason) != std::string::npos;
 }
 
 using enum equipment;
-using enum list_outcome::result;
+using enum outcome;
 
 } // namespace phoenix::replication::listed

@@ -1,9 +1,9 @@
 // A `protocol_host` runs a node's protocols. If one protocol throws, the others still run. The host does not send a
 // frame that the peer would refuse.
 #include <phoenix/net/loop.hpp>
-#include <phoenix/replication/detail/protocol_host.hpp>
+#include <phoenix/replication/transport/protocol_host.hpp>
 
-#include "../session/memory_transport.hpp"
+#include "../transport/memory_transport.hpp"
 #include "sim_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -62,18 +62,18 @@ private:
     std::set<link_id> links_;
 };
 
-session_peer peer_with(std::uint64_t id, std::uint32_t frame_bytes_max) {
+session_peer peer_with(node_id id, std::uint32_t frame_bytes_max) {
     session_peer made;
     made.replica = {id, 1};
-    made.abilities.frame_bytes_max = frame_bytes_max;
+    made.capabilities.frame_bytes_max = frame_bytes_max;
     return made;
 }
 
 /// A session that does not run, so its frames stay queued.
 struct idle_session {
-    idle_session(net::loop& owner, std::uint64_t id, std::uint32_t frame_bytes_max = 0)
+    idle_session(net::loop& owner, node_id id, std::uint32_t frame_bytes_max = 0)
         : ends(memory_transport::connect(1024)),
-          talk(owner, session_id{id}, frame_stream(std::move(ends.first), codec::limits()),
+          talk(owner, session_id{std::uint64_t{id}}, frame_stream(std::move(ends.first), codec::limits()),
                peer_with(id, frame_bytes_max), handshake::side::dialer, "memory", options) {}
 
     session_options options;
@@ -140,10 +140,10 @@ BOOST_AUTO_TEST_CASE(batches_within_their_window_need_no_margin) {
     sim_lab here;
     sim_peer& one = here.add(sim_lab::options(1));
     const sim_peer& two = here.add(sim_lab::options(2, {"10.0.0.1:7000"}));
-    one.how.session.bulk_bytes_max = 1;
+    one.options.session.bulk_bytes_max = 1;
     here.all.run_for(1s);
     const std::string large(500'000, 'x');
-    one->open<words>("words").edit([&](auto set) { set.add(large); });
+    one->open<words>("words").update([&](auto set) { set.add(large); });
     here.all.run_for(1s);
     BOOST_TEST(two->open<words>("words")->contains(large));
     BOOST_TEST(!one.has_said("left unread"));

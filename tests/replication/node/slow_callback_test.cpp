@@ -1,5 +1,5 @@
 // A subscriber with a slow callback does not delay the frames that its node sends.
-#include <phoenix/replication/detail/notifier.hpp>
+#include <phoenix/replication/shard/notifier.hpp>
 
 #include "node_lab.hpp"
 
@@ -35,9 +35,9 @@ public:
 private:
     void run(const std::string& peer) {
         net::loop here;
-        node_options how = options_of_node(2);
-        how.peers = {peer};
-        node self(here, node_types(), how);
+        node_options options = options_of_node(2);
+        options.peers = {peer};
+        node self(here, node_types(), options);
         const auto watching =
             self.open<names>("guests").on_change([this](const names&) { arrived_.set_value(); });
         loop_.set_value(&here);
@@ -55,8 +55,9 @@ net::task<> slow_callback(node_lab& here, node_log& /*log*/) {
     // A peer gets changes only after its first report. So the test waits until the peer has acknowledged a change.
     a.count();
     const write_mark first = a->mark();
-    here.expect("the peer acknowledges changes",
-                [&] { return !a->is_loading() && a->acknowledged(first, level::others(1)).is_met; });
+    here.expect("the peer acknowledges changes", [&] {
+        return !a->is_loading() && a->acknowledged(first, consistency_level::others(1)).is_ok();
+    });
     co_await here.expected();
     bool was_told = false;
     const auto watching = a->open<names>("guests").on_change([&](const names&) {
@@ -73,7 +74,9 @@ struct notifier_lab {
     type_registry types = node_types();
     object_store objects{types, {1, 1}};
     detail::protocol_host frames{here};
-    detail::notifier subscribers{here, objects, frames};
+    detail::notifier subscribers{here, objects, [this] {
+                                     return frames.has_unsent();
+                                 }};
 };
 
 net::task<> notify_until_told(net::scope& children, detail::notifier* subscribers, const int* told) {

@@ -26,10 +26,10 @@ type_registry only_counters() {
     return types;
 }
 
-node_options dialing(std::uint64_t id, const test_node& peer) {
-    node_options how = options_of_node(id);
-    how.peers = {peer.address()};
-    return how;
+node_options dialing(node_id id, const test_node& peer) {
+    node_options options = options_of_node(id);
+    options.peers = {peer.address()};
+    return options;
 }
 
 [[nodiscard]] bool refuses_names(test_node& at, std::string_view why) {
@@ -69,9 +69,9 @@ net::task<> forget_a_node(node_lab& here, node_log& /*log*/) {
     test_node& upgraded = here.start(dialing(2, old));
     here.expect("refused", [&] { return refuses_names(upgraded, "node 1"); });
     co_await here.expected();
-    BOOST_TEST(!upgraded->forget(1));
+    BOOST_TEST(!upgraded->remove_member(1));
     co_await here.stop(old);
-    here.expect("forgotten", [&] { return upgraded->forget(1); });
+    here.expect("forgotten", [&] { return upgraded->remove_member(1); });
     co_await here.expected();
     BOOST_TEST(!refuses_names(upgraded, ""));
 }
@@ -102,7 +102,7 @@ net::task<> replace_both(node_lab& here, test_node*& one, test_node*& two, const
 net::task<> upgrade_a_type_twice(node_lab& here, node_log& /*log*/) {
     test_node* one = &here.start(options_of_node(1), first);
     test_node* two = &here.start(dialing(2, *one), first);
-    (*one)->open<crdt::grow_counter>("hits").change(
+    (*one)->open<crdt::grow_counter>("hits").update(
         [](auto& state, auto& me) { return state.increment(me, 3); });
     here.expect("the change arrives", [&] { return (*two)->open<crdt::grow_counter>("hits")->value() == 3; });
     co_await here.expected();
@@ -117,7 +117,7 @@ net::task<> upgrade_twice_without_a_member(node_lab& here, node_log& /*log*/) {
     test_node* one = &here.start(options_of_node(1), first);
     test_node* two = &here.start(dialing(2, *one), first);
     test_node& absent = here.start(dialing(3, *one), first);
-    (*one)->open<crdt::grow_counter>("hits").change(
+    (*one)->open<crdt::grow_counter>("hits").update(
         [](auto& state, auto& me) { return state.increment(me, 3); });
     here.expect("the change arrives", [&] {
         return (*two)->open<crdt::grow_counter>("hits")->value() == 3 &&
@@ -134,7 +134,7 @@ net::task<> upgrade_twice_without_a_member(node_lab& here, node_log& /*log*/) {
 net::task<> downgrade_a_type(node_lab& here, node_log& /*log*/) {
     test_node* one = &here.start(options_of_node(1), second);
     test_node* two = &here.start(dialing(2, *one), second);
-    (*one)->open<tally>("hits").change([](auto& state, auto& me) { return state.add(me, 4); });
+    (*one)->open<tally>("hits").update([](auto& state, auto& me) { return state.add(me, 4); });
     here.expect("the change arrives", [&] { return (*two)->open<tally>("hits")->value() == 4; });
     co_await here.expected();
     co_await replace_both(here, one, two, first);
@@ -152,11 +152,11 @@ net::task<> change_a_type(node_lab& here, node_log& /*log*/) {
     const auto new_value = [&] {
         return upgraded->open<tally>("hits")->value();
     };
-    old->open<crdt::grow_counter>("hits").change(
+    old->open<crdt::grow_counter>("hits").update(
         [](auto& state, auto& me) { return state.increment(me, 3); });
     here.expect("an upgraded node reads a change in the old version", [&] { return new_value() == 3; });
     co_await here.expected();
-    upgraded->open<tally>("hits").change([](auto& state, auto& me) { return state.add(me, 4); });
+    upgraded->open<tally>("hits").update([](auto& state, auto& me) { return state.add(me, 4); });
     here.expect("all nodes can read the change of an upgraded node",
                 [&] { return old_value() == 7 && third->open<tally>("hits")->value() == 7; });
     co_await here.expected();
@@ -179,9 +179,9 @@ net::task<> join_without_the_type(node_lab& here, node_log& log) {
     here.expect("the other node skips the set",
                 [&] { return !foreign->objects().skipped_types().empty() && refuses_names(only, "node 2"); });
     co_await here.expected();
-    const acknowledgements holders =
-        co_await only->until_acknowledged(mark, level::others(1), std::chrono::milliseconds(50));
-    BOOST_TEST(holders.others == 0U);
+    const result<acknowledgements> holders =
+        co_await only->until_acknowledged(mark, consistency_level::others(1), std::chrono::milliseconds(50));
+    BOOST_TEST(holders.value.others == 0U);
     co_await here.stop(only);
     BOOST_TEST(log.has("may be lost with this node"));
 }
@@ -197,7 +197,7 @@ BOOST_AUTO_TEST_CASE(a_type_uses_its_previous_version_until_all_members_know_the
     types.add<tally, crdt::grow_counter>("tally", 2);
     const object_type& type = types.at<tally>();
     wire_versions versions(types);
-    const auto select = [&](std::uint64_t without_latest, std::uint64_t without_previous) {
+    const auto select = [&](node_id without_latest, node_id without_previous) {
         return versions.select(
             [&](std::uint64_t id) { return id == type.id() ? without_latest : without_previous; });
     };

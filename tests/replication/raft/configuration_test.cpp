@@ -18,9 +18,9 @@ namespace {
 /// The last index that each node has acknowledged. Node 1 comes first.
 using acknowledgements = std::vector<std::uint64_t>;
 
-std::vector<member> nodes_between(std::uint64_t first, std::uint64_t last) {
+std::vector<member> nodes_between(node_id first, std::uint64_t last) {
     std::vector<member> made;
-    for (std::uint64_t node = first; node <= last; ++node) {
+    for (node_id node = first; node <= last; ++node) {
         made.push_back({{node, 1}});
     }
     return made;
@@ -68,7 +68,7 @@ BOOST_AUTO_TEST_CASE(trap_unsorted_commit) {
     for (std::uint64_t size = 1; size <= configuration::members_max; ++size) {
         configuration group;
         group.voters = nodes_between(1, size);
-        group.learners = nodes_between(size + 1, size + 2);
+        group.learners = nodes_between(node_id(size + 1), size + 2);
         check_rotations(group, size + 2);
     }
     // Joint configurations of up to seven old and seven new voters, with each possible overlap.
@@ -77,7 +77,7 @@ BOOST_AUTO_TEST_CASE(trap_unsorted_commit) {
             for (std::uint64_t first = 1; first <= old_size + 1; ++first) {
                 configuration group;
                 group.old_voters = nodes_between(1, old_size);
-                group.voters = nodes_between(first, first + size - 1);
+                group.voters = nodes_between(node_id(first), first + size - 1);
                 check_rotations(group, old_size + size);
             }
         }
@@ -88,7 +88,7 @@ BOOST_AUTO_TEST_CASE(trap_unsorted_commit) {
 
 BOOST_AUTO_TEST_CASE(a_group_has_at_most_32_voters_including_those_that_are_joining) {
     configuration full;
-    for (std::uint64_t node = 1; node <= configuration::members_max; ++node) {
+    for (node_id node = 1; node <= configuration::members_max; ++node) {
         full.voters.push_back({{node, 1}});
     }
     full.learners.push_back({.id = {1, 2}, .is_joining = true}); // replaces a voter

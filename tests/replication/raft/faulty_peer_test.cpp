@@ -38,7 +38,7 @@ struct forging_lab : service_lab {
     }
 
     /// Returns true if the frame has ended the link.
-    bool forge(std::uint64_t from, std::uint64_t to, codec::frame frame) {
+    bool forge(node_id from, node_id to, codec::frame frame) {
         frame_forger& forger = at(from).running->forger;
         const std::uint64_t before = forger.links_lost;
         forger.send(to, std::move(frame));
@@ -46,12 +46,11 @@ struct forging_lab : service_lab {
         return forger.links_lost > before;
     }
 
-    bool forge(std::uint64_t from, std::uint64_t to, decltype(message::body) body,
-               std::uint64_t terms_ahead = 0) {
+    bool forge(node_id from, node_id to, decltype(message::body) body, std::uint64_t terms_ahead = 0) {
         const message made{status(from).self, status(to).self, term(status(to).term.value + terms_ahead),
                            std::move(body)};
         codec::raft_steps steps;
-        add_step(steps, group_id, status(to).members.founding, made);
+        add_step(steps, group_id, status(to).members.cluster_id, made);
         return forge(from, to, codec::encode(steps));
     }
 
@@ -68,12 +67,12 @@ struct forging_lab : service_lab {
 
     /// Checks that the members restart as themselves, and have all writes.
     void expect_unharmed() {
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             restart(id);
         }
         all.run_for(2s);
         write(2, "milk");
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             await(id, group(id).catch_up());
             BOOST_TEST(state(id).all() == written);
             BOOST_TEST(status(id).alarm == "");
@@ -89,7 +88,7 @@ struct forging_lab : service_lab {
 }
 
 [[nodiscard]] configuration too_many_voters() {
-    std::vector<std::uint64_t> nodes(configuration::members_max + 1);
+    std::vector<node_id> nodes(configuration::members_max + 1);
     std::iota(nodes.begin(), nodes.end(), 1);
     return members(nodes);
 }
@@ -190,7 +189,7 @@ BOOST_AUTO_TEST_CASE(requests_of_nodes_without_the_standing_for_them_change_noth
     here.forge(3, 2, here.next_request());
     here.forge(3, 2, campaign_request());
     here.forge(3, 1, change_request{1, before.last, members({7, 8, 9}).encoded()});
-    for (const std::uint64_t from : {1, 3, 4}) {
+    for (const node_id from : {1, 3, 4}) {
         here.forge(from, 2,
                    codec::encode(codec::raft_hello{here.status(from).self.disk, 22, before.self.disk}));
     }
@@ -204,11 +203,11 @@ BOOST_AUTO_TEST_CASE(one_disk_never_stands_for_two_members) {
     forging_lab here;
     const configuration before = here.status(1).members;
     for (const std::uint64_t from : {3, 4}) {
-        here.forge(from, 1, codec::encode(codec::raft_hello{here.status(2).self.disk, 22}));
+        here.forge(node_id(from), 1, codec::encode(codec::raft_hello{here.status(2).self.disk, 22}));
     }
     here.all.run_for(1s);
     BOOST_TEST((here.status(1).members == before));
-    const wanted_members all{{{1}, {2}, {3}, {4}}, [](std::uint64_t /*node*/) { return false; }, 5};
+    const wanted_members all{{{1}, {2}, {3}, {4}}, [](node_id /*node*/) { return false; }, 5};
     BOOST_TEST(plan_member_changes(here.status(1), all).empty());
 }
 
@@ -297,8 +296,8 @@ BOOST_AUTO_TEST_CASE(altered_messages_reach_no_assertion) {
         std::mt19937_64 random(seed);
         group_lab lab(members({1, 2, 3}), {.trailing_entries = 5}, seed);
         std::uint64_t refused = 0;
-        for (std::uint64_t id = 1; id <= 200; ++id) {
-            lab_member& chosen = lab.at(1 + random() % 3);
+        for (node_id id = 1; id <= 200; ++id) {
+            lab_member& chosen = lab.at(node_id(1 + random() % 3));
             const std::uint64_t luck = random() % 20;
             if (luck == 0) {
                 lab.crash(chosen, 0);
@@ -328,8 +327,8 @@ BOOST_AUTO_TEST_CASE(a_command_that_the_proposer_or_the_leader_finds_invalid_is_
     const log_index last = here.status(1).last;
     BOOST_TEST(mentions(here.propose(1, "nonsense").reason, "expected a drink"));
     here.state(1).invalid = "soup";
-    const outcome refused = here.propose(2, "soup");
-    BOOST_TEST((refused.kind == outcome_kind::rejected));
+    const result<receipt> refused = here.propose(2, "soup");
+    BOOST_TEST((refused.outcome == outcome::rejected && refused.error == errc::invalid_request));
     BOOST_TEST(mentions(refused.reason, "invalid"));
     BOOST_TEST(here.status(1).last.value == last.value);
     here.state(3).invalid = "milk";
@@ -343,16 +342,16 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     here.offer(1, "poison");
     here.offer(1, "milk");
     here.all.run_for(1s);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.restart(id);
     }
     here.all.run_for(6s);
-    const std::uint64_t leader = here.leader();
-    const std::uint64_t follower = leader % 3 + 1;
+    const node_id leader = here.leader();
+    const node_id follower = node_id(leader % 3 + 1);
     here.await(follower, here.group(follower).backup("/saved"));
-    service_lab restored({.nodes = 1, .is_founded = false});
+    service_lab restored({.nodes = 1, .is_bootstrapped = false});
     restored.restart(1, disk_image{{"saved", here.copy_disk(follower).at("saved")}});
-    restored.await(1, restored.group(1).found("/saved"));
+    restored.await(1, restored.group(1).bootstrap("/saved"));
     BOOST_TEST(restored.state(1).all() == texts{"tea"});
 
     BOOST_CHECK_THROW(here.group(follower).recover(), std::system_error);
@@ -364,7 +363,7 @@ BOOST_AUTO_TEST_CASE(a_group_that_cannot_apply_an_entry_can_be_backed_up_and_rec
     here.written.emplace_back("milk");
     here.write(leader, "honey");
     BOOST_TEST(here.at(leader).has_said("raft_entry_skipped"));
-    for (const std::uint64_t id : {follower, follower % 3 + 1}) {
+    for (const node_id id : {follower, node_id(follower % 3 + 1)}) {
         here.await(id, here.group(id).discard());
         here.await(leader, here.group(leader).add_member(id));
     }
@@ -427,7 +426,7 @@ BOOST_AUTO_TEST_CASE(raft_volume_rolled_back) {
         }
         here.all.run_for(6s);
         BOOST_TEST(here.status(1).alarm == "");
-        service_lab apart({.nodes = 1, .is_founded = false, .seed = 2});
+        service_lab apart({.nodes = 1, .is_bootstrapped = false, .seed = 2});
         apart.restart(1, copy);
         apart.all.run_for(6s);
         apart.group(1).recover();

@@ -1,4 +1,4 @@
-// A Raft group is founded once: by an operator, or by the nodes 1 to N.
+// A Raft group is bootstrapped once: by an operator, or by the nodes 1 to N.
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/node_status.hpp>
 
@@ -18,21 +18,20 @@ BOOST_AUTO_TEST_SUITE(raft_founding)
 
 namespace {
 
-using node_ids = std::vector<std::uint64_t>;
+using node_ids = std::vector<node_id>;
 
-/// The founders begin one second after the lab is constructed.
-[[nodiscard]] lab_options expecting(std::size_t founders, lab_options options = {}) {
-    options.is_founded = false;
-    options.adjust = [founders](service_options& service) {
-        service.bootstrap_expect = founders;
-        service.bootstrap_delay = 2s;
+/// The initial members begin one second after the lab is constructed.
+[[nodiscard]] lab_options expecting(std::size_t initial_members, lab_options options = {}) {
+    options.is_bootstrapped = false;
+    options.bootstrap_expect = initial_members;
+    options.adjust = [](service_options& service) {
         service.voters_max = 3;
     };
     return options;
 }
 
-[[nodiscard]] bool has_group(service_lab& here, std::uint64_t id) {
-    return here.status(id).members.founding != 0;
+[[nodiscard]] bool has_group(service_lab& here, node_id id) {
+    return here.status(id).members.cluster_id != 0;
 }
 
 [[nodiscard]] node_ids nodes_of(const std::vector<member>& members) {
@@ -44,21 +43,21 @@ using node_ids = std::vector<std::uint64_t>;
 }
 
 void empty_disks(service_lab& here, const node_ids& nodes) {
-    for (const std::uint64_t id : nodes) {
+    for (const node_id id : nodes) {
         here.kill(id);
     }
-    for (const std::uint64_t id : nodes) {
+    for (const node_id id : nodes) {
         here.restart(id, disk_image());
     }
 }
 
 [[nodiscard]] net::task<std::string> try_to_found(raft::group group) {
     try {
-        co_await group.found();
+        co_await group.bootstrap();
     } catch (const std::system_error& e) {
         co_return std::string(e.what());
     }
-    co_return std::string("founded");
+    co_return std::string("bootstrapped");
 }
 
 /// Nodes 1 and 2 have made their promises. Node 3 is still writing its own.
@@ -93,9 +92,9 @@ BOOST_AUTO_TEST_CASE(raft_founded_twice) {
 
 BOOST_AUTO_TEST_CASE(if_all_nodes_found_a_group_at_once_one_succeeds) {
     for (net::nanoseconds gap = 0us; gap < 600us; gap += 75us) {
-        service_lab here({.is_founded = false});
+        service_lab here({.is_bootstrapped = false});
         std::array<std::optional<std::string>, 3> said;
-        for (const std::uint64_t id : {3, 1, 2}) {
+        for (const node_id id : {3, 1, 2}) {
             here.begin(id, try_to_found(here.group(id)), &said.at(id - 1));
             here.all.run_for(gap);
         }
@@ -104,16 +103,16 @@ BOOST_AUTO_TEST_CASE(if_all_nodes_found_a_group_at_once_one_succeeds) {
             return std::ranges::count_if(said,
                                          [&](const auto& each) { return mentions(each.value_or(""), text); });
         };
-        BOOST_TEST(count("founded") == 1);
+        BOOST_TEST(count("bootstrapped") == 1);
         BOOST_TEST(count("exists already") == 2);
     }
 }
 
 BOOST_AUTO_TEST_CASE(founding_needs_the_word_of_a_member_that_is_no_peer_or_has_not_opened_the_group) {
-    service_lab here({.is_founded = false});
-    here.await(3, here.group(3).found());
+    service_lab here({.is_bootstrapped = false});
+    here.await(3, here.group(3).bootstrap());
     here.kill(3);
-    here.at(1).node_how.peers = {"10.0.0.2:7000"};
+    here.at(1).node_settings.peers = {"10.0.0.2:7000"};
     here.restart(1);
     BOOST_TEST(mentions(here.await(1, try_to_found(here.group(1))), "no link to node 3"));
 
@@ -127,15 +126,15 @@ BOOST_AUTO_TEST_CASE(founding_needs_the_word_of_a_member_that_is_no_peer_or_has_
 // --- By the nodes 1 to N.
 
 BOOST_AUTO_TEST_CASE(the_founders_found_every_group_and_the_voters_follow_the_members) {
-    for (const std::size_t founders : {1, 2, 3, 4}) {
-        service_lab here(expecting(founders, {.nodes = 4, .groups = 2}));
+    for (const std::size_t initial_members : {1, 2, 3, 4}) {
+        service_lab here(expecting(initial_members, {.nodes = 4, .groups = 2}));
         here.all.run_for(4s);
         here.write(4, "tea");
         BOOST_TEST(nodes_of(here.group(4, 1).status().members.voters) == (node_ids{1, 2, 3}));
         here.kill(1);
         here.all.run_for(2s);
         BOOST_TEST(nodes_of(here.status(4).members.voters) == (node_ids{1, 2, 3}));
-        BOOST_TEST(here.at(2).running->self.forget(1));
+        BOOST_TEST(here.at(2).running->self.remove_member(1));
         here.all.run_for(2s);
         BOOST_TEST(nodes_of(here.status(4).members.voters) == (node_ids{2, 3, 4}));
     }
@@ -147,23 +146,23 @@ BOOST_AUTO_TEST_CASE(the_founders_wait_for_each_other_and_for_equal_options_but_
     here.kill(4);
     here.all.run_for(5s);
     BOOST_TEST(here.at(1).has_said("found none to node 3"));
-    here.at(3).how.bootstrap_expect = 2;
+    here.at(3).node_settings.bootstrap_expect = 2;
     here.restart(3);
     here.all.run_for(3s);
     BOOST_TEST(mentions(here.propose(1, "tea").reason, "found 2 on node 3"));
-    here.at(3).how.bootstrap_expect = 3;
+    here.at(3).node_settings.bootstrap_expect = 3;
     here.restart(3);
     here.all.run_for(2s);
     here.write(1, "tea");
 }
 
 BOOST_AUTO_TEST_CASE(emptied_founders_found_no_second_group) {
-    for (const auto& [founders, emptied] :
+    for (const auto& [initial_members, emptied] :
          std::vector<std::pair<std::size_t, node_ids>>{{1, {1}}, {3, {1, 2}}, {3, {1, 2, 3}}}) {
-        service_lab here(expecting(founders, {.nodes = 4}));
+        service_lab here(expecting(initial_members, {.nodes = 4}));
         here.all.run_for(4s);
         here.write(4, "tea");
-        if (founders == 1) {
+        if (initial_members == 1) {
             here.all.isolate(here.machine(1));
         }
         empty_disks(here, emptied);
@@ -179,15 +178,15 @@ BOOST_AUTO_TEST_CASE(emptied_founders_whose_network_comes_up_late_still_wait_for
     here.all.run_for(4s);
     here.write(4, "tea");
     here.kill(4);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.all.isolate(here.machine(id));
     }
     empty_disks(here, {1, 2, 3});
     here.all.run_for(10s);
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.all.rejoin(here.machine(id));
     }
-    const auto is_linked = [&](std::uint64_t id) {
+    const auto is_linked = [&](node_id id) {
         return here.at(id).running->self.status().links.size() == 2;
     };
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_linked(1) && is_linked(2); }, 30s));
@@ -224,16 +223,16 @@ BOOST_AUTO_TEST_CASE(a_crash_at_any_moment_of_the_founding_leaves_one_group) {
     for (std::uint64_t seed = 1; seed <= 48; ++seed) {
         BOOST_TEST_INFO_SCOPE("seed " << seed);
         service_lab here(expecting(3, {.seed = seed, .latency = 5ms}));
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             here.all.change_disk(here.machine(id), {.sync = 20ms * static_cast<int>(id)});
         }
         here.all.run_for(1s + 20ms * static_cast<int>(seed));
         started.insert(int{has_group(here, 1)} + int{has_group(here, 2)} + int{has_group(here, 3)});
-        const node_ids crashed = seed % 4 < 2 ? node_ids{1, 2, 3} : node_ids{1 + seed % 3};
-        for (const std::uint64_t id : crashed) {
+        const node_ids crashed = seed % 4 < 2 ? node_ids{1, 2, 3} : node_ids{node_id(1 + seed % 3)};
+        for (const node_id id : crashed) {
             here.all.lose_power(here.machine(id));
         }
-        for (const std::uint64_t id : crashed) {
+        for (const node_id id : crashed) {
             here.all.change_disk(here.machine(id), {});
             here.restart(id,
                          seed % 2 == 0 && id == 1 + seed % 3 ? std::optional(disk_image()) : std::nullopt);
@@ -250,7 +249,7 @@ BOOST_AUTO_TEST_CASE(an_operator_and_the_founders_never_found_two_groups) {
     for (net::nanoseconds delay = 950ms; delay < 1200ms; delay += 20ms) {
         service_lab here(expecting(3, {.latency = 10ms}));
         here.all.run_for(delay);
-        outcomes.insert(here.await(2, try_to_found(here.group(2))) == "founded");
+        outcomes.insert(here.await(2, try_to_found(here.group(2))) == "bootstrapped");
         BOOST_TEST(here.has_converged());
         here.write(1, "tea");
         BOOST_TEST(here.has_converged());
@@ -264,24 +263,23 @@ BOOST_AUTO_TEST_CASE(a_group_survives_if_each_node_is_emptied_as_soon_as_the_pre
     for (const bool has_disks : {true, false}) {
         service_lab here({.has_disks = has_disks, .snapshot_after = has_disks ? 10U : 0U, .latency = 5ms});
         here.write(1, "tea", 30);
-        for (const std::uint64_t id : {1, 2, 3, 2, 1}) {
+        for (const node_id id : {1, 2, 3, 2, 1}) {
             empty_disks(here, {id});
             here.await(id, here.at(id).running->self.caught_up());
-            here.await(id, here.at(id).running->service.until_rejoined());
+            here.await(id, here.at(id).running->self.until_rejoined());
         }
         BOOST_TEST(here.has_converged());
     }
 }
 
 BOOST_AUTO_TEST_CASE(a_node_does_not_wait_long_for_a_group_that_cannot_add_it) {
-    for (const bool is_founded : {false, true}) {
-        service_lab here({.is_founded = is_founded});
+    for (const bool is_bootstrapped : {false, true}) {
+        service_lab here({.is_bootstrapped = is_bootstrapped});
         empty_disks(here, {1, 2});
         here.await(1, here.at(1).running->self.caught_up());
-        const auto waited =
-            here.time_of([&] { here.await(1, here.at(1).running->service.until_rejoined()); });
-        BOOST_TEST((waited < (is_founded ? 5s : 1s)));
-        BOOST_TEST(here.at(1).has_said("no leader has made this node a member") == is_founded);
+        const auto waited = here.time_of([&] { here.await(1, here.at(1).running->self.until_rejoined()); });
+        BOOST_TEST((waited < (is_bootstrapped ? 5s : 1s)));
+        BOOST_TEST(here.at(1).has_said("no leader has made this node a member") == is_bootstrapped);
     }
 }
 

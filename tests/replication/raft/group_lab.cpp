@@ -20,19 +20,19 @@ namespace {
 
 } // namespace
 
-configuration members(const std::vector<std::uint64_t>& voters, const std::vector<std::uint64_t>& learners) {
+configuration members(const std::vector<node_id>& voters, const std::vector<node_id>& learners) {
     configuration made;
-    for (const std::uint64_t each : voters) {
+    for (const node_id each : voters) {
         made.voters.push_back({{each, 1}, 0});
     }
-    for (const std::uint64_t each : learners) {
+    for (const node_id each : learners) {
         made.learners.push_back({{each, 1}, 0});
     }
     return made;
 }
 
-group_lab::group_lab(configuration first, const raft_options& how, std::uint64_t seed)
-    : first_(std::move(first)), options_(how), seed_(seed) {
+group_lab::group_lab(configuration first, const raft_options& options, std::uint64_t seed)
+    : first_(std::move(first)), options_(options), seed_(seed) {
     for (const member& each : first_.all()) {
         add(each.id.node).disk.snapshot.members = first_;
     }
@@ -41,7 +41,7 @@ group_lab::group_lab(configuration first, const raft_options& how, std::uint64_t
     }
 }
 
-lab_member& group_lab::add(std::uint64_t node) {
+lab_member& group_lab::add(node_id node) {
     lab_member& made = hosts[node];
     made.id = {node, 1};
     return made;

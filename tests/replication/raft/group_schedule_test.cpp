@@ -62,23 +62,23 @@ private:
     std::uint64_t below(std::uint64_t end) { return random_() % end; }
 
     [[nodiscard]] configuration first_members() const {
-        std::vector<std::uint64_t> all;
-        for (std::uint64_t node = 1; node <= size_; ++node) {
+        std::vector<node_id> all;
+        for (node_id node = 1; node <= size_; ++node) {
             all.push_back(node);
         }
         return members(all);
     }
 
     raft_options options() {
-        raft_options how;
-        how.trailing_entries = 5;
-        how.in_flight_messages_max = 4;
+        raft_options settings;
+        settings.trailing_entries = 5;
+        settings.in_flight_messages_max = 4;
         // Half of the groups send each entry in a message of its own.
-        how.append_bytes_max = below(2) == 0 ? 1 : 200;
-        how.in_flight_bytes_max = 800;
-        how.quiet_after = 300ms;
-        how.uses_leases = below(2) == 0;
-        return how;
+        settings.append_bytes_max = below(2) == 0 ? 1 : 200;
+        settings.in_flight_bytes_max = 800;
+        settings.quiet_after = 300ms;
+        settings.uses_leases = below(2) == 0;
+        return settings;
     }
 
     lab_member& any() {
@@ -124,9 +124,9 @@ private:
         if (chosen == nullptr || chosen->core->leading() == nullptr) {
             return;
         }
-        std::vector<std::uint64_t> voters;
-        std::vector<std::uint64_t> learners;
-        for (std::uint64_t node = 1; node <= size_; ++node) {
+        std::vector<node_id> voters;
+        std::vector<node_id> learners;
+        for (node_id node = 1; node <= size_; ++node) {
             const std::uint64_t luck = below(10);
             if (luck < 7) {
                 voters.push_back(node);
@@ -227,7 +227,7 @@ private:
                 lab_.start(each);
             }
             for (auto& [other, unused] : lab_.hosts) {
-                each.core->lost(each.now, {other, 1});
+                each.core->lost(each.now, {node_id(other), 1});
             }
         }
         const auto is_done = [&] {

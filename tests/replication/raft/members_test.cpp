@@ -27,51 +27,51 @@ namespace {
     const std::vector<group_event> events = here.status(2).events;
     const auto last =
         std::find_if(events.rbegin(), events.rend(), [](const group_event& each) { return each.cause; });
-    return to_text(*last->cause);
+    return to_string(*last->cause);
 }
 
 } // namespace
 
-// --- Founding.
+// --- Bootstrapping.
 
 BOOST_AUTO_TEST_CASE(a_group_can_be_founded_while_the_service_starts_but_only_once) {
-    service_lab here({.nodes = 2, .is_founded = false});
-    BOOST_TEST(mentions(here.propose(1, "tea").reason, "not founded yet"));
+    service_lab here({.nodes = 2, .is_bootstrapped = false});
+    BOOST_TEST(mentions(here.propose(1, "tea").reason, "not bootstrapped yet"));
     here.kill(1);
     here.all.start(here.machine(1));
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return here.at(1).running != nullptr; }, 1s));
     BOOST_TEST(!here.at(1).is_running());
-    here.found();
+    here.bootstrap();
     here.write(1, "tea");
-    for (const std::uint64_t id : {1, 2}) {
-        BOOST_TEST((here.failure_of(id, here.group(id).found()).code() == errc::invalid_request));
+    for (const node_id id : {1, 2}) {
+        BOOST_TEST((here.failure_of(id, here.group(id).bootstrap()).code() == errc::invalid_request));
     }
 }
 
 BOOST_AUTO_TEST_CASE(groups_that_were_founded_twice_never_mix) {
-    service_lab here({.nodes = 2, .is_founded = false});
-    for (const std::uint64_t id : {1, 2}) {
-        here.await(id, here.group(id).force_found());
-        BOOST_TEST(here.propose(id, std::to_string(id)).is_committed());
+    service_lab here({.nodes = 2, .is_bootstrapped = false});
+    for (const node_id id : {1, 2}) {
+        here.await(id, here.group(id).force_bootstrap());
+        BOOST_TEST(here.propose(id, std::to_string(id)).is_ok());
     }
     BOOST_TEST((here.failure_of(1, here.group(1).add_member(2)).code() == errc::unavailable));
-    BOOST_TEST(here.at(2).has_said("was founded twice"));
+    BOOST_TEST(here.at(2).has_said("was bootstrapped twice"));
     BOOST_TEST(here.state(2).all() == texts{"2"});
-    BOOST_TEST(here.propose(1, "tea").is_committed());
+    BOOST_TEST(here.propose(1, "tea").is_ok());
 }
 
 BOOST_AUTO_TEST_CASE(a_node_gives_up_its_group_for_the_preferred_one_and_keeps_its_other_groups) {
-    service_lab here({.nodes = 2, .is_founded = false, .groups = 2, .snapshot_after = 10});
-    here.found(1);
-    BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("kept"))).is_committed());
-    for (const std::uint64_t id : {1, 2}) {
-        here.await(id, here.group(id).force_found());
+    service_lab here({.nodes = 2, .is_bootstrapped = false, .groups = 2, .snapshot_after = 10});
+    here.bootstrap(1);
+    BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("kept"))).is_ok());
+    for (const node_id id : {1, 2}) {
+        here.await(id, here.group(id).force_bootstrap());
     }
     here.write(2, "milk", 30);
     here.written.clear();
     here.write(1, "tea");
 
-    here.group(2).prefer_founding(here.status(1).members.founding);
+    here.group(2).prefer_cluster_id(here.status(1).members.cluster_id);
     here.await(1, here.group(1).add_member(2));
     BOOST_TEST(here.has_converged());
     here.kill(1);
@@ -79,7 +79,7 @@ BOOST_AUTO_TEST_CASE(a_node_gives_up_its_group_for_the_preferred_one_and_keeps_i
     BOOST_TEST(here.status(2).members.voters.size() == 2U);
     here.restart(1);
     BOOST_TEST(here.has_converged());
-    BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("added"))).is_committed());
+    BOOST_TEST(here.await(2, here.group(2, 1).propose(bytes_of("added"))).is_ok());
     BOOST_TEST(here.state(2, 1).all() == (texts{"kept", "added"}));
     BOOST_TEST(!here.at(2).has_said("cannot be trusted"));
 }
@@ -89,8 +89,8 @@ BOOST_AUTO_TEST_CASE(a_crash_during_a_discard_leaves_all_of_the_group_or_nothing
     bool has_finished = false;
     for (net::nanoseconds delay = 0ms; !has_finished; delay += 500us) {
         service_lab here({.nodes = 1, .groups = 2, .snapshot_after = 10});
-        here.found(1);
-        BOOST_TEST(here.await(1, here.group(1, 1).propose(bytes_of("kept"))).is_committed());
+        here.bootstrap(1);
+        BOOST_TEST(here.await(1, here.group(1, 1).propose(bytes_of("kept"))).is_ok());
         here.write(1, "tea", 15);
         here.machine(1).here().spawn(here.group(1).discard());
         here.all.run_for(delay);
@@ -120,13 +120,13 @@ BOOST_AUTO_TEST_CASE(any_member_can_change_the_members_and_the_leader) {
 }
 
 BOOST_AUTO_TEST_CASE(a_member_that_removes_itself_refuses_requests_and_the_others_go_on) {
-    for (const std::uint64_t gone : {1, 3}) {
+    for (const node_id gone : {1, 3}) {
         service_lab here;
         const texts& seen = here.watch(gone);
         here.await(gone, here.group(gone).remove_member(gone));
         BOOST_TEST((here.time_of([&] { here.write(2, "tea"); }) < 50ms));
-        const outcome refused = here.propose(gone, "milk");
-        BOOST_TEST((refused.kind == outcome_kind::rejected));
+        const result<receipt> refused = here.propose(gone, "milk");
+        BOOST_TEST((refused.outcome == outcome::rejected));
         BOOST_TEST(mentions(refused.reason, "not a member"), refused.reason);
         BOOST_TEST((seen.size() == 1 && mentions(seen.back(), "not a member")));
     }
@@ -186,7 +186,7 @@ BOOST_AUTO_TEST_CASE(a_learner_serves_clients_but_does_not_count_for_a_majority)
     here.write(3, "tea");
     BOOST_TEST(!here.status(3).members.is_voter(here.status(3).self));
     here.kill(2);
-    BOOST_TEST(!here.propose(1, "milk").is_committed());
+    BOOST_TEST(!here.propose(1, "milk").is_ok());
     here.all.run_for(1s);
     BOOST_TEST(mentions(here.failure_of(3, here.group(3).catch_up(1s)).what(), "no answer from node 2"));
 }
@@ -216,16 +216,16 @@ BOOST_AUTO_TEST_CASE(trap_rejoin_same_id) {
 BOOST_AUTO_TEST_CASE(all_members_learn_the_reason_for_a_change_of_leader) {
     service_lab here;
     here.await(1, here.group(1).transfer(3));
-    BOOST_TEST(last_cause(here) == to_text(election_cause::requested));
+    BOOST_TEST(last_cause(here) == to_string(election_cause::requested));
     here.await(1, here.group(1).add_member(1, member_kind::voter, 5));
     here.all.run_for(3s);
     BOOST_TEST(here.leader() == 1U);
-    BOOST_TEST(last_cause(here) == to_text(election_cause::priority));
+    BOOST_TEST(last_cause(here) == to_string(election_cause::priority));
     here.all.pause(here.machine(1), 2s);
-    BOOST_TEST(last_cause(here) == to_text(election_cause::leader_silent));
+    BOOST_TEST(last_cause(here) == to_string(election_cause::leader_silent));
     here.all.run_for(5s);
     here.kill(1);
-    BOOST_TEST(last_cause(here) == to_text(election_cause::connection_lost));
+    BOOST_TEST(last_cause(here) == to_string(election_cause::connection_lost));
     BOOST_TEST(here.at(2).has_said("because the connection to the previous leader was lost"));
     BOOST_TEST(here.at(2).has_said(R"("event":"raft_leader_elected","fields":{"node":2,"group":)"));
     BOOST_TEST(
@@ -240,7 +240,7 @@ BOOST_AUTO_TEST_CASE(a_leader_that_is_stopped_hands_over_without_a_pause) {
         here.all.stop(here.machine(1));
         BOOST_TEST((here.time_of([&] { here.write(2, "milk"); }) < 100ms));
         here.all.run_for(10ms);
-        BOOST_TEST(last_cause(here) == to_text(election_cause::leader_stopping));
+        BOOST_TEST(last_cause(here) == to_string(election_cause::leader_stopping));
     }
 }
 
@@ -250,7 +250,7 @@ BOOST_AUTO_TEST_CASE(a_leader_that_cannot_apply_commands_hands_over_and_is_no_lo
     here.state(1).is_broken = true;
     here.write(2, "milk");
     here.all.run_for(10ms);
-    BOOST_TEST(last_cause(here) == to_text(election_cause::leader_unfit));
+    BOOST_TEST(last_cause(here) == to_string(election_cause::leader_unfit));
     for (int round = 0; round < 200; ++round) {
         BOOST_TEST_REQUIRE((here.time_of([&] { here.write(2, "honey"); }) < 50ms));
         here.all.run_for(100ms);
@@ -263,7 +263,7 @@ BOOST_AUTO_TEST_CASE(trap_stalled_disk_leader) {
     here.write(2, "milk");
     BOOST_TEST(
         here.all.run_until([&] { return here.status(2).is_leader() || here.status(3).is_leader(); }, 1500ms));
-    BOOST_TEST(last_cause(here) == to_text(election_cause::disk_stalled));
+    BOOST_TEST(last_cause(here) == to_string(election_cause::disk_stalled));
 }
 
 // --- Lost members.
@@ -299,7 +299,7 @@ BOOST_AUTO_TEST_CASE(a_survivor_goes_on_alone_only_if_the_majority_is_lost) {
     here.all.run_for(2s);
     here.group(1).recover();
     here.write(1, "milk");
-    for (const std::uint64_t id : {2, 3}) {
+    for (const node_id id : {2, 3}) {
         here.await(1, here.group(1).add_member(id));
     }
     here.write(3, "honey");
@@ -315,7 +315,7 @@ BOOST_AUTO_TEST_CASE(a_recovered_group_with_a_long_history_takes_new_members) {
         here.restart(3, disk_image());
         here.all.run_for(6s);
         here.group(1).recover();
-        for (const std::uint64_t id : {2, 3}) {
+        for (const node_id id : {2, 3}) {
             here.await(1, here.group(1).add_member(id));
         }
         BOOST_TEST(here.has_converged());
@@ -327,7 +327,7 @@ BOOST_AUTO_TEST_CASE(former_members_that_return_do_not_overwrite_a_recovered_gro
     here.write(1, "tea");
     here.all.isolate(here.machine(1));
     for (int number = 0; number < 100; ++number) {
-        BOOST_TEST(here.propose(2, "milk").is_committed());
+        BOOST_TEST(here.propose(2, "milk").is_ok());
     }
     here.all.run_for(30s);
     here.group(1).recover();

@@ -26,12 +26,12 @@ namespace {
     return made;
 }
 
-using offers = std::vector<const std::optional<outcome>*>;
+using offers = std::vector<const std::optional<result<receipt>>*>;
 
 [[nodiscard]] offers offer_many(service_lab& here, std::uint64_t on, const std::string& text, int count) {
     offers all;
     for (; count > 0; --count) {
-        all.push_back(&here.offer(on, text));
+        all.push_back(&here.offer(node_id(on), text));
     }
     return all;
 }
@@ -43,10 +43,10 @@ using offers = std::vector<const std::optional<outcome>*>;
     while (!std::ranges::all_of(all, has_ended)) {
         here.all.run_for(10ms);
     }
-    return std::ranges::count_if(all, [](const auto* each) { return (*each)->is_committed(); });
+    return std::ranges::count_if(all, [](const auto* each) { return (*each)->is_ok(); });
 }
 
-void stop(service_lab& here, std::uint64_t id) {
+void stop(service_lab& here, node_id id) {
     here.all.stop(here.machine(id));
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return !here.machine(id).is_up(); }, 5s));
 }
@@ -59,7 +59,7 @@ BOOST_AUTO_TEST_CASE(diskless_nodes_can_be_restarted_in_turn_as_soon_as_the_prev
     for (std::uint64_t seed = 1; seed <= 50; ++seed) {
         service_lab here({.has_disks = false, .seed = seed, .latency = 2ms});
         here.write(1, "tea", 5);
-        for (const std::uint64_t id : {3, 2, 1}) {
+        for (const node_id id : {3, 2, 1}) {
             stop(here, id);
             here.restart(id);
             BOOST_CHECK_NO_THROW(here.await(id, here.group(id).catch_up()));
@@ -87,15 +87,15 @@ BOOST_AUTO_TEST_CASE(many_groups_all_have_leaders_after_their_nodes_were_killed_
     for (const bool has_disks : {true, false}) {
         service_lab here({.has_disks = has_disks, .groups = groups});
         for (std::size_t which = 1; which < groups; ++which) {
-            here.found(which);
+            here.bootstrap(which);
         }
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             here.all.run_for(3s);
             here.restart(id);
         }
         here.all.run_for(3s);
         for (std::size_t which = 0; which < groups; ++which) {
-            BOOST_TEST(here.await(3, here.group(3, which).propose(bytes_of("tea"), 50ms)).is_committed());
+            BOOST_TEST(here.await(3, here.group(3, which).propose(bytes_of("tea"), 50ms)).is_ok());
         }
     }
 }
@@ -105,15 +105,15 @@ BOOST_AUTO_TEST_CASE(many_groups_all_have_leaders_after_their_nodes_were_killed_
 BOOST_AUTO_TEST_CASE(a_group_can_shrink_to_one_node_and_grow_again) {
     for (const bool has_disks : {true, false}) {
         service_lab here({.has_disks = has_disks, .snapshot_after = 20});
-        for (const std::uint64_t kept : {1, 3, 2}) {
-            const std::array gone{kept % 3 + 1, (kept + 1) % 3 + 1};
-            for (const std::uint64_t id : gone) {
+        for (const node_id kept : {1, 3, 2}) {
+            const std::array gone{node_id(kept % 3 + 1), node_id((kept + 1) % 3 + 1)};
+            for (const node_id id : gone) {
                 here.await(id, here.group(id).remove_member(id));
                 here.kill(id);
             }
             here.all.run_for(1s);
             here.write(kept, "tea", 50);
-            for (const std::uint64_t id : gone) {
+            for (const node_id id : gone) {
                 here.restart(id);
                 here.await(kept, here.group(kept).add_member(id));
             }
@@ -124,14 +124,14 @@ BOOST_AUTO_TEST_CASE(a_group_can_shrink_to_one_node_and_grow_again) {
 
 BOOST_AUTO_TEST_CASE(in_a_group_of_two_a_node_can_be_switched_off_as_soon_as_it_has_been_removed) {
     for (std::uint64_t seed = 1; seed <= 10; ++seed) {
-        for (const std::uint64_t gone : {1, 2}) {
-            for (const std::uint64_t asked : {1, 2}) {
+        for (const node_id gone : {1, 2}) {
+            for (const node_id asked : {1, 2}) {
                 service_lab here({.nodes = 2, .seed = seed});
                 here.await(asked, here.group(asked).remove_member(gone));
                 here.all.lose_power(here.machine(gone));
                 here.all.run_for(1s);
-                const outcome added = here.propose(3 - gone, "tea");
-                BOOST_TEST(added.is_committed(), seed << " " << gone << " " << asked << added.reason);
+                const result<receipt> added = here.propose(node_id(3 - gone), "tea");
+                BOOST_TEST(added.is_ok(), seed << " " << gone << " " << asked << added.reason);
             }
         }
     }
@@ -147,15 +147,15 @@ BOOST_AUTO_TEST_CASE(a_node_that_was_removed_while_it_was_down_disturbs_nobody_a
     here.restart(3);
     here.all.run_for(10s);
     BOOST_TEST(here.status(1).term.value == before.value);
-    const outcome refused = here.propose(3, "milk");
-    BOOST_TEST((refused.kind == outcome_kind::rejected));
+    const result<receipt> refused = here.propose(3, "milk");
+    BOOST_TEST((refused.outcome == outcome::rejected));
     BOOST_TEST(mentions(refused.reason, "not a member"), refused.reason);
     here.await(1, here.group(1).add_member(3));
     BOOST_TEST(here.has_converged());
 }
 
 BOOST_AUTO_TEST_CASE(any_node_can_be_restarted_while_a_member_is_added) {
-    for (const std::uint64_t victim : {1, 2, 3}) {
+    for (const node_id victim : {1, 2, 3}) {
         for (net::nanoseconds delay = 0us; delay < 5ms; delay += 250us) {
             BOOST_TEST_INFO_SCOPE("node " << victim << " after " << delay.count());
             service_lab here({.snapshot_after = 20});
@@ -174,7 +174,7 @@ BOOST_AUTO_TEST_CASE(any_node_can_be_restarted_while_a_member_is_added) {
 BOOST_AUTO_TEST_CASE(a_directory_can_be_used_under_another_node_id) {
     service_lab here({.snapshot_after = 20});
     here.write(1, "tea", 30);
-    here.at(3).node_how.id = 4;
+    here.at(3).node_settings.id = 4;
     here.restart(3);
     here.all.run_for(5s);
     BOOST_TEST(mentions(here.propose(3, "milk").reason, "not a member"));
@@ -188,8 +188,8 @@ BOOST_AUTO_TEST_CASE(a_start_under_a_wrong_node_id_can_be_undone) {
     for (const std::uint64_t nodes : {1, 3}) {
         service_lab here({.nodes = nodes});
         here.write(1, "tea", 3);
-        for (const std::uint64_t id : {7, 1}) {
-            here.at(1).node_how.id = id;
+        for (const node_id id : {7, 1}) {
+            here.at(1).node_settings.id = id;
             here.restart(1);
             here.all.run_for(6s);
         }
@@ -209,8 +209,8 @@ BOOST_AUTO_TEST_CASE(a_restored_group_is_not_overwritten_by_a_snapshot_of_the_ol
     here.write(5, "old", 100);
     // Nodes 3 to 5 cannot be reached, so an operator restores the backup on nodes 1 and 2.
     const auto each_link = [&](auto change) {
-        for (const std::uint64_t one : {1, 2}) {
-            for (const std::uint64_t other : {3, 4, 5}) {
+        for (const node_id one : {1, 2}) {
+            for (const node_id other : {3, 4, 5}) {
                 (here.all.*change)(here.machine(one), here.machine(other));
             }
         }
@@ -218,7 +218,7 @@ BOOST_AUTO_TEST_CASE(a_restored_group_is_not_overwritten_by_a_snapshot_of_the_ol
     each_link(&net::sim::world::cut);
     here.restart(1, saved);
     here.restart(2, disk_image());
-    here.await(1, here.group(1).force_found("/monday"));
+    here.await(1, here.group(1).force_bootstrap("/monday"));
     here.await(1, here.group(1).add_member(2));
     here.write(1, "new");
     each_link(&net::sim::world::heal);
@@ -226,7 +226,7 @@ BOOST_AUTO_TEST_CASE(a_restored_group_is_not_overwritten_by_a_snapshot_of_the_ol
     here.all.reset_connection(here.machine(5), here.machine(2));
     here.all.run_for(10s);
     BOOST_TEST((here.state(2).all() == texts{"tea", "new"}));
-    BOOST_TEST(here.propose(1, "milk").is_committed());
+    BOOST_TEST(here.propose(1, "milk").is_ok());
 }
 
 // --- Slow links and disks.
@@ -252,9 +252,9 @@ BOOST_AUTO_TEST_CASE(commands_that_wait_for_a_busy_link_are_not_sent_again) {
 }
 
 BOOST_AUTO_TEST_CASE(a_group_with_distant_members_elects_a_leader) {
-    service_lab here({.is_founded = false, .latency = 75ms});
+    service_lab here({.is_bootstrapped = false, .latency = 75ms});
     here.all.run_for(3s);
-    here.found();
+    here.bootstrap();
     here.write(2, "tea", 5);
     here.kill(1);
     BOOST_TEST((here.time_of([&] { here.write(2, "milk"); }) < 2s));
@@ -262,14 +262,14 @@ BOOST_AUTO_TEST_CASE(a_group_with_distant_members_elects_a_leader) {
 
 BOOST_AUTO_TEST_CASE(a_group_with_slow_disks_elects_a_leader) {
     service_lab here;
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.all.change_disk(here.machine(id), {.sync = 250ms});
     }
     here.write(2, "tea", 5);
     here.kill(1);
     here.all.run_for(30s);
-    const outcome added = here.propose(2, "milk");
-    BOOST_TEST(added.is_committed(), added.reason);
+    const result<receipt> added = here.propose(2, "milk");
+    BOOST_TEST(added.is_ok(), added.reason);
 }
 
 BOOST_AUTO_TEST_CASE(a_member_needed_for_the_majority_gets_a_snapshot_over_a_slow_link) {
@@ -285,8 +285,8 @@ BOOST_AUTO_TEST_CASE(a_member_needed_for_the_majority_gets_a_snapshot_over_a_slo
 BOOST_AUTO_TEST_CASE(one_snapshot_is_enough_for_a_member_to_catch_up_under_steady_writes) {
     service_lab here({.snapshot_after = 20,
                       .adjust =
-                          [](service_options& how) {
-                              how.group.append_bytes_max = how.group.in_flight_bytes_max = 50'000;
+                          [](service_options& options) {
+                              options.group.append_bytes_max = options.group.in_flight_bytes_max = 50'000;
                           },
                       .bytes_per_second = 1'500'000});
     const std::string text = noise(10'000);
@@ -321,27 +321,27 @@ BOOST_AUTO_TEST_CASE(thousands_of_waiting_proposals_are_applied_once_across_a_ch
 BOOST_AUTO_TEST_CASE(a_group_whose_disks_were_all_full_goes_on_when_there_is_space) {
     for (const bool is_restarted : {false, true}) {
         service_lab here({.snapshot_after = 50});
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             here.all.change_disk(here.machine(id), {.capacity_bytes = 400'000});
         }
         const std::string text = noise(2000);
-        outcome last = here.propose(2, text);
-        for (; last.is_committed(); last = here.propose(2, text)) {
+        result<receipt> last = here.propose(2, text);
+        for (; last.is_ok(); last = here.propose(2, text)) {
             here.written.push_back(text);
         }
         here.await(2, here.group(2).catch_up());
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             if (is_restarted) {
                 here.kill(id);
                 here.all.start(here.machine(id));
             }
         }
         here.all.run_for(10s);
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             here.all.change_disk(here.machine(id), {});
         }
         here.all.run_for(5s);
-        if (here.await(2, here.group(2).resolve(last.id)).is_committed()) {
+        if (here.await(2, here.group(2).resolve(last.value.id)).is_ok()) {
             here.written.push_back(text);
         }
         here.write(3, "tea");

@@ -3,7 +3,6 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
-#include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/telemetry/json_log.hpp>
 
@@ -37,21 +36,15 @@ namespace {
     for (const std::string& name : names) {
         co_await net::remove_file("/" + name);
     }
-    net::file_options how;
-    how.access = net::file_access::read_write;
-    how.creation = net::file_creation::if_missing;
+    net::file_options options;
+    options.access = net::file_access::read_write;
+    options.creation = net::file_creation::if_missing;
     for (const auto& [name, content] : image) {
-        net::file made = co_await net::file::open("/" + name, how);
+        net::file made = co_await net::file::open("/" + name, options);
         co_await made.write_at(0, content);
         co_await made.sync_data();
     }
     co_await net::sync_directory("/");
-}
-
-[[nodiscard]] net::task<> serve_groups(net::scope& children, lab_node::process* own) {
-    children.spawn(own->service.run());
-    children.spawn(own->self.run());
-    co_await children.join();
 }
 
 [[nodiscard]] net::task<> run_process(net::sim::node* machine, lab_node* of) {
@@ -62,13 +55,13 @@ namespace {
     lab_node::process own(machine->here(), *of);
     of->running = &own;
     const scope_exit guard([of] { of->running = nullptr; });
-    co_await net::with_scope(&serve_groups, &own);
+    co_await own.self.run();
 }
 
-[[nodiscard]] net::sim::plan plan_of(const lab_options& how) {
+[[nodiscard]] net::sim::plan plan_of(const lab_options& options) {
     net::sim::plan made;
-    made.latency = how.latency;
-    made.bytes_per_second = how.bytes_per_second;
+    made.latency = options.latency;
+    made.bytes_per_second = options.bytes_per_second;
     return made;
 }
 
@@ -136,7 +129,7 @@ void text_list::restore_part(crdt::byte_reader& in) {
 
 texts text_list::all() const {
     texts found;
-    for (const auto& [place, each] : list) {
+    for (const auto& [index, each] : list) {
         found.push_back(each);
     }
     return found;
@@ -144,37 +137,50 @@ texts text_list::all() const {
 
 // --- Nodes.
 
-lab_node::process::process(net::loop& here, const lab_node& of)
-    : states(of.groups), service(here, of.node_how.id, of.how), self(here, {}, of.node_how) {
-    for (text_list& each : states) {
-        groups.push_back(service.open("texts" + std::to_string(groups.size()), each));
+lab_node::process::process(net::loop& here, const lab_node& of) : self(here, {}, of.node_settings) {
+    if (of.has_kv) {
+        groups.push_back(self.open_group("map", map));
+        groups.back().follow_members(0);
     }
-    self.add(service);
+    while (states.size() < of.groups) {
+        open_group();
+    }
     self.add(forger);
+}
+
+void lab_node::process::open_group() {
+    states.push_back(std::make_shared<text_list>());
+    groups.push_back(self.open_group("texts" + std::to_string(groups.size()), states.back()));
+    if (self.options().bootstrap_expect == 0) {
+        groups.back().follow_members(0);
+    }
 }
 
 bool lab_node::has_said(std::string_view text) const {
     return std::ranges::any_of(said, [&](const std::string& each) { return mentions(each, text); });
 }
 
-service_lab::service_lab(const lab_options& how) : all(how.seed, plan_of(how)) {
+service_lab::service_lab(const lab_options& options) : all(options.seed, plan_of(options)) {
     texts addresses;
-    for (std::uint64_t id = 1; id <= how.nodes; ++id) {
+    for (node_id id = 1; id <= options.nodes; ++id) {
         addresses.push_back("10.0.0." + std::to_string(id) + ":7000");
     }
-    for (std::uint64_t id = 1; id <= how.nodes; ++id) {
+    for (node_id id = 1; id <= options.nodes; ++id) {
         lab_node& added = nodes_.emplace_back();
-        added.node_how = replication::testing::sim_lab::options(id, addresses);
-        added.node_how.session.silence_max = 20s;
-        added.groups = how.groups;
-        added.how.directory = how.has_disks ? "/" : "";
-        added.how.log.journal.segment_bytes = 65'536;
-        if (how.snapshot_after != 0) {
-            added.how.snapshot_after_entries = how.snapshot_after;
-            added.how.group.trailing_entries = 5;
+        added.node_settings = replication::testing::sim_lab::options(id, addresses);
+        added.node_settings.session.silence_max = 20s;
+        added.node_settings.bootstrap_expect = options.bootstrap_expect;
+        added.node_settings.bootstrap_delay = 2s;
+        added.groups = options.groups;
+        added.has_kv = options.has_kv;
+        added.node_settings.raft.directory = options.has_disks ? "/" : "";
+        added.node_settings.raft.log.journal.segment_bytes = 65'536;
+        if (options.snapshot_after != 0) {
+            added.node_settings.raft.snapshot_after_entries = options.snapshot_after;
+            added.node_settings.raft.group.trailing_entries = 5;
         }
-        if (how.adjust) {
-            how.adjust(added.how);
+        if (options.adjust) {
+            options.adjust(added.node_settings.raft);
         }
         net::loop_options logged;
         logged.log.sink = [&added](const net::log_record& each) {
@@ -184,19 +190,19 @@ service_lab::service_lab(const lab_options& how) : all(how.seed, plan_of(how)) {
             [&added](net::sim::node& machine) { return run_process(&machine, &added); }, logged);
     }
     all.run_for(1s);
-    if (how.is_founded) {
-        found();
+    if (options.is_bootstrapped) {
+        bootstrap();
     }
 }
 
-void service_lab::found(std::size_t which) {
-    await(1, group(1, which).found());
-    for (std::uint64_t id = 2; id <= nodes_.size(); ++id) {
+void service_lab::bootstrap(std::size_t which) {
+    await(1, group(1, which).bootstrap());
+    for (node_id id = 2; id <= nodes_.size(); ++id) {
         await(1, group(1, which).add_member(id));
     }
 }
 
-void service_lab::restart(std::uint64_t id, std::optional<disk_image> with) {
+void service_lab::restart(node_id id, std::optional<disk_image> with) {
     kill(id);
     at(id).next_disk = std::move(with);
     all.start(machine(id));
@@ -205,13 +211,13 @@ void service_lab::restart(std::uint64_t id, std::optional<disk_image> with) {
     }
 }
 
-disk_image service_lab::copy_disk(std::uint64_t id) {
+disk_image service_lab::copy_disk(node_id id) {
     return await(id, read_disk());
 }
 
 // --- Requests.
 
-void service_lab::run_to_end(std::uint64_t on, net::task<> work) {
+void service_lab::run_to_end(node_id on, net::task<> work) {
     const auto end = std::make_shared<task_end>();
     machine(on).here().spawn(note_end(std::move(work), end));
     if (!all.run_until([&] { return end->is_done; }, 30s)) {
@@ -225,44 +231,45 @@ void service_lab::run_to_end(std::uint64_t on, net::task<> work) {
 
 std::system_error service_lab::failure_of(std::uint64_t on, net::task<> work) {
     try {
-        run_to_end(on, std::move(work));
+        run_to_end(node_id(on), std::move(work));
     } catch (const std::system_error& e) {
         return e;
     }
     throw std::runtime_error("a task on node " + std::to_string(on) + " did not fail");
 }
 
-std::optional<outcome>& service_lab::offer(std::uint64_t on, std::string_view text) {
+std::optional<result<receipt>>& service_lab::offer(node_id on, std::string_view text) {
     begin(on, group(on).propose(bytes_of(text)), &offers_.emplace_back());
     return offers_.back();
 }
 
 void service_lab::write(std::uint64_t on, const std::string& text, int count) {
     for (; count > 0; --count) {
-        const outcome added = propose(on, text);
-        if (!added.is_committed()) {
+        const result<receipt> added = propose(node_id(on), text);
+        if (!added.is_ok()) {
             throw std::runtime_error("a command was not committed: " + added.reason);
         }
         written.push_back(text);
     }
 }
 
-const texts& service_lab::watch(std::uint64_t on, log_index from) {
+const texts& service_lab::watch(node_id on, log_index from) {
     machine(on).here().spawn(collect_changes(group(on).watch(from), &watches_.emplace_back()));
     return watches_.back();
 }
 
 // --- Observations.
 
-std::uint64_t service_lab::leader() {
+node_id service_lab::leader() {
     const auto find = [this]() -> std::uint64_t {
         const auto found = std::ranges::find_if(nodes_, [](const lab_node& each) {
-            return each.is_running() && each.running->groups.front().core()->leading() != nullptr;
+            return each.is_running() && !each.running->groups.empty() &&
+                   each.running->groups.front().core()->leading() != nullptr;
         });
-        return found != nodes_.end() ? found->node_how.id : 0;
+        return found != nodes_.end() ? found->node_settings.id : node_id();
     };
     static_cast<void>(all.run_until([&] { return find() != 0; }, 5s));
-    return find();
+    return node_id(find());
 }
 
 bool service_lab::has_converged() {
@@ -272,7 +279,7 @@ bool service_lab::has_converged() {
         }
         const group_status now = each.running->groups.front().status();
         return now.applied == now.last && now.members.is_voter(now.self) && !now.members.is_joint() &&
-               each.running->states.front().all() == written;
+               each.running->states.front()->all() == written;
     };
     for (int round = 0; round < 2000 && !std::ranges::all_of(nodes_, is_equal); ++round) {
         all.run_for(10ms);

@@ -10,8 +10,9 @@
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/group/lease_table.hpp>
-#include <phoenix/replication/raft/group/raft_service.hpp>
 #include <phoenix/replication/raft/group/snapshot_map.hpp>
+#include <phoenix/replication/raft/kv.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
 
 #include "frame_forger.hpp"
 
@@ -77,8 +78,8 @@ public:
 struct lab_options {
     std::uint64_t nodes = 3;
     bool has_disks = true;
-    /// If true, the first group is founded on node 1, with all nodes as voters.
-    bool is_founded = true;
+    /// If true, the first group is bootstrapped on node 1, with all nodes as voters.
+    bool is_bootstrapped = true;
     std::size_t groups = 1;
     /// If not 0, groups save a snapshot after this many entries, and keep only the 5 entries that precede it.
     std::uint64_t snapshot_after = 0;
@@ -87,6 +88,10 @@ struct lab_options {
     /// The latency of each link; see net::sim::plan.
     net::nanoseconds latency = 100us;
     std::uint64_t bytes_per_second = 0;
+    /// If true, the first group is a kv instead of a list of texts.
+    bool has_kv = false;
+    /// See node_options. With 0, the tests choose the members of the groups.
+    std::size_t bootstrap_expect = 0;
 };
 
 struct lab_node {
@@ -94,24 +99,28 @@ struct lab_node {
     struct process {
         process(net::loop& here, const lab_node& of);
 
-        std::deque<text_list> states;
-        raft_service service;
+        /// Opens the next group.
+        void open_group();
+
+        std::vector<std::shared_ptr<text_list>> states;
+        std::shared_ptr<kv_machine> map = std::make_shared<kv_machine>();
         std::vector<raft::group> groups;
         frame_forger forger;
         node self;
     };
 
     [[nodiscard]] bool is_running() const noexcept {
-        return running != nullptr && running->service.is_running();
+        return running != nullptr && (running->groups.empty() || running->groups.front().core() != nullptr);
     }
 
     [[nodiscard]] bool has_said(std::string_view text) const;
 
     net::sim::node* machine = nullptr;
     process* running = nullptr;
-    service_options how;
-    node_options node_how;
+    node_options node_settings;
+    /// The number of groups that the next process opens before it runs.
     std::size_t groups = 1;
+    bool has_kv = false;
     /// If set, it replaces the content of the disk at the next start.
     std::optional<disk_image> next_disk;
     /// The texts of all log records at level info or above.
@@ -120,38 +129,38 @@ struct lab_node {
 
 class service_lab {
 public:
-    explicit service_lab(const lab_options& how = {});
+    explicit service_lab(const lab_options& options = {});
 
-    [[nodiscard]] lab_node& at(std::uint64_t id) { return nodes_.at(id - 1); }
+    [[nodiscard]] lab_node& at(node_id id) { return nodes_.at(id - 1); }
 
-    [[nodiscard]] net::sim::node& machine(std::uint64_t id) { return *at(id).machine; }
+    [[nodiscard]] net::sim::node& machine(node_id id) { return *at(id).machine; }
 
     // The next three functions require a running process on the node.
 
-    [[nodiscard]] raft::group& group(std::uint64_t id, std::size_t which = 0) {
+    [[nodiscard]] raft::group& group(node_id id, std::size_t which = 0) {
         return at(id).running->groups.at(which);
     }
 
-    [[nodiscard]] text_list& state(std::uint64_t id, std::size_t which = 0) {
-        return at(id).running->states.at(which);
+    [[nodiscard]] text_list& state(node_id id, std::size_t which = 0) {
+        return *at(id).running->states.at(which);
     }
 
-    [[nodiscard]] group_status status(std::uint64_t id) { return group(id).status(); }
+    [[nodiscard]] group_status status(node_id id) { return group(id).status(); }
 
-    /// Founds a group on node 1, and adds all other nodes.
-    void found(std::size_t which = 0);
+    /// Bootstraps a group on node 1, and adds all other nodes.
+    void bootstrap(std::size_t which = 0);
 
-    void kill(std::uint64_t id) { all.kill(machine(id)); }
+    void kill(node_id id) { all.kill(machine(id)); }
 
     /// Kills the process of a node, if any, starts a new one, and waits until the new process has read its disk.
-    void restart(std::uint64_t id, std::optional<disk_image> with = {});
+    void restart(node_id id, std::optional<disk_image> with = {});
 
     /// Returns the content of a node's disk. The node must have a process.
-    [[nodiscard]] disk_image copy_disk(std::uint64_t id);
+    [[nodiscard]] disk_image copy_disk(node_id id);
 
     /// Starts a task on a node. Its result is stored in `*result`; a failure is ignored.
     template <class Result>
-    void begin(std::uint64_t on, net::task<Result> work, std::optional<Result>* result) {
+    void begin(node_id on, net::task<Result> work, std::optional<Result>* result) {
         machine(on).here().spawn(store(std::move(work), result));
     }
 
@@ -159,10 +168,10 @@ public:
     template <class Result>
     Result await(std::uint64_t on, net::task<Result> work) {
         if constexpr (std::is_void_v<Result>) {
-            run_to_end(on, std::move(work));
+            run_to_end(node_id(on), std::move(work));
         } else {
             std::optional<Result> result;
-            run_to_end(on, store(std::move(work), &result));
+            run_to_end(node_id(on), store(std::move(work), &result));
             return std::move(*result);
         }
     }
@@ -170,21 +179,21 @@ public:
     /// Runs a task that must fail, and returns its error.
     [[nodiscard]] std::system_error failure_of(std::uint64_t on, net::task<> work);
 
-    outcome propose(std::uint64_t on, std::string_view text) {
+    result<receipt> propose(node_id on, std::string_view text) {
         return await(on, group(on).propose(bytes_of(text)));
     }
 
     /// Proposes a text, and does not wait. The result is set when the proposal ends.
-    std::optional<outcome>& offer(std::uint64_t on, std::string_view text);
+    std::optional<result<receipt>>& offer(node_id on, std::string_view text);
 
     /// Proposes `text` `count` times, and adds each copy to `written`. Throws if a proposal is not committed.
     void write(std::uint64_t on, const std::string& text, int count = 1);
 
     /// Collects the commands that a watch on this node returns. If the watch fails, its error message is appended.
-    [[nodiscard]] const texts& watch(std::uint64_t on, log_index from = log_index(1));
+    [[nodiscard]] const texts& watch(node_id on, log_index from = log_index(1));
 
     /// Returns the node that leads the first group; 0 if there is none within a few seconds.
-    std::uint64_t leader();
+    node_id leader();
 
     /// Returns true if, after a bounded wait, every node is a voter and holds exactly the texts in `written`.
     [[nodiscard]] bool has_converged();
@@ -200,11 +209,11 @@ private:
         *result = co_await std::move(work);
     }
 
-    void run_to_end(std::uint64_t on, net::task<> work);
+    void run_to_end(node_id on, net::task<> work);
 
     // Declared before `all`, because the simulated nodes use these members until `all` is destroyed.
     std::deque<lab_node> nodes_;
-    std::deque<std::optional<outcome>> offers_;
+    std::deque<std::optional<result<receipt>>> offers_;
     std::deque<texts> watches_;
 
 public:

@@ -1,7 +1,7 @@
 // The log of Raft groups on disk: crashes, damage, checkpoints and backups.
 #include <phoenix/replication/core/error.hpp>
 
-#include "../durability/cancellation.hpp"
+#include "../persistence/cancellation.hpp"
 #include "service_lab.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -17,9 +17,9 @@ BOOST_AUTO_TEST_SUITE(raft_storage)
 
 namespace {
 
-void frequent_checkpoints(service_options& how) {
-    how.log.journal.segment_bytes = 8192;
-    how.log.checkpoint_after_bytes = 16'384;
+void frequent_checkpoints(service_options& options) {
+    options.log.journal.segment_bytes = 8192;
+    options.log.checkpoint_after_bytes = 16'384;
 }
 
 void without_compression(service_options& options) {
@@ -53,10 +53,10 @@ void without_compression(service_options& options) {
 BOOST_AUTO_TEST_CASE(a_group_survives_the_loss_of_power_on_all_nodes) {
     service_lab here;
     here.write(2, "tea");
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.all.lose_power(here.machine(id));
     }
-    for (const std::uint64_t id : {1, 2, 3}) {
+    for (const node_id id : {1, 2, 3}) {
         here.restart(id);
     }
     here.all.run_for(5s);
@@ -76,7 +76,7 @@ BOOST_AUTO_TEST_CASE(trap_applied_beyond_commit_after_restart) {
     service_lab here;
     here.write(1, "tea");
     here.all.isolate(here.machine(1));
-    BOOST_TEST((here.propose(1, "milk").kind == outcome_kind::unknown));
+    BOOST_TEST((here.propose(1, "milk").outcome == outcome::unknown));
     // The entry is only on the disk of node 1.
     here.restart(1);
     here.all.run_for(2s);
@@ -90,7 +90,7 @@ BOOST_AUTO_TEST_CASE(trap_torn_tail) {
     std::uint64_t torn_writes = 0;
     for (std::uint64_t seed = 1; seed <= 30; ++seed) {
         service_lab here({.nodes = 1, .adjust = frequent_checkpoints, .seed = seed});
-        std::vector<const std::optional<outcome>*> offers;
+        std::vector<const std::optional<result<receipt>>*> offers;
         for (int number = 0; number < 100; ++number) {
             offers.push_back(&here.offer(1, std::string(700, 'x')));
             here.all.run_for(seed * 5us);
@@ -119,11 +119,11 @@ BOOST_AUTO_TEST_CASE(trap_directory_fsync) {
 
 BOOST_AUTO_TEST_CASE(trap_fsync_failure) {
     service_lab here({.nodes = 1, .groups = 2});
-    here.found(1);
+    here.bootstrap(1);
     here.write(1, "tea");
     const texts& seen = here.watch(1, log_index(100));
     here.all.change_disk(here.machine(1), {.sync_error_rate = 1'000'000});
-    BOOST_TEST((here.propose(1, "milk").kind == outcome_kind::unknown));
+    BOOST_TEST((here.propose(1, "milk").outcome == outcome::unknown));
     here.all.run_for(1s);
     // raft_service::run() has ended all groups, and thrown errc::not_durable.
     BOOST_TEST(here.machine(1).failure().starts_with("taking part in Raft groups: the disk"));
@@ -172,7 +172,7 @@ BOOST_AUTO_TEST_CASE(a_sole_member_notices_the_loss_of_a_short_log_and_refuses_t
     const member_id before = here.status(1).self;
     here.restart(1, disk);
     BOOST_TEST((here.status(1).self != before));
-    BOOST_TEST(mentions(here.failure_of(1, here.group(1).found()).what(), "Restore a backup"));
+    BOOST_TEST(mentions(here.failure_of(1, here.group(1).bootstrap()).what(), "Restore a backup"));
 }
 
 BOOST_AUTO_TEST_CASE(a_member_whose_disk_was_reset_joins_again) {
@@ -201,7 +201,7 @@ BOOST_AUTO_TEST_CASE(a_member_whose_state_differs_joins_again) {
 // --- Checkpoints.
 
 BOOST_AUTO_TEST_CASE(a_node_without_groups_takes_no_space_for_a_log) {
-    service_lab here({.nodes = 1, .is_founded = false});
+    service_lab here({.nodes = 1, .is_bootstrapped = false});
     BOOST_TEST(files_in(here.copy_disk(1), "") == (texts{"disk", "lock"}));
 }
 
@@ -210,9 +210,9 @@ BOOST_AUTO_TEST_CASE(idle_and_unopened_groups_keep_their_entries_while_the_share
     const texts few{"tea"};
     const texts many(20, std::string(500, 'y'));
     for (const std::size_t which : {1, 2}) {
-        here.found(which);
+        here.bootstrap(which);
         for (const std::string& each : which == 1 ? many : few) {
-            BOOST_TEST(here.await(1, here.group(1, which).propose(bytes_of(each))).is_committed());
+            BOOST_TEST(here.await(1, here.group(1, which).propose(bytes_of(each))).is_ok());
         }
     }
     for (const std::size_t opened : {3, 1, 3}) {
@@ -254,7 +254,7 @@ BOOST_AUTO_TEST_CASE(snapshots_and_backups_are_compressed_unless_that_is_turned_
         here.restart(3);
         BOOST_TEST(here.has_converged());
         BOOST_TEST(here.status(3).counters.snapshots_installed == 1U);
-        for (const std::uint64_t id : {1, 3}) {
+        for (const node_id id : {1, 3}) {
             here.await(id, here.group(id).backup("/monday"));
             const disk_image disk = here.copy_disk(id);
             BOOST_TEST((disk.at("monday").size() < 50'000) == compresses);
@@ -269,18 +269,18 @@ BOOST_AUTO_TEST_CASE(a_new_group_can_begin_with_a_backup) {
         here.write(1, std::string(50'000, 'x'), 5);
         here.await(2, here.group(2).backup("/monday"));
         const log_index last = here.status(2).last;
-        BOOST_TEST(here.propose(1, "lost").is_committed());
+        BOOST_TEST(here.propose(1, "lost").is_ok());
         disk_image saved{{"monday", here.copy_disk(2).at("monday")}};
         saved["broken"] = saved["monday"];
         saved["broken"].resize(saved["monday"].size() / 2);
         here.kill(2);
         here.kill(3);
-        for (const std::uint64_t id : {1, 2, 3}) {
+        for (const node_id id : {1, 2, 3}) {
             here.restart(id, saved);
         }
-        BOOST_TEST((here.failure_of(1, here.group(1).found("/broken")).code() == errc::unreadable_data));
-        here.await(1, here.group(1).found("/monday"));
-        for (const std::uint64_t id : {2, 3}) {
+        BOOST_TEST((here.failure_of(1, here.group(1).bootstrap("/broken")).code() == errc::unreadable_data));
+        here.await(1, here.group(1).bootstrap("/monday"));
+        for (const node_id id : {2, 3}) {
             here.await(1, here.group(1).add_member(id));
         }
         here.write(2, "tea");

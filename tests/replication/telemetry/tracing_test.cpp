@@ -45,47 +45,47 @@ public:
     explicit traced_cluster(std::uint64_t nodes, shape links = shape::line,
                             const std::function<void(node_options&)>& adjust = {}, std::uint64_t seed = 1)
         : lab_(seed) {
-        for (std::uint64_t id = 1; id <= nodes; ++id) {
-            node_options how = sim_lab::options(id);
+        for (node_id id = 1; id <= nodes; ++id) {
+            node_options options = sim_lab::options(id);
             for (std::uint64_t other = links == shape::line && id > 1 ? id - 1 : 1; other < id; ++other) {
-                how.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
+                options.peers.push_back("10.0.0." + std::to_string(other) + ":7000");
             }
             if (adjust) {
-                adjust(how);
+                adjust(options);
             }
-            peers_.push_back(&lab_.add(how));
+            peers_.push_back(&lab_.add(options));
         }
         run_for(5s);
-        for (std::uint64_t id = 1; id <= nodes; ++id) {
+        for (node_id id = 1; id <= nodes; ++id) {
             BOOST_TEST_REQUIRE(at(id).is_running(), at(id).machine().failure());
             hooks_.push_back(at(id)->on_trace([this, id](const trace_event& event) { record(id, event); }));
         }
     }
 
-    [[nodiscard]] sim_peer& at(std::uint64_t id) { return *peers_.at(id - 1); }
+    [[nodiscard]] sim_peer& at(node_id id) { return *peers_.at(id - 1); }
 
     [[nodiscard]] net::sim::world& world() { return lab_.all; }
 
     void run_for(net::nanoseconds time) { lab_.all.run_for(time); }
 
-    void remove_hook(std::uint64_t id) { hooks_.at(id - 1).end(); }
+    void remove_hook(node_id id) { hooks_.at(id - 1).end(); }
 
-    void add(std::uint64_t id, const std::string& name, const std::string& key = "names") {
-        at(id)->open<crdt::or_set<std::string>>(key).edit([&](auto set) { set.add(name); });
+    void add(node_id id, const std::string& name, const std::string& key = "names") {
+        at(id)->open<crdt::or_set<std::string>>(key).update([&](auto set) { set.add(name); });
     }
 
-    void add_traced(std::uint64_t id, std::uint64_t write) {
+    void add_traced(node_id id, std::uint64_t write) {
         at(id)->traced(context_of(write), [&] { add(id, std::to_string(write)); });
     }
 
-    [[nodiscard]] bool has(std::uint64_t id, const std::string& name) {
+    [[nodiscard]] bool has(node_id id, const std::string& name) {
         return at(id)->open<crdt::or_set<std::string>>("names")->contains(name);
     }
 
-    [[nodiscard]] const std::map<std::uint64_t, seen_span>& spans(std::uint64_t id) { return spans_[id]; }
+    [[nodiscard]] const std::map<std::uint64_t, seen_span>& spans(node_id id) { return spans_[id]; }
 
     /// Returns the steps of a write on a node. If the write has several spans there, a semicolon separates them.
-    [[nodiscard]] std::string steps(std::uint64_t id, std::uint64_t write = 1) {
+    [[nodiscard]] std::string steps(node_id id, std::uint64_t write = 1) {
         std::string all;
         for (const auto& [number, span] : spans_[id]) {
             all += span.context == context_of(write) ? (all.empty() ? "" : "; ") + span.steps : "";
@@ -94,7 +94,7 @@ public:
     }
 
 private:
-    void record(std::uint64_t id, const trace_event& event) {
+    void record(node_id id, const trace_event& event) {
         const auto [found, is_new] = spans_[id].try_emplace(event.span, seen_span{event.context});
         seen_span& span = found->second;
         BOOST_TEST(is_new == (event.step == trace_step::changed || event.step == trace_step::joined));
@@ -109,9 +109,9 @@ private:
         BOOST_TEST((!span.has_ended || span.unacknowledged.empty()));
         span.times.push_back(event.time);
         span.batch = event.batch;
-        span.steps.append(is_new ? "" : ", ").append(to_text(event.step));
+        span.steps.append(is_new ? "" : ", ").append(to_string(event.step));
         span.steps += event.peer != 0 ? " " + std::to_string(event.peer) : "";
-        span.steps += event.outcome != trace_outcome::ok ? " " + std::string(to_text(event.outcome)) : "";
+        span.steps += event.outcome != trace_outcome::ok ? " " + std::string(to_string(event.outcome)) : "";
     }
 
     std::map<std::uint64_t, std::map<std::uint64_t, seen_span>> spans_;
@@ -136,10 +136,10 @@ BOOST_AUTO_TEST_CASE(a_write_is_followed_through_three_nodes_in_a_line) {
     BOOST_TEST(all.steps(1) == delivered);
     BOOST_TEST(all.steps(2) == "joined 1, sent 3, acknowledged 3, ended");
     BOOST_TEST_REQUIRE(all.steps(3) == "joined 2, ended");
-    const auto span_at = [&](std::uint64_t id) {
+    const auto span_at = [&](node_id id) {
         return all.spans(id).begin()->second;
     };
-    for (const std::uint64_t id : {1U, 2U, 3U}) {
+    for (const node_id id : {1U, 2U, 3U}) {
         BOOST_TEST(all.spans(id).size() == 1U);
         BOOST_TEST(span_at(id).batch == 2U);
     }
@@ -188,7 +188,7 @@ BOOST_AUTO_TEST_CASE(a_write_in_several_batches_counts_as_joined_once_its_last_b
 
 BOOST_AUTO_TEST_CASE(a_peer_without_tracing_acknowledges_writes_but_does_not_forward_their_contexts) {
     traced_cluster all(3, traced_cluster::shape::line,
-                       [](node_options& how) { how.tracing.writes_max = how.id == 2 ? 0 : 8; });
+                       [](node_options& options) { options.tracing.writes_max = options.id == 2 ? 0 : 8; });
     all.add_traced(1, 1);
     all.add_traced(2, 2);
     all.run_for(1s);
@@ -218,7 +218,7 @@ BOOST_AUTO_TEST_CASE(a_cut_link_ends_the_span_and_the_context_is_sent_once_the_l
 
 BOOST_AUTO_TEST_CASE(a_transfer_ends_the_span_and_is_logged) {
     traced_cluster all(2, traced_cluster::shape::line,
-                       [](node_options& how) { how.delta.buffer_batches_max = 2; });
+                       [](node_options& options) { options.delta.buffer_batches_max = 2; });
     all.add_traced(1, 1);
     for (const char* const name : {"evicts", "the", "traced", "batch"}) {
         static_cast<void>(all.at(1)->mark());
@@ -236,7 +236,7 @@ BOOST_AUTO_TEST_CASE(a_transfer_ends_the_span_and_is_logged) {
 
 BOOST_AUTO_TEST_CASE(a_write_that_is_too_large_ends_its_own_span_only) {
     traced_cluster all(2, traced_cluster::shape::line,
-                       [](node_options& how) { how.delta.frames.object_bytes_max = 4096; });
+                       [](node_options& options) { options.delta.frames.object_bytes_max = 4096; });
     all.at(1)->traced(context_of(1), [&] { all.add(1, std::string(5000, 'x'), "large"); });
     all.add_traced(1, 2);
     all.run_for(1s);
@@ -247,7 +247,8 @@ BOOST_AUTO_TEST_CASE(a_write_that_is_too_large_ends_its_own_span_only) {
 }
 
 BOOST_AUTO_TEST_CASE(spans_beyond_the_limit_end_at_once_and_finished_spans_make_room_for_new_ones) {
-    traced_cluster all(2, traced_cluster::shape::line, [](node_options& how) { how.tracing.writes_max = 2; });
+    traced_cluster all(2, traced_cluster::shape::line,
+                       [](node_options& options) { options.tracing.writes_max = 2; });
     for (const std::uint64_t write : {1U, 2U, 3U}) {
         all.add_traced(1, write);
     }
@@ -266,7 +267,7 @@ BOOST_AUTO_TEST_CASE(spans_beyond_the_limit_end_at_once_and_finished_spans_make_
 
 BOOST_AUTO_TEST_CASE(a_span_times_out_on_time_even_if_the_wall_clock_is_set_back) {
     traced_cluster all(2, traced_cluster::shape::line,
-                       [](node_options& how) { how.tracing.timeout = 333ms; });
+                       [](node_options& options) { options.tracing.timeout = 333ms; });
     all.world().clog(all.at(2).machine(), all.at(1).machine());
     all.add_traced(1, 1);
     all.world().jump_clock(all.at(1).machine(), -1h);
@@ -278,7 +279,7 @@ BOOST_AUTO_TEST_CASE(a_span_times_out_on_time_even_if_the_wall_clock_is_set_back
 
 BOOST_AUTO_TEST_CASE(the_end_of_a_node_ends_its_spans) {
     traced_cluster all(2, traced_cluster::shape::line,
-                       [](node_options& how) { how.life.handover_max = 10ms; });
+                       [](node_options& options) { options.life.handover_max = 10ms; });
     all.world().clog(all.at(2).machine(), all.at(1).machine());
     all.add_traced(1, 1);
     all.world().stop(all.at(1).machine());
@@ -293,12 +294,12 @@ BOOST_AUTO_TEST_CASE(a_node_that_never_ran_ends_its_spans_when_it_is_destroyed) 
         net::loop loop;
         type_registry types;
         types.add<crdt::grow_counter>("counter");
-        node_options how = sim_lab::options(1);
-        how.listen = {};
-        node self(loop, types, how);
+        node_options options = sim_lab::options(1);
+        options.listen = {};
+        node self(loop, types, options);
         hook = self.on_trace([&](const trace_event& event) { ends.push_back(event.outcome); });
         self.traced(context_of(1), [&] {
-            self.open<crdt::grow_counter>("hits").edit([](auto counter) { counter.increment(); });
+            self.open<crdt::grow_counter>("hits").update([](auto counter) { counter.increment(); });
         });
     }
     BOOST_TEST((ends == std::vector{trace_outcome::ok, trace_outcome::stopped}));
@@ -350,17 +351,17 @@ BOOST_AUTO_TEST_CASE(a_hook_may_throw_and_may_make_traced_writes) {
 BOOST_AUTO_TEST_CASE(every_span_ends_whatever_happens_to_the_links) {
     for (const std::uint64_t seed : {1U, 2U, 3U}) {
         BOOST_TEST_INFO_SCOPE("seed " << seed);
-        const auto narrow = [](node_options& how) {
-            how.tracing = {16, 3s};
-            how.delta.buffer_batches_max = 8;
+        const auto narrow = [](node_options& options) {
+            options.tracing = {16, 3s};
+            options.delta.buffer_batches_max = 8;
         };
         traced_cluster all(3, traced_cluster::shape::mesh, narrow, seed);
         std::mt19937_64 random(seed);
         constexpr std::uint64_t writes = 150;
         for (std::uint64_t write = 1; write <= writes; ++write) {
-            const std::uint64_t id = 1 + random() % 3;
+            const node_id id = node_id(1 + random() % 3);
             const net::sim::node& one = all.at(id).machine();
-            const net::sim::node& other = all.at(id % 3 + 1).machine();
+            const net::sim::node& other = all.at(node_id(id % 3 + 1)).machine();
             all.add_traced(id, write);
             if (const std::uint64_t fault = random() % 16; fault == 0) {
                 all.world().cut(one, other);
@@ -374,7 +375,7 @@ BOOST_AUTO_TEST_CASE(every_span_ends_whatever_happens_to_the_links) {
         // Links that return in this time still deliver contexts, which begin further spans.
         all.run_for(15s);
         std::uint64_t local = 0;
-        for (const std::uint64_t id : {1U, 2U, 3U}) {
+        for (const node_id id : {1U, 2U, 3U}) {
             std::set<std::string> contexts;
             for (const auto& [number, span] : all.spans(id)) {
                 BOOST_TEST(span.has_ended, span.steps);
@@ -389,7 +390,7 @@ BOOST_AUTO_TEST_CASE(every_span_ends_whatever_happens_to_the_links) {
 
 BOOST_AUTO_TEST_CASE(the_life_of_a_link_and_of_a_node_is_logged_with_fields) {
     traced_cluster all(3, traced_cluster::shape::line,
-                       [](node_options& how) { how.cluster = how.id == 3 ? "other" : "lab"; });
+                       [](node_options& options) { options.cluster = options.id == 3 ? "other" : "lab"; });
     all.world().stop(all.at(1).machine());
     all.run_for(1s);
     const sim_peer& two = all.at(2);

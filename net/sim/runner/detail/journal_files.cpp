@@ -2,6 +2,8 @@
 
 #include <phoenix/net/sim/diagram.hpp>
 
+#include <fmt/format.h>
+
 #include <cerrno>
 #include <chrono>
 #include <cstdio>
@@ -49,23 +51,22 @@ public:
              << columns << '\n';
     }
 
-    void take(const journal_entry& told) {
-        at_ = told.at;
-        if (told.what == happening::sent && told.number == messages_max + 1) {
-            note("more than " + std::to_string(messages_max) + " messages: later ones are left out");
+    void take(const journal_entry& entry) {
+        at_ = entry.at;
+        if (entry.what == happening::sent && entry.number == messages_max + 1) {
+            note(fmt::format("more than {} messages: later ones are left out", messages_max));
         }
-        if (told.is_message() && told.number > messages_max) {
+        if (entry.is_message() && entry.number > messages_max) {
             return;
         }
         // Entries about the whole world are always written: they are few, and include the verdict.
-        if (told.node != 0 && ++entries_ > entries_max) {
+        if (entry.node != 0 && ++entries_ > entries_max) {
             if (entries_ == entries_max + 1) {
-                note("more than " + std::to_string(entries_max) +
-                     " entries: later ones about nodes are left out");
+                note(fmt::format("more than {} entries: later ones about nodes are left out", entries_max));
             }
             return;
         }
-        put(told);
+        put(entry);
     }
 
     void note(const std::string& text) { put({.what = happening::note, .text = text, .at = at_}); }
@@ -78,9 +79,9 @@ public:
     [[nodiscard]] bool is_empty() const noexcept { return entries_ == 0; }
 
 private:
-    void put(const journal_entry& told) {
-        log_ << to_line(told) << std::flush;
-        page_.add(told);
+    void put(const journal_entry& entry) {
+        log_ << to_line(entry) << std::flush;
+        page_.add(entry);
         diagram_ << std::flush;
         if (listens_until_ && clock::now() < *listens_until_) {
             ::alarm(silence_max);
@@ -95,39 +96,41 @@ private:
     std::optional<clock::time_point> listens_until_;
 };
 
-ending_status run_once_more(const scenario& what, run_options how, const seed_result& known, writer& both) {
-    how.seed = known.seed;
-    how.journal = [&both](const journal_entry& told) {
-        both.take(told);
+ending_status run_once_more(const scenario& what, run_options options, const seed_result& known,
+                            writer& both) {
+    options.seed = known.seed;
+    options.journal = [&both](const journal_entry& entry) {
+        both.take(entry);
     };
-    const std::uint64_t trace = what.run(how).trace;
+    const std::uint64_t trace = what.run(options).trace;
     // If the first run crashed, the hash of its events is unknown.
     const bool is_same = known.found.trace == 0 || trace == known.found.trace;
     if (both.is_empty()) {
         both.note("the journal is empty: create the world with run_options::make_world");
     }
     if (!is_same) {
-        both.note("this run behaved differently from the first: the hashes of their events are " +
-                  std::to_string(trace) + " and " + std::to_string(known.found.trace));
+        both.note(fmt::format(
+            "this run behaved differently from the first: the hashes of their events are {} and {}", trace,
+            known.found.trace));
     }
     return !both.is_whole() ? incomplete : is_same ? as_before : differs;
 }
 
-[[noreturn]] void write_files(const scenario& what, const runner_options& how, const seed_result& known,
+[[noreturn]] void write_files(const scenario& what, const runner_options& options, const seed_result& known,
                               const journal_files::paths& where, const diagram_heading& heading) noexcept {
     // A run with a journal takes longer.
-    ::alarm(static_cast<unsigned>((known.is_endless ? 1 : 3) * how.seed_time_max.count()));
+    ::alarm(static_cast<unsigned>((known.is_endless ? 1 : 3) * options.seed_time_max.count()));
     // The log also receives the scenario's output, such as the message of a failed assertion.
     const int log = ::open(where.log.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC);
     ::dup2(log, STDOUT_FILENO);
     ::dup2(log, STDERR_FILENO);
     writer both(where, heading);
     if (known.is_endless) {
-        both.end_with_silence(clock::now() + how.seed_time_max);
+        both.end_with_silence(clock::now() + options.seed_time_max);
     }
     ending_status status = incomplete;
     try {
-        status = run_once_more(what, how.run, known, both);
+        status = run_once_more(what, options.run, known, both);
     } catch (const std::exception& e) {
         both.note(std::string("an exception: ") + e.what());
         status = both.is_whole() ? as_before : incomplete;
@@ -155,7 +158,7 @@ std::string last_entry(const std::filesystem::path& log) {
 journal_files::journal_files(std::filesystem::path folder) : folder_(std::move(folder)) {}
 
 journal_files::paths journal_files::paths_of(const scenario& what, std::uint64_t seed) const {
-    const std::string name = what.name + "-" + std::to_string(seed);
+    const std::string name = fmt::format("{}-{}", what.name, seed);
     return {folder_ / (name + ".log"), folder_ / (name + ".html")};
 }
 
@@ -172,7 +175,7 @@ void journal_files::remove(const scenario& what, std::uint64_t seed, const std::
     }
 }
 
-journal_files::paths journal_files::write(const scenario& what, const runner_options& how,
+journal_files::paths journal_files::write(const scenario& what, const runner_options& options,
                                           const seed_result& known, const std::string& replay) {
     std::filesystem::create_directories(folder_);
     const paths where = paths_of(what, known.seed);
@@ -187,8 +190,8 @@ journal_files::paths journal_files::write(const scenario& what, const runner_opt
         throw std::system_error(errno, std::generic_category(), "fork");
     }
     if (child == 0) {
-        write_files(what, how, known, where,
-                    {.title = what.name + ", seed " + std::to_string(known.seed),
+        write_files(what, options, known, where,
+                    {.title = fmt::format("{}, seed {}", what.name, known.seed),
                      .verdict = known.failure,
                      .about = known.found.about,
                      .replay = replay});
@@ -203,18 +206,19 @@ std::vector<std::string> journal_files::finish() {
         int status = 0;
         ::waitpid(each.number, &status, 0);
         if (WIFSIGNALED(status) && WTERMSIG(status) == SIGALRM) {
-            said.push_back("seed " + std::to_string(each.seed) +
-                           " did not end; last event: " + last_entry(each.log));
+            said.push_back(
+                fmt::format("seed {} did not end; last event: {}", each.seed, last_entry(each.log)));
             std::ofstream(each.log, std::ios::app) << "the run did not end in time\n";
         } else if (WIFSIGNALED(status)) {
             std::ofstream(each.log, std::ios::app) << "died: " << ::strsignal(WTERMSIG(status)) << '\n';
         } else if (WEXITSTATUS(status) == incomplete) {
-            said.push_back("the files of seed " + std::to_string(each.seed) +
-                           " are incomplete: is the disk of " + each.log.parent_path().string() + " full?");
+            said.push_back(fmt::format("the files of seed {} are incomplete: is the disk of {} full?",
+                                       each.seed, each.log.parent_path().string()));
         } else if (WEXITSTATUS(status) == differs) {
-            said.push_back("seed " + std::to_string(each.seed) +
-                           " behaved differently when it ran again: does it read a clock or a random device, "
-                           "start a thread, or depend on the order of a hash map or of addresses?");
+            said.push_back(
+                fmt::format("seed {} behaved differently when it ran again: does it read a clock or a random "
+                            "device, start a thread, or depend on the order of a hash map or of addresses?",
+                            each.seed));
         }
     }
     return said;

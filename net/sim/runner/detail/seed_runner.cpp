@@ -1,15 +1,19 @@
 #include <phoenix/net/sim/runner/detail/seed_runner.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <cerrno>
 #include <climits>
-#include <cstdio>
 #include <cstring>
 #include <iostream>
+#include <iterator>
 #include <optional>
 #include <sstream>
+#include <string_view>
 #include <system_error>
+#include <utility>
 #include <vector>
 
 #include <poll.h>
@@ -53,16 +57,16 @@ void send(int pipe, const report& said) {
     }
 }
 
-[[noreturn]] void work(const scenario& what, seed_range seeds, std::uint64_t step, runner_options how,
+[[noreturn]] void work(const scenario& what, seed_range seeds, std::uint64_t step, runner_options options,
                        int pipe) {
     for (std::uint64_t seed = seeds.first; seed <= seeds.last; seed += step) {
         report said{};
         said.seed = seed;
         send(pipe, said);
-        how.run.seed = seed;
+        options.run.seed = seed;
         outcome found;
         try {
-            found = run_seed(what, how);
+            found = run_seed(what, options);
         } catch (const std::exception& e) {
             found.failure = std::string("an exception: ") + e.what();
         }
@@ -125,11 +129,11 @@ seed_result result_of(const report& said) {
 
 class runner {
 public:
-    runner(const scenario& what, seed_range seeds, const runner_options& how,
-           const std::function<bool(const seed_result&)>& told)
-        : what_(what), last_(seeds.last), how_(how), told_(told) {
+    runner(const scenario& what, seed_range seeds, const runner_options& options,
+           const std::function<bool(const seed_result&)>& callback)
+        : what_(what), last_(seeds.last), options_(options), callback_(callback) {
         const std::uint64_t count = seeds.last - seeds.first + 1;
-        step_ = std::min<std::uint64_t>(std::max(how.jobs, 1U), count);
+        step_ = std::min<std::uint64_t>(std::max(options.jobs, 1U), count);
         for (std::uint64_t at = 0; at < step_; ++at) {
             worker& added = workers_.emplace_back();
             added.next = seeds.first + at;
@@ -177,7 +181,7 @@ private:
         }
         if (one.process == 0) {
             ::close(ends[0]);
-            work(what_, {*one.next, last_}, step_, how_, ends[1]);
+            work(what_, {*one.next, last_}, step_, options_, ends[1]);
         }
         ::close(ends[1]);
         one.pipe = ends[0];
@@ -207,7 +211,7 @@ private:
             one.seed = said.has_ended ? std::nullopt : std::optional(said.seed);
             if (said.has_ended) {
                 pass(one, said.seed);
-                is_going_ = told_(result_of(said));
+                is_going_ = callback_(result_of(said));
             }
             return;
         }
@@ -219,13 +223,13 @@ private:
             return;
         }
         const clock::duration takes = clock::now() - one.since;
-        if (takes > how_.seed_time_max) {
+        if (takes > options_.seed_time_max) {
             one.was_slow = true;
             ::kill(one.process, SIGKILL);
-        } else if (takes > how_.seed_time_max / 6 && one.said_slow != one.seed) {
+        } else if (takes > options_.seed_time_max / 6 && one.said_slow != one.seed) {
             one.said_slow = one.seed;
-            std::cerr << "seed " + std::to_string(*one.seed) + " is slow: it fails if it takes longer than " +
-                             std::to_string(how_.seed_time_max.count()) + " s (--timeout)\n";
+            std::cerr << fmt::format("seed {} is slow: it fails if it takes longer than {} s (--timeout)\n",
+                                     *one.seed, options_.seed_time_max.count());
         }
     }
 
@@ -240,7 +244,7 @@ private:
         one.pipe = -1;
         if (at) {
             pass(one, *at);
-            is_going_ = told_(failure_of(*at, was_slow, status));
+            is_going_ = callback_(failure_of(*at, was_slow, status));
         }
         // The remaining seeds need a new process, even if the old process crashed between two seeds.
         if (is_going_ && one.next) {
@@ -257,33 +261,51 @@ private:
         result.seed = seed;
         if (was_slow) {
             result.is_endless = true;
-            result.failure = "did not end within " + std::to_string(how_.seed_time_max.count()) + " s";
+            result.failure = fmt::format("did not end within {} s", options_.seed_time_max.count());
         } else if (WIFSIGNALED(status)) {
             result.failure = std::string("died: ") + ::strsignal(WTERMSIG(status));
         } else {
-            result.failure = "exited with status " + std::to_string(WEXITSTATUS(status));
+            result.failure = fmt::format("exited with status {}", WEXITSTATUS(status));
         }
         return result;
     }
 
     const scenario& what_;
     const std::uint64_t last_;
-    const runner_options& how_;
-    const std::function<bool(const seed_result&)>& told_;
+    const runner_options& options_;
+    const std::function<bool(const seed_result&)>& callback_;
     std::uint64_t step_ = 1;
     std::vector<worker> workers_;
     bool is_going_ = true;
 };
 
+std::string without_numbers(std::string_view text) {
+    std::string rest;
+    std::ranges::remove_copy_if(text, std::back_inserter(rest),
+                                [](char each) { return each >= '0' && each <= '9'; });
+    return rest;
+}
+
+/// Estimates the number of lines in the journal. A seed that crashed has no counters and counts as short.
+std::uint64_t length_of(const outcome& found) {
+    return found.counted.messages + found.counted.connections + found.disks.reads + found.disks.writes +
+           found.disks.syncs + found.faults();
+}
+
+/// Seeds with shorter journals come first, because they are easier to explain.
+std::pair<std::uint64_t, std::uint64_t> order_of(const seed_result& one) {
+    return {length_of(one.found), one.seed};
+}
+
 } // namespace
 
-outcome run_seed(const scenario& what, const runner_options& how) {
-    outcome first = what.run(how.run);
-    if (how.twice && first.failure.empty()) {
-        const outcome second = what.run(how.run);
+outcome run_seed(const scenario& what, const runner_options& options) {
+    outcome first = what.run(options.run);
+    if (options.twice && first.failure.empty()) {
+        const outcome second = what.run(options.run);
         if (second.trace != first.trace) {
-            first.failure = "the same seed behaved differently: traces " + std::to_string(first.trace) +
-                            " and " + std::to_string(second.trace);
+            first.failure =
+                fmt::format("the same seed behaved differently: traces {} and {}", first.trace, second.trace);
         }
     }
     if (first.failure.empty() && first.operations == 0) {
@@ -292,9 +314,27 @@ outcome run_seed(const scenario& what, const runner_options& how) {
     return first;
 }
 
-void run_seeds(const scenario& what, seed_range seeds, const runner_options& how,
-               const std::function<bool(const seed_result&)>& told) {
-    runner(what, seeds, how, told).run();
+void run_seeds(const scenario& what, seed_range seeds, const runner_options& options,
+               const std::function<bool(const seed_result&)>& callback) {
+    runner(what, seeds, options, callback).run();
+}
+
+void red_seeds::add(const seed_result& one) {
+    kind& like_it = kinds_[without_numbers(one.failure)];
+    if (++like_it.count == 1 || order_of(one) < order_of(like_it.shortest)) {
+        like_it.shortest = one;
+    }
+}
+
+std::vector<red_seeds::kind> red_seeds::kinds() const {
+    std::vector<kind> all;
+    for (const auto& [text, each] : kinds_) {
+        all.push_back(each);
+    }
+    std::ranges::sort(all, [](const kind& a, const kind& b) {
+        return a.count != b.count ? a.count > b.count : order_of(a.shortest) < order_of(b.shortest);
+    });
+    return all;
 }
 
 } // namespace phoenix::net::sim::detail

@@ -3,8 +3,9 @@
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
-#include <string>
 #include <utility>
 
 namespace phoenix::replication::raft {
@@ -83,36 +84,36 @@ std::pair<operation_id, bool> decode_fence(std::span<const std::byte> data) {
     return {settled, is_kept};
 }
 
-outcome decode_verdict(const operation_id& settled, std::span<const std::byte> result) {
-    crdt::byte_reader in(result);
+result<receipt> decode_verdict(const operation_id& settled, std::span<const std::byte> reply) {
+    crdt::byte_reader in(reply);
     const auto kind = static_cast<verdict>(in.read_byte());
-    outcome found{.id = settled};
+    receipt found{.id = settled};
     found.index = log_index(in.read_varint());
-    found.result = read_bytes(in);
+    found.reply = read_bytes(in);
     switch (kind) {
     case verdict::applied:
-        found.kind = outcome_kind::committed;
         break;
     case verdict::prevented:
-        found.kind = outcome_kind::rejected;
-        found.reason = "it had not been applied when it was settled";
-        break;
+        return result<receipt>(
+            result<>::rejected(errc::interrupted, "it had not been applied when it was settled"),
+            std::move(found));
     case verdict::expired:
-        found.kind = outcome_kind::expired;
-        found.reason = "the group no longer knows this operation";
-        break;
+        return result<receipt>(
+            result<>::unknown(errc::outcome_expired, "the group no longer knows this operation"),
+            std::move(found));
     }
-    return found;
+    return result<receipt>::ok(std::move(found));
 }
 
-std::optional<outcome> applied_state::apply(log_index index, const entry& next) {
+std::optional<result<receipt>> applied_state::apply(log_index index, const entry& next) {
     PHOENIX_ASSERT(index == index_.next(), "entries are applied in order, each once", index.value,
                    index_.value);
     if (next.kind > entry_kind_max ||
         (next.kind > entry_kind::configuration && next.kind < first_group_kind)) {
-        throw_error(errc::unsupported_format,
-                    "applying entry " + std::to_string(index.value) + " of a Raft group: its kind " +
-                        std::to_string(static_cast<unsigned>(next.kind)) + " is unknown: upgrade this node");
+        throw_error(
+            errc::unsupported_format,
+            fmt::format("applying entry {} of a Raft group: its kind {} is unknown: upgrade this node",
+                        index.value, static_cast<unsigned>(next.kind)));
     }
     index_ = index;
     const std::chrono::microseconds time_before = std::exchange(time_, next.time);
@@ -125,7 +126,7 @@ std::optional<outcome> applied_state::apply(log_index index, const entry& next) 
     }
 }
 
-std::optional<outcome> applied_state::execute(const entry& next) {
+std::optional<result<receipt>> applied_state::execute(const entry& next) {
     machine_.pass_time(time_);
     if (next.kind == begin_session_entry || next.kind == end_session_entry) {
         crdt::byte_reader in(next.data.bytes());
@@ -149,13 +150,12 @@ void applied_state::begin_session(std::uint64_t id) {
     }
 }
 
-std::optional<outcome> applied_state::apply(const entry& next, const operation& from) {
-    outcome found{.kind = outcome_kind::committed, .id = from.id};
+std::optional<result<receipt>> applied_state::apply(const entry& next, const operation& from) {
+    receipt found{.id = from.id};
     const auto owner = sessions_.find(from.id.session);
     if (owner == sessions_.end()) {
-        found.kind = outcome_kind::expired;
-        found.reason = "the session has ended";
-        return found;
+        return result<receipt>(result<>::unknown(errc::outcome_expired, "the session has ended"),
+                               std::move(found));
     }
     session& in = owner->second;
     in.used = index_;
@@ -164,25 +164,26 @@ std::optional<outcome> applied_state::apply(const entry& next, const operation& 
     if (from.id.number < in.settled_before) {
         return std::nullopt;
     }
-    const auto [place, is_new] = in.results.try_emplace(from.id.number);
-    stored_result& stored = place->second;
+    const auto [index, is_new] = in.results.try_emplace(from.id.number);
+    stored_result& stored = index->second;
     if (is_new) {
         stored.index = index_;
         try {
             stored.bytes =
                 next.kind == fence_entry ? settle(from.data) : machine_.apply({index_, time_, from.data});
         } catch (...) {
-            in.results.erase(place);
+            in.results.erase(index);
             throw;
         }
     }
     found.index = stored.index;
-    found.result = stored.bytes;
+    found.reply = stored.bytes;
     if (stored.index == log_index()) {
-        found.kind = outcome_kind::rejected;
-        found.reason = "it was settled by another process before it was applied";
+        return result<receipt>(
+            result<>::rejected(errc::interrupted, "it was settled by another process before it was applied"),
+            std::move(found));
     }
-    return found;
+    return result<receipt>::ok(std::move(found));
 }
 
 std::vector<std::byte> applied_state::settle(std::span<const std::byte> fence) {
@@ -194,8 +195,6 @@ std::vector<std::byte> applied_state::settle(std::span<const std::byte> fence) {
         const auto result = owner->second.results.find(which.number);
         if (result != owner->second.results.end()) {
             found = &result->second;
-        } else if (PHOENIX_PLANTED(settled_without_fence)) {
-            return encode_verdict(verdict::prevented, {}, {});
         } else {
             // From now on, a late copy of the operation finds this result, and is not applied.
             found = &owner->second.results.try_emplace(which.number).first->second;
@@ -292,11 +291,8 @@ void applied_state::reset() {
 void applied_state::write(crdt::byte_writer& out) const {
     out.write_varint(index_.value);
     out.write_varint(static_cast<std::uint64_t>(time_.count()));
-    out.write_varint(PHOENIX_PLANTED(snapshot_without_sessions) ? 0 : sessions_.size());
+    out.write_varint(sessions_.size());
     for (const auto& [id, each] : sessions_) {
-        if (PHOENIX_PLANTED(snapshot_without_sessions)) {
-            break;
-        }
         out.write_fixed64(id);
         out.write_varint(each.settled_before);
         out.write_varint(each.used.value);

@@ -7,6 +7,8 @@
 #include <phoenix/replication/raft/group/detail/state_comparison.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 
+#include <fmt/format.h>
+
 #include <exception>
 #include <tuple>
 
@@ -40,8 +42,8 @@ void check_layout(entry_kind kind, std::span<const std::byte> data, log_index in
         std::ignore = in.read_varint();
         in.expect_end();
     } else {
-        throw_error(errc::protocol_violation, "expected an entry of a known kind, found kind " +
-                                                  std::to_string(static_cast<unsigned>(kind)));
+        throw_error(errc::protocol_violation, fmt::format("expected an entry of a known kind, found kind {}",
+                                                          static_cast<unsigned>(kind)));
     }
 }
 
@@ -64,7 +66,7 @@ void check_proposal(const proposal& offered, const member_id& from, log_index in
     }
 }
 
-void check_entries(const append_request& request, const state_machine& machine, std::uint64_t founding,
+void check_entries(const append_request& request, const state_machine& machine, std::uint64_t cluster_id,
                    entry_kind kind_max) {
     log_index index = request.previous;
     term previous_term = request.previous_term;
@@ -80,7 +82,8 @@ void check_entries(const append_request& request, const state_machine& machine, 
 
         const bool is_of_later_release = each.kind > entry_kind_max && each.kind <= kind_max;
         if (each.kind == entry_kind::configuration) {
-            expect_between("a founding id", founding, founding, configuration::decode(each.data).founding);
+            expect_between("a cluster id", cluster_id, cluster_id,
+                           configuration::decode(each.data).cluster_id);
         } else if (!is_of_later_release) {
             check_layout(each.kind, each.data.bytes(), index);
         }
@@ -88,7 +91,7 @@ void check_entries(const append_request& request, const state_machine& machine, 
         if (each.kind == command_entry && index > request.committed) {
             const std::string defect = find_defect(machine, operation::decode(each.data.bytes()).data);
             if (!defect.empty()) {
-                throw_error(errc::protocol_violation, "entry " + std::to_string(index.value) + ": " + defect);
+                throw_error(errc::protocol_violation, fmt::format("entry {}: {}", index.value, defect));
             }
         }
     }

@@ -10,6 +10,8 @@
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/group/detail/wire.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <system_error>
@@ -32,32 +34,31 @@ void move_in(std::set<std::pair<Key, std::uint64_t>>& set, std::uint64_t group, 
 }
 
 /// Reports an error in a peer's message. `to` is null if the message is not for a group of this member.
-[[noreturn]] void blame_sender(std::uint64_t node, const std::string& sent, const group_driver* to,
+[[noreturn]] void blame_sender(node_id node, const std::string& sent, const group_driver* to,
                                const std::system_error& error) {
-    throw_error(errc::protocol_violation, "reading " + sent + " from node " + std::to_string(node) +
-                                              (to != nullptr ? " for group " + to->group().name() : "") +
-                                              ": " + error.what());
+    throw_error(errc::protocol_violation,
+                fmt::format("reading {} from node {}{}: {}", sent, node,
+                            to != nullptr ? " for group " + to->group().name() : "", error.what()));
 }
 
 } // namespace
 
-group_runner::group_runner(service_context& with, const group_map& groups,
+group_runner::group_runner(service_context& context, const group_map& groups,
                            std::optional<directory_content> content)
-    : with_(with), groups_(groups) {
-    for (const auto& [id, each] : groups) {
-        each->promised =
-            content && with.options.is_founder(with.self.node) ? content->promises[id] : configuration();
-    }
+    : context_(context), opened_(groups) {
     if (!content) {
         return;
+    }
+    if (context.options.is_initial_member(context.self.node)) {
+        promises_ = content->promises;
     }
     for (const group_file& each : content->files) {
         if (each.what == group_file::kind::incoming) {
             incoming_[each.group] = each.index;
         }
     }
-    log_.emplace(with.loop, with.options.directory, with.options.log, with.self.node, std::move(*content),
-                 [this] { log_progressed(); });
+    log_.emplace(context.loop, context.options.directory, context.options.log, context.self.node,
+                 std::move(*content), [this] { log_progressed(); });
 }
 
 // --- Starting and stopping.
@@ -97,24 +98,32 @@ net::task<> group_runner::serve(net::scope& children, group_runner* self) {
 
 void group_runner::start_groups(net::scope& children) {
     is_running_ = true;
-    if (log_ && with_.was_contradicted) {
+    if (log_ && context_.was_contradicted) {
         children.spawn(watch_contradicted_files());
     }
-    for (const auto& [id, each] : groups_) {
-        slots_[id].driver.emplace(*each, log_ ? &*log_ : nullptr, children, incoming_[id],
-                                  [this, group = id] { schedule(group); });
+    tasks_ = &children;
+    start_new_groups();
+    context_.links.announce({.disk = context_.self.disk,
+                             .entry_kind_max = static_cast<std::uint8_t>(entry_kind_max),
+                             .has_directory = log_.has_value()});
+}
+
+void group_runner::start_new_groups() {
+    for (const auto& [id, each] : opened_) {
+        if (groups_.try_emplace(id, each.get()).second) {
+            each->promised = promises_[id];
+            slots_[id].driver.emplace(*each, log_ ? &*log_ : nullptr, *tasks_, incoming_[id],
+                                      [this, group = id] { schedule(group); });
+        }
     }
-    with_.links.announce({.disk = with_.self.disk,
-                          .entry_kind_max = static_cast<std::uint8_t>(entry_kind_max),
-                          .has_directory = log_.has_value()});
 }
 
 net::task<> group_runner::watch_contradicted_files() {
-    while (with_.was_contradicted) {
+    while (context_.was_contradicted) {
         co_await net::sleep_for(std::chrono::seconds(5));
         try {
-            const bool has_files = co_await has_contradicted_files(with_.options.directory);
-            with_.was_contradicted = has_files;
+            const bool has_files = co_await has_contradicted_files(context_.options.directory);
+            context_.was_contradicted = has_files;
         } catch (const std::system_error& e) {
             if (net::is_canceled(e.code())) {
                 throw;
@@ -128,12 +137,12 @@ void group_runner::stop_groups(const std::string& why) {
         for (const auto& [id, each] : groups_) {
             each->stop(why);
         }
-        with_.links.announce({});
+        context_.links.announce({});
     }
 }
 
 std::string group_runner::disk_failure() const {
-    return "the disk with " + with_.options.directory + " has failed";
+    return "the disk with " + context_.options.directory + " has failed";
 }
 
 void group_runner::log_progressed() {
@@ -141,25 +150,25 @@ void group_runner::log_progressed() {
         stop_groups(disk_failure());
         stop_requested_.set();
     }
-    with_.request_tick();
+    context_.request_tick();
 }
 
 net::task<> group_runner::hand_over() {
-    const raft_options& how = with_.options.group;
+    const raft_options& options = context_.options.group;
     const auto leads_others = [](const auto& each) {
         const leadership* const leading = each.second->core().leading();
         return leading != nullptr && !leading->peers().empty();
     };
-    const net::monotonic_time deadline = net::later(with_.loop.now(), 2 * how.election_timeout);
+    const net::monotonic_time deadline = net::later(context_.loop.now(), 2 * options.election_timeout);
     do {
         for (const auto& [id, each] : groups_) {
             each->prepare_stop();
         }
         const bool has_to_wait = std::ranges::any_of(groups_, leads_others);
         const net::nanoseconds pause =
-            has_to_wait ? how.heartbeat_interval / 8 : std::chrono::milliseconds(1);
+            has_to_wait ? options.heartbeat_interval / 8 : std::chrono::milliseconds(1);
         co_await net::sleep_for(pause);
-    } while (is_running_ && std::ranges::any_of(groups_, leads_others) && with_.loop.now() < deadline);
+    } while (is_running_ && std::ranges::any_of(groups_, leads_others) && context_.loop.now() < deadline);
 }
 
 net::task<> group_runner::finish_log() {
@@ -177,12 +186,15 @@ net::task<> group_runner::finish_log() {
 }
 
 bool group_runner::renew(const std::string& why) {
-    const auto is_replaceable = [&](const auto& each) {
-        const configuration& members = each.second->core().log().members();
-        return !members.is_voter(with_.self) ||
-               members.has_quorum([&](const member_id& id) { return id != with_.self; });
+    std::vector<configuration> all = log_ ? log_->untracked_configurations() : std::vector<configuration>();
+    for (const auto& [id, each] : groups_) {
+        all.push_back(each->core().log().members());
+    }
+    const auto is_replaceable = [&](const configuration& members) {
+        return !members.is_voter(context_.self) ||
+               members.has_quorum([&](const member_id& id) { return id != context_.self; });
     };
-    if (!std::ranges::all_of(groups_, is_replaceable)) {
+    if (!std::ranges::all_of(all, is_replaceable)) {
         return false;
     }
     doubt_ = why;
@@ -194,76 +206,86 @@ bool group_runner::renew(const std::string& why) {
 
 group_driver* group_runner::find(std::uint64_t group, std::uint64_t to_disk) noexcept {
     const auto found = slots_.find(group);
-    return found != slots_.end() && to_disk == with_.self.disk ? &*found->second.driver : nullptr;
+    return found != slots_.end() && to_disk == context_.self.disk ? &*found->second.driver : nullptr;
 }
 
-void group_runner::reset_peer(std::uint64_t node) {
+void group_runner::reset_peer(node_id node) {
     doubters_.erase(node);
     for (auto& [id, each] : slots_) {
         each.driver->reset_peer(node);
     }
 }
 
-void group_runner::receive(std::uint64_t node, const codec::raft_hello& greeting) {
+void group_runner::receive(node_id node, const codec::raft_hello& greeting) {
     // The peer ignored all messages until it sent its greeting, so these messages count as lost.
     reset_peer(node);
     if (greeting.doubted == 0) {
         for (auto& [id, each] : slots_) {
             each.driver->repeat_doubts(node);
         }
-    } else if (greeting.doubted == with_.self.disk) {
+    } else if (greeting.doubted == context_.self.disk) {
         doubters_.insert(node);
     }
 }
 
-void group_runner::receive(std::uint64_t node, const codec::raft_survey& received) {
-    group_driver* const driver = find(received.group, with_.self.disk);
+void group_runner::receive(node_id node, const codec::raft_survey& received) {
+    group_driver* const driver = find(received.group, context_.self.disk);
     if (!received.is_answer && received.number != 0) {
         codec::raft_survey answer{.group = received.group,
                                   .number = received.number,
-                                  .disk = with_.self.disk,
-                                  .founders = with_.options.bootstrap_expect,
+                                  .disk = context_.self.disk,
+                                  .initial_members = context_.options.bootstrap_expect,
                                   .is_answer = true,
                                   .has_group = log_ && log_->has_entries(received.group),
-                                  .has_damaged_files = with_.has_damaged_files};
+                                  .has_damaged_files = context_.has_damaged_files};
         if (driver != nullptr) {
             driver->describe(answer);
+        } else if (const auto promise = promises_.find(received.group); promise != promises_.end()) {
+            answer.promised = promise->second.cluster_id;
         }
-        with_.links.send(node, codec::encode(answer));
+        context_.links.send(node, codec::encode(answer));
     } else if (driver != nullptr) {
         driver->receive(node, received);
     }
 }
 
-void group_runner::receive(std::uint64_t node, const codec::raft_steps& all) {
-    const codec::raft_hello* const greeting = with_.links.greeting_of(node);
+void group_runner::receive(node_id node, const codec::raft_steps& all) {
+    const codec::raft_hello* const greeting = context_.links.greeting_of(node);
     step_reader reader(all);
     for (const codec::raft_step& each : all.steps) {
         group_driver* const to = find(each.group, each.to_disk);
         try {
-            const message next = reader.next(node, with_.self.node);
+            const message next = reader.next(node, context_.self.node);
             // Steps of the node's previous member can follow the greeting of the new one.
             if (to != nullptr && (greeting == nullptr || greeting->disk == each.from_disk)) {
-                to->receive(next, each.founding);
+                to->receive(next, each.cluster_id);
             }
         } catch (const std::system_error& e) {
-            blame_sender(node, "a Raft step of kind " + std::to_string(static_cast<unsigned>(each.kind)), to,
+            blame_sender(node, fmt::format("a Raft step of kind {}", static_cast<unsigned>(each.kind)), to,
                          e);
         }
     }
 }
 
-void group_runner::receive(std::uint64_t node, codec::raft_snapshot part) {
+void group_runner::receive(node_id node, codec::raft_snapshot part) {
     if (group_driver* const to = find(part.group, part.to_disk)) {
         try {
             to->receive(node, std::move(part));
         } catch (const std::system_error& e) {
             blame_sender(node, "a Raft snapshot", to, e);
         }
+    } else if (part.to_disk == context_.self.disk) {
+        // The group is not open yet. Without an answer, the leader would wait for this transfer as long as the link
+        // lasts.
+        context_.links.send(
+            node, codec::encode(codec::raft_snapshot_ack{.group = part.group,
+                                                         .to_disk = part.from_disk,
+                                                         .session = part.session,
+                                                         .offset = codec::raft_snapshot_ack::needs_nothing}));
     }
 }
 
-void group_runner::receive(std::uint64_t node, const codec::raft_snapshot_ack& ack) {
+void group_runner::receive(node_id node, const codec::raft_snapshot_ack& ack) {
     if (group_driver* const to = find(ack.group, ack.to_disk)) {
         to->receive(node, ack);
     }
@@ -274,11 +296,14 @@ void group_runner::receive(std::uint64_t node, const codec::raft_snapshot_ack& a
 void group_runner::schedule(std::uint64_t group) {
     if (!std::exchange(slots_.at(group).is_scheduled, true)) {
         scheduled_.push_back(group);
-        with_.request_tick();
+        context_.request_tick();
     }
 }
 
 void group_runner::tick(net::monotonic_time now) {
+    if (groups_.size() < opened_.size() && !is_stopping()) {
+        start_new_groups();
+    }
     const auto take = [this](std::uint64_t group) {
         if (!std::exchange(slots_.at(group).is_scheduled, true)) {
             scheduled_.push_back(group);
@@ -310,10 +335,10 @@ void group_runner::run_group(std::uint64_t group) {
         renew(hosted.doubt);
     }
     // A claim of lost entries counts only if it comes from the leader, and this member's log does not refute it.
-    if (const std::uint64_t leader = hosted.core().leader().node;
+    if (const node_id leader = hosted.core().leader().node;
         doubters_.contains(leader) && !hosted.core().matches_leader() && doubt_.empty()) {
-        renew("node " + std::to_string(leader) +
-              " has found that this node lacks entries which it had reported as durable");
+        renew(fmt::format("node {} has found that this node lacks entries which it had reported as durable",
+                          leader));
     }
     if (hosted.is_discarded) {
         stop_requested_.set();

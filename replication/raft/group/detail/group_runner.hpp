@@ -4,6 +4,7 @@
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/scope.hpp>
 #include <phoenix/net/task.hpp>
@@ -26,8 +27,9 @@ class group_runner {
 public:
     using group_map = std::map<std::uint64_t, std::unique_ptr<hosted_group>>;
 
-    /// `content` is empty if the node has no directory. The other arguments must outlive the runner.
-    group_runner(service_context& with, const group_map& groups, std::optional<directory_content> content);
+    /// `content` is empty if the node has no directory. The other arguments must outlive the runner. Groups that
+    /// are added to `groups` later start in the next tick().
+    group_runner(service_context& context, const group_map& groups, std::optional<directory_content> content);
 
     /// Runs the groups until the task is cancelled or a group is discarded, then hands over leadership and returns an
     /// empty string. If this node must drop its data and rejoin as a new member, returns the reason instead. Throws
@@ -40,14 +42,14 @@ public:
     [[nodiscard]] bool is_stopping() const noexcept { return stop_requested_.is_set(); }
 
     /// Reports that messages to and from a node may have been lost.
-    void reset_peer(std::uint64_t node);
+    void reset_peer(node_id node);
 
-    void receive(std::uint64_t node, const codec::raft_hello& greeting);
-    void receive(std::uint64_t node, const codec::raft_survey& received);
+    void receive(node_id node, const codec::raft_hello& greeting);
+    void receive(node_id node, const codec::raft_survey& received);
     /// Throws errc::protocol_violation.
-    void receive(std::uint64_t node, const codec::raft_steps& all);
-    void receive(std::uint64_t node, codec::raft_snapshot part);
-    void receive(std::uint64_t node, const codec::raft_snapshot_ack& ack);
+    void receive(node_id node, const codec::raft_steps& all);
+    void receive(node_id node, codec::raft_snapshot part);
+    void receive(node_id node, const codec::raft_snapshot_ack& ack);
 
     void tick(net::monotonic_time now);
 
@@ -66,6 +68,7 @@ private:
 
     [[nodiscard]] static net::task<> serve(net::scope& children, group_runner* self);
     void start_groups(net::scope& children);
+    void start_new_groups();
     void stop_groups(const std::string& why);
     [[nodiscard]] net::task<> hand_over();
     [[nodiscard]] net::task<> finish_log();
@@ -80,11 +83,17 @@ private:
     void run_group(std::uint64_t group);
 
     /// Ends run(), so that this node joins its groups as a new member. Does nothing and returns false if one of the
-    /// groups would have no quorum without this member.
+    /// groups, open or not, would have no quorum without this member.
     bool renew(const std::string& why);
 
-    service_context& with_;
-    const group_map& groups_;
+    service_context& context_;
+    const group_map& opened_;
+    /// The groups of `opened_` that this runner has started.
+    std::map<std::uint64_t, hosted_group*> groups_;
+    /// Owns the tasks of the groups; null until they start.
+    net::scope* tasks_ = nullptr;
+    /// The promises (bootstrap.hpp) that were in the directory, by group.
+    std::map<std::uint64_t, configuration> promises_;
     /// The index of each group's incomplete snapshot in the directory.
     std::map<std::uint64_t, log_index> incoming_;
     std::optional<shared_log> log_;

@@ -1,6 +1,14 @@
 #include <phoenix/replication/raft/group/detail/hosted_group.hpp>
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/event_timer.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+#include <phoenix/replication/raft/group/detail/entry_checks.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+
+#include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
@@ -11,15 +19,16 @@ namespace phoenix::replication::raft {
 
 using namespace std::chrono_literals;
 
-hosted_group::hosted_group(service_context& with, std::string name, state_machine& machine)
-    : with_(with), options_(with.options.group), name_(std::move(name)), id_(crdt::bytes_hash(name_)),
-      state_(machine), proposals_(with.loop, options_), reads_(with.loop.random(), options_) {}
+hosted_group::hosted_group(service_context& context, std::string name, state_machine& machine)
+    : context_(context), options_(context.options.group), name_(std::move(name)),
+      id_(crdt::bytes_hash(name_)), state_(machine), proposals_(context.loop, options_),
+      reads_(context.loop.random(), options_) {}
 
 // --- Starting and stopping.
 
 void hosted_group::start(group_host& host, saved_state before) {
     host_ = &host;
-    started_at_ = with_.loop.now();
+    started_at_ = context_.loop.now();
     state_.reset();
     failure_.clear();
     doubt.clear();
@@ -28,7 +37,7 @@ void hosted_group::start(group_host& host, saved_state before) {
     skipped_.clear();
     history_.clear();
     was_member_ = false;
-    core_.emplace(with_.self, std::move(before), options_, with_.loop.random(), started_at_);
+    core_.emplace(context_.self, std::move(before), options_, context_.loop.random(), started_at_);
     logged_until_ = core_->log().last();
     set_restoring(core_->log().snapshot().index != log_index());
 }
@@ -51,16 +60,17 @@ void hosted_group::wake() {
 
 void hosted_group::discard(const std::string& why) {
     if (!std::exchange(is_discarded, true)) {
-        with_.loop.log(net::log_level::warning, raft_component, "raft_group_discarded",
-                       "group " + name_ + ": this node discards its data of the group, because " + why,
-                       {{"node", with_.self.node}, {"group", name_}, {"reason", why}});
+        context_.loop.log(
+            net::log_level::warning, raft_component, "raft_group_discarded",
+            fmt::format("group {}: this node discards its data of the group, because {}", name_, why),
+            {{"node", context_.self.node}, {"group", name_}, {"reason", why}});
         wake();
     }
 }
 
 void hosted_group::prepare_stop() {
     proposals_.end_session(*core_);
-    core_->resign(with_.loop.now());
+    core_->resign(context_.loop.now());
     wake();
 }
 
@@ -68,9 +78,9 @@ void hosted_group::prepare_stop() {
 
 void hosted_group::step(const message& received) {
     wake();
-    core_->step(with_.loop.now(), received);
+    core_->step(context_.loop.now(), received);
     if (core_->log().members().has(received.from)) {
-        heard_at_[received.from] = with_.loop.now();
+        heard_at_[received.from] = context_.loop.now();
     }
     if (core_->contradicted()) {
         report_contradiction();
@@ -79,18 +89,18 @@ void hosted_group::step(const message& received) {
 
 std::string hosted_group::describe_contradiction() const {
     const contradiction& found = *core_->contradicted();
-    return "node " + std::to_string(found.leader.node) + " leads term " + std::to_string(found.term.value) +
-           " of group " + name_ + " with a log that contradicts this node's at entry " +
-           std::to_string(found.index.value) + ", although the entries up to " +
-           std::to_string(core_->log().ever_committed().value) + " were committed";
+    return fmt::format("node {} leads term {} of group {} with a log that contradicts this node's at entry "
+                       "{}, although the entries up to {} were committed",
+                       found.leader.node, found.term.value, name_, found.index.value,
+                       core_->log().ever_committed().value);
 }
 
 void hosted_group::report_contradiction() {
     const contradiction& found = *core_->contradicted();
     if (std::exchange(contradicted_in_, found.term) != found.term) {
-        with_.loop.log(net::log_level::error, raft_component, "raft_log_contradicted",
-                       describe_contradiction() + ". Check whether the disk of a voter was rolled back",
-                       {{"node", with_.self.node}, {"group", name_}, {"peer", found.leader.node}});
+        context_.loop.log(net::log_level::error, raft_component, "raft_log_contradicted",
+                          describe_contradiction() + ". Check whether the disk of a voter was rolled back",
+                          {{"node", context_.self.node}, {"group", name_}, {"peer", found.leader.node}});
     }
     if (found.is_confirmed && doubt.empty()) {
         doubt = describe_contradiction();
@@ -98,8 +108,8 @@ void hosted_group::report_contradiction() {
     }
 }
 
-void hosted_group::reset_peer(std::uint64_t node) {
-    const net::monotonic_time now = with_.loop.now();
+void hosted_group::reset_peer(node_id node) {
+    const net::monotonic_time now = context_.loop.now();
     if (const member_id leader = core_->leader(); leader.node == node) {
         proposals_.retry();
         core_->lost(now, leader);
@@ -127,7 +137,7 @@ bool hosted_group::can_submit() const noexcept {
 }
 
 output& hosted_group::tick() {
-    const net::monotonic_time now = with_.loop.now();
+    const net::monotonic_time now = context_.loop.now();
     notice_leader();
     if (can_submit()) {
         proposals_.submit(*core_);
@@ -155,17 +165,17 @@ void hosted_group::notice_leader() {
     }
     if (leader_seen_ == core_->self() && core_->vote().term == led_term_ && !leader &&
         core_->log().members().is_voter(core_->self())) {
-        with_.loop.log(net::log_level::warning, raft_component, "raft_quorum_lost",
-                       "group " + name_ +
-                           ": this node is no longer the leader, since the majority does not answer",
-                       {{"node", with_.self.node}, {"group", name_}, {"term", led_term_.value}});
+        context_.loop.log(net::log_level::warning, raft_component, "raft_quorum_lost",
+                          "group " + name_ +
+                              ": this node is no longer the leader, since the majority does not answer",
+                          {{"node", context_.self.node}, {"group", name_}, {"term", led_term_.value}});
     }
     leader_seen_ = leader;
-    leader_seen_at_ = with_.loop.now();
+    leader_seen_at_ = context_.loop.now();
     changed_.set();
     counters.leader_changes += is_new_term ? 1 : 0;
     proposals_.retry();
-    reads_.retry(with_.loop.now());
+    reads_.retry(context_.loop.now());
     std::erase_if(heard_at_, [this](const auto& each) { return !hears(each.first); });
 }
 
@@ -179,7 +189,7 @@ void hosted_group::take_answers() {
         }
     }
     for (const read_outcome& each : out_.reads) {
-        reads_.answered(with_.loop.now(), each);
+        reads_.answered(context_.loop.now(), each);
     }
 }
 
@@ -194,12 +204,12 @@ net::monotonic_time hosted_group::time_due() const {
     // is at or past the deadline, the deadline needs no time entry: it expires when the last entry is applied.
     const std::chrono::microseconds last = core_->log().last_time();
     const std::chrono::microseconds wanted = *deadline > last ? std::min(*deadline, last + 1s) : last + 1s;
-    const net::monotonic_time now = with_.loop.now();
+    const net::monotonic_time now = context_.loop.now();
     return std::max(time_allowed_, net::later(now, std::max(wanted - leading->time(now), 0us)));
 }
 
 net::monotonic_time hosted_group::next_tick() const {
-    const net::monotonic_time now = with_.loop.now();
+    const net::monotonic_time now = context_.loop.now();
     const entry_log& log = core_->log();
     if (log.applied() < std::min(log.committed(), log.durable()) ||
         (!is_restoring_ && failure_.empty() && state_.index() < log.applied())) {
@@ -230,7 +240,7 @@ void hosted_group::apply() {
         }
     } catch (const std::exception& e) {
         has_failed_entry_ = true;
-        stop_applying("after entry " + std::to_string(state_.index().value) + ": " + e.what());
+        stop_applying(fmt::format("after entry {}: {}", state_.index().value, e.what()));
     }
     skipped_.erase(skipped_.begin(), skipped_.upper_bound(log.base()));
     changed_.set();
@@ -247,10 +257,10 @@ void hosted_group::apply_or_skip(log_index index) {
         }
         state_.skip(index, core_->log().at(index));
         skipped_.insert(index);
-        with_.loop.log(net::log_level::error, raft_component, "raft_entry_skipped",
-                       "group " + name_ + ": the recovery skips entry " + std::to_string(index.value) + ": " +
-                           e.what(),
-                       {{"node", with_.self.node}, {"group", name_}, {"reason", e.what()}});
+        context_.loop.log(
+            net::log_level::error, raft_component, "raft_entry_skipped",
+            fmt::format("group {}: the recovery skips entry {}: {}", name_, index.value, e.what()),
+            {{"node", context_.self.node}, {"group", name_}, {"reason", e.what()}});
     }
 }
 
@@ -269,7 +279,7 @@ void hosted_group::recover() {
     has_failed_entry_ = false;
     failure_.clear();
     core_->set_unfit(false);
-    core_->recover(with_.loop.now(), with_.loop.random() | 1, cause);
+    core_->recover(context_.loop.now(), context_.loop.random() | 1, cause);
     wake();
 }
 
@@ -278,8 +288,8 @@ void hosted_group::apply(log_index index) {
     if (next.kind != save_entry && next.kind != state_report_entry) {
         applied_bytes_ += next.cost();
     }
-    std::optional<outcome> found = state_.apply(index, next);
-    if (next.kind == command_entry && (!found || found->index != index)) {
+    std::optional<result<receipt>> found = state_.apply(index, next);
+    if (next.kind == command_entry && (!found || found->value.index != index)) {
         skipped_.insert(index);
     }
     if (found) {
@@ -304,27 +314,27 @@ bool hosted_group::has_executed(log_index index) const {
 }
 
 void hosted_group::log_event(const group_event& event) const {
-    const std::string text = "group " + name_ + ": " + event.text;
+    const std::string text = fmt::format("group {}: {}", name_, event.text);
     if (event.cause) {
-        with_.loop.log(net::log_level::info, raft_component, "raft_leader_elected", text,
-                       {{"node", with_.self.node},
-                        {"group", name_},
-                        {"term", event.term.value},
-                        {"leader", event.leader},
-                        {"reason", to_text(*event.cause)}});
+        context_.loop.log(net::log_level::info, raft_component, "raft_leader_elected", text,
+                          {{"node", context_.self.node},
+                           {"group", name_},
+                           {"term", event.term.value},
+                           {"leader", event.leader},
+                           {"reason", to_string(*event.cause)}});
     } else {
-        with_.loop.log(net::log_level::info, raft_component, "raft_members_changed", text,
-                       {{"node", with_.self.node}, {"group", name_}, {"term", event.term.value}});
+        context_.loop.log(net::log_level::info, raft_component, "raft_members_changed", text,
+                          {{"node", context_.self.node}, {"group", name_}, {"term", event.term.value}});
     }
 }
 
 void hosted_group::compare(const state_report& next) {
     for (const member_id& each : comparison_.add(next, core_->log().members())) {
-        with_.loop.log(net::log_level::error, raft_component, "raft_state_differs",
-                       "group " + name_ + ": the state of node " + std::to_string(each.node) +
-                           " after entry " + std::to_string(next.at.value) +
-                           " differs from that of the majority",
-                       {{"node", with_.self.node}, {"group", name_}, {"peer", each.node}});
+        context_.loop.log(
+            net::log_level::error, raft_component, "raft_state_differs",
+            fmt::format("group {}: the state of node {} after entry {} differs from that of the majority",
+                        name_, each.node, next.at.value),
+            {{"node", context_.self.node}, {"group", name_}, {"peer", each.node}});
         if (each == core_->self()) {
             doubt = "its state of group " + name_ + " differs from that of the majority";
         }
@@ -348,9 +358,9 @@ void hosted_group::set_restoring(bool is_restoring) {
 void hosted_group::stop_applying(const std::string& why) {
     if (failure_.empty()) {
         failure_ = why;
-        with_.loop.log(net::log_level::error, raft_component, "raft_apply_stopped",
-                       "group " + name_ + " applies no further entries here: " + why,
-                       {{"node", with_.self.node}, {"group", name_}, {"reason", why}});
+        context_.loop.log(net::log_level::error, raft_component, "raft_apply_stopped",
+                          fmt::format("group {} applies no further entries here: {}", name_, why),
+                          {{"node", context_.self.node}, {"group", name_}, {"reason", why}});
         end_requests(why);
         core_->set_unfit(true);
         wake();
@@ -359,13 +369,13 @@ void hosted_group::stop_applying(const std::string& why) {
 
 group_status hosted_group::brief_status() const {
     group_status now;
-    now.self = with_.self;
+    now.self = context_.self;
     now.is_running = is_running();
     now.failure = failure_;
     if (is_running() && core_->contradicted()) {
         now.alarm = describe_contradiction();
-    } else if (with_.was_contradicted) {
-        now.alarm = with_.describe_loss();
+    } else if (context_.was_contradicted) {
+        now.alarm = context_.describe_loss();
     }
     now.counters = counters;
     if (!is_running()) {
@@ -400,6 +410,185 @@ group_status hosted_group::status() const {
         now.aliases = context().links.aliases_in(now.members);
     }
     return now;
+}
+
+net::task<result<receipt>> hosted_group::run(entry_kind kind, std::vector<std::byte> data,
+                                             net::nanoseconds timeout) {
+    waiting_operation own(kind, std::move(data), context_.loop.now());
+    const std::string defect =
+        kind == command_entry ? find_defect(state_.machine(), own.data) : std::string();
+    if (own.data.size() > command_bytes_max) {
+        own.result = own.abandoned(errc::limit_exceeded,
+                                   fmt::format("expected a command of at most {} bytes, found {}",
+                                               command_bytes_max, own.data.size()));
+    } else if (!defect.empty()) {
+        own.result = own.abandoned(errc::invalid_request, defect);
+    } else if (!failure_.empty()) {
+        own.result = own.abandoned(errc::unavailable, failure_);
+    } else {
+        proposals_.add(own);
+        const scope_exit guard([this, &own] {
+            proposals_.remove(own);
+            wake();
+        });
+        wake();
+        net::event_timer timer(context_.loop, own.done);
+        timer.set(net::later(own.began, timeout));
+        co_await own.done.wait();
+        if (!own.result) {
+            own.result = own.abandoned(net::errc::timed_out, "timed out: " + diagnose());
+        }
+    }
+    const outcome ended = own.result->outcome;
+    ++(ended == outcome::ok         ? counters.committed
+       : ended == outcome::rejected ? counters.rejected
+                                    : counters.unknown);
+    co_return std::move(*own.result);
+}
+
+net::task<> hosted_group::catch_up(net::nanoseconds timeout, std::string action) {
+    ++counters.reads;
+    const read_queue::handle own = reads_.add(context_.loop.now());
+    const scope_exit guard([this, own] { reads_.remove(own); });
+    const net::monotonic_time deadline = net::later(own->began, timeout);
+    net::event_timer timer(context_.loop, own->done);
+    timer.set(deadline);
+    own->failure = failure_;
+    wake();
+    // A snapshot can begin to replace the state after `done` was set, so the condition is checked again.
+    while (own->failure.empty() && (own->index == log_index() || own->index > applied())) {
+        if (context_.loop.now() >= deadline) {
+            own->failure = "timed out: " + diagnose();
+            break;
+        }
+        own->done.reset();
+        co_await own->done.wait();
+    }
+    if (!own->failure.empty()) {
+        ++counters.failed_reads;
+        throw_unavailable(action, own->failure);
+    }
+}
+
+net::task<> hosted_group::until_applied(log_index index) {
+    while (!is_running() || applied() < index) {
+        if (!failure_.empty()) {
+            throw_unavailable(fmt::format("waiting for entry {} of", index.value), failure_);
+        }
+        if (is_running() && was_member_ && !core_->leader() && !core_->log().members().has(core_->self())) {
+            throw_unavailable(fmt::format("waiting for entry {} of", index.value), diagnose());
+        }
+        changed_.reset();
+        co_await changed_.wait();
+    }
+}
+
+net::task<> hosted_group::wait_while(obstacle reason, std::string action, net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+    net::event_timer timer(context_.loop, changed_);
+    for (;;) {
+        const std::string why = !failure_.empty() ? failure_ : is_running() ? reason() : diagnose();
+        if (why.empty()) {
+            co_return;
+        }
+        if (!failure_.empty() || context_.loop.now() >= deadline) {
+            throw_unavailable(action, why);
+        }
+        timer.set(std::min(deadline, net::later(context_.loop.now(), options_.heartbeat_interval / 4)));
+        changed_.reset();
+        co_await changed_.wait();
+    }
+}
+
+void hosted_group::request_change(configuration wanted,
+                                  const std::shared_ptr<std::optional<refusal>>& refused) {
+    // Use the upper half of the range, since the ids of proposals are in the lower half.
+    change_id_ = context_.loop.random() | std::uint64_t{3} << 62;
+    change_refused_ = refused;
+    core_->change(context_.loop.now(), change_id_, std::move(wanted));
+    wake();
+}
+
+// --- Requests that cannot succeed.
+
+bool hosted_group::hears(const member_id& who) const {
+    const auto heard = heard_at_.find(who);
+    return who == core_->self() ||
+           (heard != heard_at_.end() && context_.loop.now() - heard->second < 2 * options_.election_timeout);
+}
+
+std::string hosted_group::diagnose() const {
+    if (!is_running()) {
+        return "this node is still starting";
+    }
+    const configuration& members = core_->log().members();
+    if (members.voters.empty()) {
+        return "the group was not bootstrapped yet, or this node was not added to it" +
+               (bootstrap_obstacle.empty() ? std::string() : ": " + bootstrap_obstacle);
+    }
+    if (!members.has(core_->self())) {
+        return "this node is not a member of the group";
+    }
+    if (core_->contradicted()) {
+        return describe_contradiction();
+    }
+    if (is_restoring_) {
+        return "this node is restoring a snapshot";
+    }
+    if (core_->leader() && core_->leading() == nullptr) {
+        return fmt::format("the leader, node {}, or a disk is too slow", core_->leader().node);
+    }
+    std::string missing;
+    for (const member& each : members.all()) {
+        // Learners get no messages from other followers, so they check their links instead.
+        const bool answers =
+            members.is_voter(core_->self()) ? hears(each.id) : context_.links.reaches(each.id);
+        if (members.is_voter(each.id) && !answers) {
+            missing += (missing.empty() ? "no answer from node " : ", ") + std::to_string(each.id.node);
+        }
+    }
+    if (!missing.empty()) {
+        return missing;
+    }
+    return core_->leader() ? "the disks of the members are too slow"
+                           : "the group has no leader yet, or has removed this node while it was away";
+}
+
+void hosted_group::give_up_without_quorum() {
+    // Followers hear from each other only in elections. So if the leader was just lost, give them time to answer.
+    if (can_submit() || context_.loop.now() - leader_seen_at_ < options_.election_timeout / 4) {
+        return;
+    }
+    const bool is_starting = counters.leader_changes == 0 && uptime() < 5 * options_.election_timeout;
+    if (is_restoring_ || is_starting) {
+        return; // this node may not have tried to reach the others yet
+    }
+    const configuration& members = core_->log().members();
+    if (core_->leader() && members.has(core_->self())) {
+        return; // this node is joining
+    }
+    const bool is_voter = members.is_voter(core_->self());
+    const bool expects_leader = members.has_quorum(
+        [&](const member_id& id) { return is_voter ? hears(id) : context_.links.reaches(id); });
+    // If a leader is already sending its log to a node with a new directory, that node will soon be a member.
+    const bool may_be_member = members.has(core_->self()) || core_->leader();
+    const net::monotonic_time began = context_.loop.now() - 2 * options_.election_timeout;
+    if ((expects_leader && may_be_member) || std::min(proposals_.oldest(), reads_.oldest()) > began) {
+        return;
+    }
+    const std::string reason = (members.has(core_->self()) ? "the group has no quorum: " : "") + diagnose();
+    proposals_.give_up(began, reason);
+    reads_.give_up(began, reason);
+}
+
+void hosted_group::end_requests(const std::string& why) {
+    proposals_.give_up(net::no_deadline, why);
+    reads_.give_up(net::no_deadline, why);
+    changed_.set();
+}
+
+void hosted_group::throw_unavailable(const std::string& action, const std::string& why) const {
+    throw_error(errc::unavailable, fmt::format("{} group {}: {}", action, name_, why));
 }
 
 } // namespace phoenix::replication::raft

@@ -8,6 +8,8 @@
 #include <phoenix/replication/raft/group/detail/survey.hpp>
 #include <phoenix/replication/raft/group/member_plan.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <functional>
@@ -22,7 +24,7 @@ namespace {
 
 [[noreturn]] void refuse_request(const hosted_group& group, const std::string& action,
                                  const std::string& why) {
-    throw_error(errc::invalid_request, action + " group " + group.name() + ": " + why);
+    throw_error(errc::invalid_request, fmt::format("{} group {}: {}", action, group.name(), why));
 }
 
 /// Edits the members. Returns the reason if the change is not possible or not complete yet, otherwise an empty string.
@@ -40,11 +42,11 @@ public:
         const std::optional<refusal> why = std::exchange(*refused_, std::nullopt);
         if (why == refusal::invalid_members) {
             refuse_request(group_, action_,
-                           "expected from 1 to " + std::to_string(configuration::members_max) +
-                               " voters, and at most as many learners");
+                           fmt::format("expected from 1 to {} voters, and at most as many learners",
+                                       configuration::members_max));
         }
         if (why == refusal::no_new_quorum) {
-            refuse_request(group_, action_, std::string(to_text(*why)));
+            refuse_request(group_, action_, std::string(to_string(*why)));
         }
         if (log.committed() < log.members_since() || log.members().is_joint()) {
             return "a change of the members is not complete: " + group_.diagnose();
@@ -54,10 +56,10 @@ public:
         if (wanted == log.members()) {
             return obstacle;
         }
-        const service_context& with = group_.context();
-        if (why || with.loop.now() >= retry_at_) {
+        const service_context& context = group_.context();
+        if (why || context.loop.now() >= retry_at_) {
             group_.request_change(std::move(wanted), refused_);
-            retry_at_ = net::later(with.loop.now(), with.options.group.election_timeout);
+            retry_at_ = net::later(context.loop.now(), context.options.group.election_timeout);
         }
         return "the leader has not made the change: " + group_.diagnose();
     }
@@ -80,16 +82,17 @@ private:
 }
 
 /// The `member_edit` that adds a node.
-[[nodiscard]] std::string add_node(configuration& to, const service_context& with, member added, bool votes) {
-    const std::uint64_t node = added.id.node;
+[[nodiscard]] std::string add_node(configuration& to, const service_context& context, member added,
+                                   bool votes) {
+    const node_id node = added.id.node;
     const member* const voter = find_node(to.voters, node);
     const member* const learner = find_node(to.learners, node);
     if (const member* const present = learner != nullptr ? learner : voter) {
         added.id = present->id;
-    } else if (const codec::raft_hello* const greeting = with.links.greeting_of(node)) {
+    } else if (const codec::raft_hello* const greeting = context.links.greeting_of(node)) {
         added.id.disk = greeting->disk;
     } else {
-        return "node " + std::to_string(node) + " is not linked, or has no Raft service";
+        return fmt::format("node {} is not linked, or has no Raft service", node);
     }
     if (votes && learner == nullptr && voter != nullptr) {
         place_member(to.voters, added);
@@ -98,9 +101,9 @@ private:
     added.is_joining = votes;
     place_member(to.learners, added);
     if (votes) {
-        return "node " + std::to_string(node) +
-               " is a learner, and becomes a voter once it has received the state. If it stays a learner, "
-               "see its log";
+        return fmt::format("node {} is a learner, and becomes a voter once it has received the state. If it "
+                           "stays a learner, see its log",
+                           node);
     }
     remove_node(to.voters, node);
     return {};
@@ -122,35 +125,34 @@ private:
            });
 }
 
-/// The evidence that group::found() needs. A node claims the group before it asks its peers. So of two nodes that ask
-/// each other, at least one sees the other's claim. The node with the higher id then withdraws its own.
-class founding_claim {
+/// The evidence that group::bootstrap() needs. A node claims the group before it asks its peers. So of two nodes that
+/// ask each other, at least one sees the other's claim. The node with the higher id then withdraws its own.
+class bootstrap_claim {
 public:
-    explicit founding_claim(hosted_group& group) noexcept : group_(group) { set_claimed(true); }
+    explicit bootstrap_claim(hosted_group& group) noexcept : group_(group) { set_claimed(true); }
 
-    founding_claim(const founding_claim&) = delete;
-    founding_claim& operator=(const founding_claim&) = delete;
+    bootstrap_claim(const bootstrap_claim&) = delete;
+    bootstrap_claim& operator=(const bootstrap_claim&) = delete;
 
-    ~founding_claim() { set_claimed(false); }
+    ~bootstrap_claim() { set_claimed(false); }
 
     /// Returns a node that has the group or has promised it. Returns 0 once this node may found the group.
-    [[nodiscard]] net::task<std::uint64_t> settle() {
-        const std::uint64_t self = group_.context().self.node;
+    [[nodiscard]] net::task<node_id> settle() {
+        const node_id self = group_.context().self.node;
         while (!exists_here()) {
             survey peers(group_);
             co_await peers.complete(&obstacle_);
-            if (const std::uint64_t holder = exists_here() ? self : find_holder(peers)) {
+            if (const node_id holder = exists_here() ? self : find_holder(peers)) {
                 co_return holder;
             }
-            const std::uint64_t rival = peers.find(&codec::raft_survey::is_founding);
+            const std::uint64_t rival = peers.find(&codec::raft_survey::is_bootstrapping);
             const std::string absent = absent_nodes();
             if (is_claimed_ && rival == 0 && absent.empty()) {
                 co_return 0;
             }
             set_claimed(absent.empty() && (rival == 0 || rival > self));
             if (rival != 0 || !absent.empty()) {
-                obstacle_ =
-                    absent.empty() ? "node " + std::to_string(rival) + " is founding it, too" : absent;
+                obstacle_ = absent.empty() ? fmt::format("node {} is bootstrapping it, too", rival) : absent;
                 co_await net::sleep_for(survey_interval);
             }
         }
@@ -167,39 +169,39 @@ private:
     }
 
     [[nodiscard]] bool exists_here() const noexcept {
-        return group_.has_data() || group_.promised.founding != 0;
+        return group_.has_data() || group_.promised.cluster_id != 0;
     }
 
-    [[nodiscard]] static std::uint64_t find_holder(const survey& peers) noexcept {
-        const std::uint64_t holder = peers.find(&codec::raft_survey::has_group);
-        return holder != 0 ? holder : peers.find(&codec::raft_survey::promised);
+    [[nodiscard]] static node_id find_holder(const survey& peers) noexcept {
+        const node_id holder = node_id(peers.find(&codec::raft_survey::has_group));
+        return holder != 0 ? holder : node_id(peers.find(&codec::raft_survey::promised));
     }
 
     [[nodiscard]] std::string absent_nodes() const {
-        const service_context& with = group_.context();
-        std::string absent = with.cluster.absent_peers();
-        // Once there is an agreed list, it tells whether the founders still belong to the cluster.
-        if (absent.empty() && !with.cluster.is_agreed()) {
-            absent = absent_founders(with);
+        const service_context& context = group_.context();
+        std::string absent = context.cluster.absent_peers();
+        // Once there is an agreed list, it tells whether the initial members still belong to the cluster.
+        if (absent.empty() && !context.cluster.is_agreed()) {
+            absent = absent_initial_members(context);
         }
-        return absent.empty() ? with.cluster.absent_members() : absent;
+        return absent.empty() ? context.cluster.absent_members() : absent;
     }
 
     hosted_group& group_;
     bool is_claimed_ = false;
-    std::string obstacle_ = "the peers have not answered: check that the service was added to a running node";
+    std::string obstacle_ = "the peers have not answered: check that this node is running";
 };
 
 [[nodiscard]] wanted_members wanted_members_of(const hosted_group& group) {
-    const service_context& with = group.context();
+    const service_context& context = group.context();
     wanted_members wanted;
     wanted.voters_max = group.voters_wanted;
-    wanted.is_former = [&with](std::uint64_t node) {
-        return with.cluster.is_former(node);
+    wanted.is_former = [&context](node_id node) {
+        return context.cluster.is_former(node);
     };
-    for (const std::uint64_t node : with.cluster.members()) {
+    for (const node_id node : context.cluster.members()) {
         const codec::raft_hello* const greeting =
-            node == with.self.node ? &with.links.own_greeting() : with.links.greeting_of(node);
+            node == context.self.node ? &context.links.own_greeting() : context.links.greeting_of(node);
         if (greeting != nullptr) {
             wanted.linked.push_back({node, greeting->has_directory, greeting->is_leaving});
         }
@@ -265,17 +267,17 @@ private:
 
 net::task<> wait_for_membership(hosted_group* group, net::monotonic_time deadline) {
     constexpr net::nanoseconds poll_interval = std::chrono::milliseconds(10);
-    const service_context& with = group->context();
-    const net::nanoseconds patience = 15 * with.options.group.election_timeout;
-    net::monotonic_time end = std::min(deadline, net::later(with.loop.now(), patience));
+    const service_context& context = group->context();
+    const net::nanoseconds patience = 15 * context.options.group.election_timeout;
+    net::monotonic_time end = std::min(deadline, net::later(context.loop.now(), patience));
     bool may_exist = false;
-    while (with.loop.now() < end) {
+    while (context.loop.now() < end) {
         if (group->is_running()) {
             if (is_full_member(*group)) {
                 co_return;
             }
             if (is_being_added(*group)) {
-                end = std::min(deadline, net::later(with.loop.now(), patience));
+                end = std::min(deadline, net::later(context.loop.now(), patience));
             } else if (!may_exist) {
                 may_exist = co_await may_exist_elsewhere(group, end);
                 if (!may_exist) {
@@ -285,7 +287,7 @@ net::task<> wait_for_membership(hosted_group* group, net::monotonic_time deadlin
         }
         co_await net::sleep_for(poll_interval);
     }
-    with.loop.log(
+    context.loop.log(
         net::log_level::warning, raft_component, "raft_not_rejoined",
         "group " + group->name() +
             ": no leader has made this node a member yet. If it was a voter, check the group before you "
@@ -303,7 +305,7 @@ net::task<> follow_cluster(hosted_group* group) {
         if (!leads()) {
             continue;
         }
-        co_await group->context().cluster.refresh();
+        co_await group->context().cluster.until_tick();
         const std::vector<member_change> changes =
             plan_member_changes(group->status(), wanted_members_of(*group));
         for (auto next = changes.begin(); next != changes.end() && leads(); ++next) {
@@ -317,41 +319,43 @@ bool may_be_voter(hosted_group& group) {
         return true;
     }
     const entry_log& log = group.core().log();
-    const std::uint64_t self = group.context().self.node;
+    const node_id self = group.context().self.node;
     const member* const learner = find_node(log.members().learners, self);
     return log.committed() < log.members_since() || log.members().is_joint() ||
            find_node(log.members().voters, self) != nullptr || (learner != nullptr && learner->is_joining);
 }
 
-net::task<> found_group(hosted_group* group, std::string backup, bool may_exist, net::nanoseconds timeout) {
-    const service_context& with = group->context();
-    const net::monotonic_time deadline = net::later(with.loop.now(), timeout);
+net::task<> bootstrap_group(hosted_group* group, std::string backup, bool may_exist,
+                            net::nanoseconds timeout) {
+    const service_context& context = group->context();
+    const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
     const hosted_group::obstacle none = [] {
         return std::string();
     };
-    co_await group->wait_while(none, "founding", timeout);
-    founding_claim claim(*group);
-    std::uint64_t holder = 0;
+    co_await group->wait_while(none, "bootstrapping", timeout);
+    bootstrap_claim claim(*group);
+    node_id holder = 0;
     try {
         holder = co_await net::with_deadline(claim.settle(), deadline);
     } catch (const std::system_error& e) {
         if (e.code() != net::errc::timed_out) {
             throw;
         }
-        throw_error(errc::unavailable, "founding group " + group->name() + ": " + claim.obstacle());
+        throw_error(errc::unavailable,
+                    fmt::format("bootstrapping group {}: {}", group->name(), claim.obstacle()));
     }
     if (holder == 0) {
-        co_await found_without_asking(group, std::move(backup));
+        co_await bootstrap_without_asking(group, std::move(backup));
     } else if (!may_exist) {
-        refuse_request(*group, "founding", "it exists already, on node " + std::to_string(holder));
+        refuse_request(*group, "bootstrapping", fmt::format("it exists already, on node {}", holder));
     }
 }
 
-net::task<> found_without_asking(hosted_group* group, std::string backup) {
-    const auto request = std::make_shared<founding_request>();
+net::task<> bootstrap_without_asking(hosted_group* group, std::string backup) {
+    const auto request = std::make_shared<bootstrap_request>();
     request->backup = std::move(backup);
     bool has_asked = false;
-    const hosted_group::obstacle founding = [&]() -> std::string {
+    const hosted_group::obstacle saving = [&]() -> std::string {
         if (!std::exchange(has_asked, true)) {
             group->host().found(request);
         }
@@ -360,7 +364,7 @@ net::task<> found_without_asking(hosted_group* group, std::string backup) {
         }
         return request->is_done ? "" : "the group is not on disk yet";
     };
-    co_await group->wait_while(founding, "founding", net::nanoseconds::max());
+    co_await group->wait_while(saving, "bootstrapping", net::nanoseconds::max());
 }
 
 net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {
@@ -384,27 +388,27 @@ net::task<> discard_group(hosted_group* group, net::nanoseconds timeout) {
     co_await group->wait_while(discarding, "discarding", timeout);
 }
 
-net::task<> add_to_group(hosted_group* group, std::uint64_t node, bool votes, std::uint32_t priority,
+net::task<> add_to_group(hosted_group* group, node_id node, bool votes, std::uint32_t priority,
                          net::nanoseconds timeout) {
     const auto edit = [group, node, votes, priority](configuration& members) {
         return add_node(members, group->context(), {{node, 0}, priority}, votes);
     };
-    return change_members(group, "adding node " + std::to_string(node) + " to", edit, timeout);
+    return change_members(group, fmt::format("adding node {} to", node), edit, timeout);
 }
 
-net::task<> remove_from_group(hosted_group* group, std::uint64_t node, net::nanoseconds timeout) {
+net::task<> remove_from_group(hosted_group* group, node_id node, net::nanoseconds timeout) {
     const auto edit = [node](configuration& members) {
         remove_node(members.voters, node);
         remove_node(members.learners, node);
         return std::string();
     };
-    return change_members(group, "removing node " + std::to_string(node) + " from", edit, timeout);
+    return change_members(group, fmt::format("removing node {} from", node), edit, timeout);
 }
 
-net::task<> transfer_leadership(hosted_group* group, std::uint64_t node, net::nanoseconds timeout) {
-    const service_context& with = group->context();
-    const std::string action = "making node " + std::to_string(node) + " the leader of";
-    const net::monotonic_time deadline = net::later(with.loop.now(), timeout);
+net::task<> transfer_leadership(hosted_group* group, node_id node, net::nanoseconds timeout) {
+    const service_context& context = group->context();
+    const std::string action = fmt::format("making node {} the leader of", node);
+    const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
     co_await group->catch_up(timeout, action);
     bool has_asked = false;
     const hosted_group::obstacle asking = [&]() -> std::string {
@@ -416,34 +420,35 @@ net::task<> transfer_leadership(hosted_group* group, std::uint64_t node, net::na
         }
         // Ask only once: a transfer blocks proposals, so retrying with an unresponsive node would keep them blocked.
         if (!std::exchange(has_asked, true)) {
-            group->core().transfer(with.loop.now(), node);
+            group->core().transfer(context.loop.now(), node);
             group->wake();
         }
         return "the node did not take over";
     };
-    co_await group->wait_while(asking, action,
-                               std::min(deadline - with.loop.now(), 4 * with.options.group.election_timeout));
+    co_await group->wait_while(
+        asking, action, std::min(deadline - context.loop.now(), 4 * context.options.group.election_timeout));
 }
 
 void recover_alone(hosted_group& group) {
     constexpr net::nanoseconds linking_max = std::chrono::seconds(5);
     const std::string action = "recovering";
+    if (!group.failure().empty() && !group.is_stuck()) {
+        refuse_request(group, action, "this node cannot apply commands: " + group.failure());
+    }
     if (!group.is_running() || group.is_restoring() || group.uptime() < linking_max) {
         refuse_request(group, action,
                        "this node has just started, and may not be linked to the others yet: try again in a "
                        "few seconds");
     }
-    if (!group.failure().empty() && !group.is_stuck()) {
-        refuse_request(group, action, "this node cannot apply commands: " + group.failure());
-    }
-    const service_context& with = group.context();
+    const service_context& context = group.context();
     const configuration& members = group.core().log().members();
     // Compare only the node id: if the directory is a copy, the disk id has changed.
-    if (find_node(members.all(), with.self.node) == nullptr) {
+    if (find_node(members.all(), context.self.node) == nullptr) {
         refuse_request(group, action, "this node has no data for the group");
     }
-    if (!leads_stuck_group(group) &&
-        members.has_quorum([&](const member_id& id) { return id == with.self || with.links.reaches(id); })) {
+    if (!leads_stuck_group(group) && members.has_quorum([&](const member_id& id) {
+            return id == context.self || context.links.reaches(id);
+        })) {
         refuse_request(group, action,
                        group.is_stuck()
                            ? "other members may be able to apply the entry that fails here. If all have "
@@ -451,14 +456,14 @@ void recover_alone(hosted_group& group) {
                            : "a majority of the members is linked, so the group can continue by itself");
     }
     if (const member_id leader = group.core().leader();
-        leader && leader != with.self && with.links.reaches(leader)) {
-        refuse_request(group, action, "node " + std::to_string(leader.node) + " still leads the group");
+        leader && leader != context.self && context.links.reaches(leader)) {
+        refuse_request(group, action, fmt::format("node {} still leads the group", leader.node));
     }
-    with.loop.log(net::log_level::warning, raft_component, "raft_recovered",
-                  "group " + group.name() +
-                      ": this node continues as the only member, at an operator's request: " +
-                      (group.is_stuck() ? group.failure() : group.diagnose()),
-                  {{"group", group.name()}});
+    context.loop.log(
+        net::log_level::warning, raft_component, "raft_recovered",
+        fmt::format("group {}: this node continues as the only member, at an operator's request: {}",
+                    group.name(), group.is_stuck() ? group.failure() : group.diagnose()),
+        {{"group", group.name()}});
     group.recover();
 }
 
@@ -466,20 +471,20 @@ bool replace_lost_member(hosted_group& group) {
     if (group.core().leading() == nullptr) {
         return false;
     }
-    const service_context& with = group.context();
+    const service_context& context = group.context();
     const entry_log& log = group.core().log();
     const configuration& members = log.members();
     for (const std::vector<member>* const list : {&members.voters, &members.learners}) {
         for (const member& each : *list) {
-            const codec::raft_hello* const greeting = with.links.greeting_of(each.id.node);
+            const codec::raft_hello* const greeting = context.links.greeting_of(each.id.node);
             if (greeting == nullptr || members.has({each.id.node, greeting->disk}) ||
-                std::ranges::count(with.links.aliases_in(members), each.id.node) > 0) {
+                std::ranges::count(context.links.aliases_in(members), each.id.node) > 0) {
                 continue;
             }
             configuration wanted = members;
             const bool votes = list == &members.voters || each.is_joining;
             place_member(wanted.learners, {{each.id.node, greeting->disk}, each.priority, votes});
-            group.core().change(with.loop.now(), 0, std::move(wanted));
+            group.core().change(context.loop.now(), 0, std::move(wanted));
             return true;
         }
     }

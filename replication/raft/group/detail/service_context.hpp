@@ -1,13 +1,14 @@
 // The objects that all groups of a raft_service share.
 #pragma once
 
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/semaphore.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/raft/group/detail/cluster_view.hpp>
 #include <phoenix/replication/raft/group/detail/peer_links.hpp>
-#include <phoenix/replication/raft/group/service_options.hpp>
+#include <phoenix/replication/raft/group/detail/service_settings.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -22,12 +23,12 @@ namespace phoenix::replication::raft {
 
 class service_context {
 public:
-    service_context(net::loop& owner, std::uint64_t node, service_options how, std::function<void()> wake)
-        : loop(owner), options(std::move(how)), self(node, 0), request_tick(std::move(wake)),
+    service_context(net::loop& owner, node_id node, service_settings settings, std::function<void()> wake)
+        : loop(owner), options(std::move(settings)), self(node, 0), request_tick(std::move(wake)),
           links(request_tick), cluster(request_tick) {}
 
     net::loop& loop;
-    const service_options options;
+    const service_settings options;
     /// The disk id is 0 until the service has read its directory.
     member_id self;
     /// Makes the node call the service's tick() at the end of this turn.
@@ -61,7 +62,7 @@ public:
     }
 
     /// Limits the number of snapshots that are sent to one node at a time.
-    [[nodiscard]] net::semaphore& transfers_to(std::uint64_t node) {
+    [[nodiscard]] net::semaphore& transfers_to(node_id node) {
         return transfers_.try_emplace(node, 4).first->second;
     }
 

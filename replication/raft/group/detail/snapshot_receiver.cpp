@@ -4,7 +4,9 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/raft/core/input_checks.hpp>
-#include <phoenix/replication/raft/log/group_file.hpp>
+#include <phoenix/replication/raft/log/log_directory.hpp>
+
+#include <fmt/format.h>
 
 #include <chrono>
 #include <system_error>
@@ -12,7 +14,7 @@
 
 namespace phoenix::replication::raft {
 
-void snapshot_receiver::receive(std::uint64_t node, codec::raft_snapshot part) {
+void snapshot_receiver::receive(node_id node, codec::raft_snapshot part) {
     // Enough for the parts that several leaders can have in flight.
     constexpr std::size_t parts_max = 32;
     arrived_part arrived{node, std::move(part)};
@@ -61,8 +63,8 @@ net::task<> snapshot_receiver::run() {
                 throw;
             }
             group_.context().loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
-                                      "receiving a snapshot of group " + group_.name() + " from node " +
-                                          std::to_string(parts_.front().node) + ": " + e.what(),
+                                      fmt::format("receiving a snapshot of group {} from node {}: {}",
+                                                  group_.name(), parts_.front().node, e.what()),
                                       {{"group", group_.name()}, {"reason", e.what()}});
         }
         if (!offset) {

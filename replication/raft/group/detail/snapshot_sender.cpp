@@ -6,6 +6,8 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
+#include <fmt/format.h>
+
 #include <chrono>
 #include <system_error>
 
@@ -15,7 +17,7 @@ void snapshot_sender::begin(const snapshot_task& task) {
     work_.spawn(run(transfers_.emplace(transfers_.end(), task)));
 }
 
-void snapshot_sender::receive(std::uint64_t node, const codec::raft_snapshot_ack& ack) {
+void snapshot_sender::receive(node_id node, const codec::raft_snapshot_ack& ack) {
     for (transfer& each : transfers_) {
         if (each.task.to.node == node && each.task.session == ack.session && !each.in_flight.empty()) {
             each.is_over = each.is_over || ack.offset < each.in_flight.front() ||
@@ -27,7 +29,7 @@ void snapshot_sender::receive(std::uint64_t node, const codec::raft_snapshot_ack
     }
 }
 
-void snapshot_sender::reset_peer(std::uint64_t node) {
+void snapshot_sender::reset_peer(node_id node) {
     for (transfer& each : transfers_) {
         if (each.task.to.node == node) {
             each.is_lost = true;
@@ -43,9 +45,9 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
         group_.wake();
         transfers_.erase(own);
     });
-    const service_context& with = group_.context();
-    if (!with.links.reaches(own->task.to)) {
-        co_await net::sleep_for(with.options.group.heartbeat_interval);
+    const service_context& context = group_.context();
+    if (!context.links.reaches(own->task.to)) {
+        co_await net::sleep_for(context.options.group.heartbeat_interval);
         co_return;
     }
     try {
@@ -55,9 +57,9 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
         if (net::is_canceled(e.code())) {
             throw;
         }
-        with.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
-                      "sending a snapshot of group " + group_.name() + ": " + e.what(),
-                      {{"group", group_.name()}, {"reason", e.what()}});
+        context.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
+                         fmt::format("sending a snapshot of group {}: {}", group_.name(), e.what()),
+                         {{"group", group_.name()}, {"reason", e.what()}});
     }
     store_.save(false); // save a new snapshot, since the file may be damaged or missing
     co_await net::sleep_for(std::chrono::seconds(1));
@@ -65,13 +67,13 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
 
 net::task<> snapshot_sender::send_records(transfer* to) {
     constexpr std::size_t in_flight_max = 8;
-    service_context& with = group_.context();
-    const net::semaphore::permit permit = co_await with.transfers_to(to->task.to.node).acquire();
+    service_context& context = group_.context();
+    const net::semaphore::permit permit = co_await context.transfers_to(to->task.to.node).acquire();
     if (to->is_lost || !group_.core().needs_snapshot(to->task)) {
         co_return;
     }
     const std::unique_ptr<record_source> records = co_await store_.open();
-    codec::raft_snapshot part{group_.id(), with.self.disk, to->task.to.disk, to->task.session};
+    codec::raft_snapshot part{group_.id(), context.self.disk, to->task.to.disk, to->task.session};
     for (std::uint64_t end = 0; !to->is_over;) {
         const std::span<const std::byte> next = co_await records->next();
         if (next.empty()) {
@@ -93,22 +95,22 @@ net::task<> snapshot_sender::send_records(transfer* to) {
         }
         part.data.assign(next.begin(), next.end());
         to->in_flight.push_back(end);
-        with.links.send(to->task.to.node, codec::encode(part));
+        context.links.send(to->task.to.node, codec::encode(part));
         group_.counters.snapshot_bytes_sent += next.size();
-        co_await with.pace(next.size());
+        co_await context.pace(next.size());
     }
     co_await until_in_flight(to, 0);
 }
 
 net::task<bool> snapshot_sender::until_in_flight(transfer* to, std::size_t count) {
-    const service_context& with = group_.context();
-    net::event_timer timer(with.loop, to->changed);
+    const service_context& context = group_.context();
+    net::event_timer timer(context.loop, to->changed);
     while (!to->is_lost && group_.core().needs_snapshot(to->task)) {
         if (to->in_flight.size() <= count) {
             co_return true;
         }
         // Poll, since the event is not set when this member stops leading.
-        timer.set(net::later(with.loop.now(), with.options.group.election_timeout));
+        timer.set(net::later(context.loop.now(), context.options.group.election_timeout));
         to->changed.reset();
         co_await to->changed.wait();
     }

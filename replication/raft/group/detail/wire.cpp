@@ -4,9 +4,10 @@
 #include <phoenix/replication/raft/core/configuration.hpp>
 #include <phoenix/replication/raft/core/input_checks.hpp>
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <memory>
-#include <string>
 #include <utility>
 #include <variant>
 
@@ -118,45 +119,21 @@ struct step_writer {
     }
 };
 
-[[nodiscard]] append_request append_request_of(const raft_step& from, std::vector<entry> entries) {
-    append_request made;
-    made.session = from.session;
-    made.round = from.round;
-    made.previous = log_index(from.index);
-    made.previous_term = term(from.index_term);
-    made.fingerprint = from.fingerprint;
-    made.committed = log_index(from.committed);
-    made.entries = std::move(entries);
-    made.is_last = (from.flags & is_last) != 0;
-    return made;
-}
-
-[[nodiscard]] append_reply append_reply_of(const raft_step& from) {
-    append_reply made;
-    made.session = from.session;
-    made.round = from.round;
-    made.is_refused = (from.flags & is_refused) != 0;
-    made.is_unfit = (from.flags & is_unfit) != 0;
-    made.index = log_index(from.index);
-    made.hint = log_index(from.committed);
-    made.hint_term = term(from.index_term);
-    return made;
-}
-
 void expect_one(const std::vector<entry>& entries, bool is_suitable) {
     if (!is_suitable) {
-        throw_error(errc::protocol_violation,
-                    "a request to a Raft leader: expected one entry of a suitable kind, found " +
-                        std::to_string(entries.size()) + " entries");
+        throw_error(
+            errc::protocol_violation,
+            fmt::format("a request to a Raft leader: expected one entry of a suitable kind, found {} entries",
+                        entries.size()));
     }
 }
 
 } // namespace
 
-void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t founding, const message& from) {
+void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t cluster_id, const message& from) {
     raft_step& made = to.steps.emplace_back();
     made.group = group;
-    made.founding = founding;
+    made.cluster_id = cluster_id;
     made.from_disk = from.from.disk;
     made.to_disk = from.to.disk;
     made.term = from.term.value;
@@ -194,7 +171,7 @@ std::vector<entry> step_reader::take_entries(std::uint32_t count) {
         end = std::copy(from.data.begin(), from.data.end(), end);
         if (from.kind > 0xFF) {
             throw_error(errc::protocol_violation,
-                        "a Raft entry: expected a kind of at most 255, found " + std::to_string(from.kind));
+                        fmt::format("a Raft entry: expected a kind of at most 255, found {}", from.kind));
         }
         taken.push_back({term(from.term), std::chrono::microseconds(from.time),
                          static_cast<entry_kind>(from.kind),
@@ -203,7 +180,7 @@ std::vector<entry> step_reader::take_entries(std::uint32_t count) {
     return taken;
 }
 
-message step_reader::next(std::uint64_t sender, std::uint64_t receiver) {
+message step_reader::next(node_id sender, node_id receiver) {
     const raft_step& from = all_.steps[step_++];
     if (from.kind != raft_kind::append_request && from.kind != raft_kind::proposal &&
         from.kind != raft_kind::change_request) {
@@ -212,25 +189,41 @@ message step_reader::next(std::uint64_t sender, std::uint64_t receiver) {
     std::vector<entry> entries = take_entries(from.entries);
     message made{{sender, from.from_disk}, {receiver, from.to_disk}, term(from.term), campaign_request()};
     const auto why = static_cast<refusal>(from.flags);
+    const auto has = [&](std::uint8_t bit) {
+        return (from.flags & bit) != 0;
+    };
     switch (from.kind) {
     case raft_kind::append_request:
-        made.body = append_request_of(from, std::move(entries));
+        made.body = append_request{.session = from.session,
+                                   .round = from.round,
+                                   .previous = log_index(from.index),
+                                   .previous_term = term(from.index_term),
+                                   .committed = log_index(from.committed),
+                                   .entries = std::move(entries),
+                                   .is_last = has(is_last),
+                                   .fingerprint = from.fingerprint};
         break;
     case raft_kind::append_reply:
-        made.body = append_reply_of(from);
+        made.body = append_reply{.session = from.session,
+                                 .round = from.round,
+                                 .is_refused = has(is_refused),
+                                 .index = log_index(from.index),
+                                 .hint = log_index(from.committed),
+                                 .hint_term = term(from.index_term),
+                                 .is_unfit = has(is_unfit)};
         break;
     case raft_kind::vote_request:
-        made.body = vote_request{log_index(from.index), term(from.index_term),
-                                 (from.flags & is_pre_vote) != 0, (from.flags & is_transfer) != 0};
+        made.body =
+            vote_request{log_index(from.index), term(from.index_term), has(is_pre_vote), has(is_transfer)};
         break;
     case raft_kind::vote_reply:
-        made.body = vote_reply{(from.flags & is_pre_vote) != 0, (from.flags & is_granted) != 0};
+        made.body = vote_reply{has(is_pre_vote), has(is_granted)};
         break;
     case raft_kind::campaign_request:
         made.body = campaign_request{static_cast<election_cause>(from.flags)};
         break;
     case raft_kind::transfer_request:
-        made.body = transfer_request{from.session};
+        made.body = transfer_request{node_id(from.session)};
         break;
     case raft_kind::change_request:
         expect_one(entries, entries.size() == 1 && entries.front().kind == entry_kind::configuration);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <phoenix/codec/raft_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/raft/core/message.hpp>
 
 #include <cstdint>
@@ -10,7 +11,7 @@
 namespace phoenix::replication::raft {
 
 /// Appends a message of a group. The entries in `to` point into `from`, so `from` must outlive `to`.
-void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t founding, const message& from);
+void add_step(codec::raft_steps& to, std::uint64_t group, std::uint64_t cluster_id, const message& from);
 
 /// Returns the approximate size of a message in a frame.
 [[nodiscard]] std::size_t bytes_of(const message& from) noexcept;
@@ -24,7 +25,7 @@ public:
 
     /// Returns the next message. `sender` and `receiver` are the nodes at the ends of the link. Throws
     /// errc::protocol_violation. Precondition: the frame has an unread message.
-    [[nodiscard]] message next(std::uint64_t sender, std::uint64_t receiver);
+    [[nodiscard]] message next(node_id sender, node_id receiver);
 
 private:
     [[nodiscard]] std::vector<entry> take_entries(std::uint32_t count);

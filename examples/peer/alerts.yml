@@ -1,0 +1,51 @@
+# Alerts for a cluster of phoenix-peer. List this file under rule_files in the configuration of Prometheus.
+groups:
+  - name: phoenix
+    rules:
+      - alert: PhoenixPeerLags
+        # Uses min_over_time instead of `for`, whose wait would restart whenever the reason changes.
+        expr: (phoenix_peer_backlog_age_seconds and min_over_time(phoenix_peer_backlog_age_seconds[1m]) > 10) * on (instance, job, peer) group_left (reason) phoenix_peer_lag_reason
+        annotations:
+          summary: "Node {{ $labels.peer }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}: {{ $labels.reason }}"
+      - alert: PhoenixPeerMissing
+        expr: phoenix_target_missing == 1
+        for: 2m
+        annotations:
+          summary: "{{ $labels.instance }} has no link to {{ $labels.address }}"
+      - alert: PhoenixLinkFlaps
+        # If both sides dial, one reconnection can count as two sessions.
+        expr: increase(phoenix_link_sessions_total[10m]) > 10
+        annotations:
+          summary: "The link from {{ $labels.instance }} to node {{ $labels.peer }} keeps breaking"
+      - alert: PhoenixLoopStuck
+        expr: phoenix_loop_responsive == 0
+        annotations:
+          summary: "The event loop of {{ $labels.instance }} does not answer"
+      - alert: PhoenixMemoryAlmostFull
+        expr: phoenix_memory_used_bytes / phoenix_memory_limit_bytes > 0.9
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} will soon refuse writes"
+      - alert: PhoenixDiskFails
+        expr: phoenix_disk_writable == 0 or phoenix_disk_damaged == 1
+        for: 1m
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full, has failed, or holds damaged data"
+      - alert: PhoenixGcBlocked
+        expr: (phoenix_gc_waiting_seconds > 3600) * on (instance, job) group_left (peer) phoenix_gc_blocked{step="collect"}
+        annotations:
+          summary: "{{ $labels.instance }} cannot free deleted keys because of node {{ $labels.peer }}"
+      - alert: PhoenixTimeProvisional
+        expr: phoenix_cluster_time_provisional == 1
+        for: 2m
+        annotations:
+          summary: "{{ $labels.instance }} deletes no expired keys: start the missing peers, or set the clocks"
+      - alert: PhoenixRaftEntriesLost
+        expr: phoenix_raft_contradicted == 1
+        annotations:
+          summary: "A Raft leader lacks writes that {{ $labels.instance }} had committed: see phoenix-admin raft status"
+      - alert: PhoenixRaftUnavailable
+        expr: phoenix_raft_groups{state=~"leaderless|failed"} > 0
+        for: 30s
+        annotations:
+          summary: "A Raft group at {{ $labels.instance }} is {{ $labels.state }}"

@@ -1,0 +1,243 @@
+#include <phoenix/config.hpp>
+
+#include <peer/commands/command.hpp>
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <sys/resource.h>
+#include <sys/utsname.h>
+
+namespace resp {
+
+namespace {
+
+constexpr std::array flag_names{
+    std::pair{command_flag::write, "write"},      std::pair{command_flag::read_only, "readonly"},
+    std::pair{command_flag::fast, "fast"},        std::pair{command_flag::admin, "admin"},
+    std::pair{command_flag::deny_oom, "denyoom"}, std::pair{command_flag::no_auth, "no_auth"},
+    std::pair{command_flag::loading, "loading"},
+};
+
+void write_categories(reply_writer& reply, acl_categories categories) {
+    reply.set(static_cast<std::size_t>(std::popcount(categories)));
+    for (const std::string_view each : acl_category_names) {
+        if ((categories & acl_category_of(each).value_or(0)) != 0) {
+            reply.simple("@" + std::string(each));
+        }
+    }
+}
+
+/// Returns the description of a subcommand, in the form of a command.
+[[nodiscard]] command as_command(const acl_command& entry, command parent) {
+    const int key = entry.need == acl_need::nothing || entry.need == acl_need::channel ? 0 : 2;
+    const auto admin = static_cast<unsigned>(command_flag::admin);
+    const bool is_admin = (entry.categories & acl_category_of("admin").value_or(0)) != 0;
+    parent.name = entry.name;
+    parent.arity = entry.arity;
+    parent.flags = is_admin ? parent.flags | admin : parent.flags & ~admin;
+    parent.first_key = parent.last_key = key;
+    parent.key_step = key / 2;
+    return parent;
+}
+
+/// `family` is the command's entry in the table of permissions, followed by those of its subcommands.
+void describe(call& c, const command& of, std::span<const acl_command> family) {
+    c.reply.array(10);
+    c.reply.bulk(of.name);
+    c.reply.integer(of.arity);
+    c.reply.set(static_cast<std::size_t>(
+        std::ranges::count_if(flag_names, [&](const auto& each) { return of.has(each.first); })));
+    for (const auto& [flag, name] : flag_names) {
+        if (of.has(flag)) {
+            c.reply.simple(name);
+        }
+    }
+    c.reply.integer(of.first_key);
+    c.reply.integer(of.last_key);
+    c.reply.integer(of.key_step);
+    write_categories(c.reply, family.empty() ? 0 : family.front().categories);
+    c.reply.array(0); // hints
+    c.reply.array(0); // key specifications
+    const std::span<const acl_command> subcommands = family.subspan(family.empty() ? 0 : 1);
+    c.reply.array(subcommands.size());
+    for (const acl_command& each : subcommands) {
+        describe(c, as_command(each, of), std::span(&each, 1));
+    }
+}
+
+void document(call& c, const command& of) {
+    c.reply.bulk(of.name);
+    c.reply.map(2);
+    c.reply.key("summary").bulk(of.summary);
+    c.reply.key("group").bulk(of.group);
+}
+
+bool wants(const call& c, std::string_view section) {
+    return c.count() == 1 || std::ranges::any_of(c.arguments.subspan(1), [&](std::string_view each) {
+               return equals_nocase(each, section) || equals_nocase(each, "all") ||
+                      equals_nocase(each, "everything") || equals_nocase(each, "default");
+           });
+}
+
+std::string line(std::string_view name, const auto& value) {
+    return fmt::format("{}:{}\r\n", name, value);
+}
+
+std::string operating_system() {
+    utsname system{};
+    ::uname(&system);
+    return fmt::format("{} {} {}", system.sysname, system.release, system.machine);
+}
+
+/// Formats a time as seconds with six decimals, as Redis does.
+std::string seconds(const timeval& time) {
+    return fmt::format("{}.{:06}", time.tv_sec, time.tv_usec);
+}
+
+} // namespace
+
+void run_command(call& c) {
+    const std::string_view name = check_subcommand(c);
+    if (name == "command|count") {
+        return c.reply.integer(std::ssize(all_commands()));
+    }
+    // Null stands for an unknown name.
+    std::vector<const command*> wanted;
+    if (c.count() > 2) {
+        std::ranges::transform(c.arguments.subspan(2), std::back_inserter(wanted), find_command);
+    } else {
+        for (const command& each : all_commands()) {
+            wanted.push_back(&each);
+        }
+    }
+    if (name == "command|docs") {
+        std::erase(wanted, nullptr);
+        c.reply.map(wanted.size());
+        for (const command* const each : wanted) {
+            document(c, *each);
+        }
+        return;
+    }
+    c.reply.array(wanted.size());
+    for (const command* const each : wanted) {
+        each != nullptr ? describe(c, *each, acl_family_of(each->name)) : c.reply.null();
+    }
+}
+
+void run_config(call& c) {
+    check_subcommand(c);
+    std::vector<std::pair<std::string, std::string>> settings{
+        {"appendonly", c.owner.peers().status().durability ? "yes" : "no"},
+        {"databases", "1"},
+        {"maxmemory", std::to_string(c.owner.options().memory_max)},
+        {"maxmemory-policy", "noeviction"},
+        {"proto-max-bulk-len", "16777216"},
+        {"save", ""},
+    };
+    std::ranges::move(c.owner.access().settings(), std::back_inserter(settings));
+    std::erase_if(settings, [&](const auto& each) {
+        return std::ranges::none_of(c.arguments.subspan(2), [&](std::string_view pattern) {
+            return matches_glob(lower_case(pattern), each.first);
+        });
+    });
+    c.reply.map(settings.size());
+    for (const auto& [name, value] : settings) {
+        c.reply.key(name).bulk(value);
+    }
+}
+
+void run_info(call& c) {
+    const replication::node_status status = c.owner.peers().brief_status();
+    const auto uptime = std::chrono::duration_cast<std::chrono::seconds>(c.owner.peers().uptime()).count();
+    std::string text;
+    const auto section = [&](std::string_view name) {
+        if (!wants(c, name)) {
+            return false;
+        }
+        text += fmt::format("{}{}\r\n", text.empty() ? "# " : "\r\n# ", name);
+        return true;
+    };
+    if (section("Server")) {
+        text += line("redis_version", "7.0.15");
+        text += line("redis_mode", "standalone");
+        text += line("os", operating_system());
+        text += line("phoenix_version", PHOENIX_VERSION_STRING);
+        text += line("phoenix_id", status.self.node);
+        text += line("phoenix_cluster", field_value(status.cluster));
+        text += line("phoenix_incarnation", status.self.incarnation);
+        text += line("phoenix_overtaken", status.is_fenced ? 1U : 0U);
+        text += line("phoenix_clients", status.clients.linked);
+        text += line("phoenix_time_provisional", status.is_time_provisional ? 1U : 0U);
+        text += line("phoenix_driver", status.driver);
+        text += line("uptime_in_seconds", static_cast<std::uint64_t>(uptime));
+    }
+    if (section("Clients")) {
+        text += line("connected_clients", c.owner.clients().size());
+    }
+    if (section("Memory")) {
+        // Programs that use Redis as a cache read these lines to check whether keys can be evicted.
+        text += line("used_memory", c.owner.peers().used_memory());
+        text += line("maxmemory", c.owner.options().memory_max);
+        text += line("maxmemory_policy", "noeviction");
+        text += line("phoenix_deleted_keys", status.gc.removed_objects);
+        text += line("phoenix_pinned_bytes", status.gc.pinned_bytes);
+        text += line("phoenix_forgetting_blocked_by", status.gc.blocked_by);
+    }
+    if (section("Persistence")) {
+        text += line("loading", c.owner.is_loading() ? 1U : 0U);
+        if (c.owner.is_loading()) {
+            // A client that is waiting for loading to finish sends INFO again after this many seconds.
+            text += line("loading_eta_seconds", 1U);
+        }
+        text += line("aof_enabled", status.durability ? 1U : 0U);
+        if (status.durability) {
+            text += line("aof_last_write_status", status.durability->accepts_changes ? "ok" : "err");
+            text += line("phoenix_journal_bytes", status.durability->journal_bytes);
+            text += line("phoenix_snapshot_bytes", status.durability->snapshot_bytes);
+            text += line("phoenix_journal_interruptions", status.durability->interruptions);
+            text += line("phoenix_data_damaged", status.durability->is_damaged ? 1U : 0U);
+        }
+    }
+    if (section("Stats")) {
+        text += line("total_connections_received", c.owner.connections());
+        text += line("total_commands_processed", c.owner.executed());
+        const access_control& access = c.owner.access();
+        text += line("rejected_connections", access.rejected_connections());
+        text += line("acl_access_denied_auth", access.denials(acl_denial::reason::auth));
+        text += line("acl_access_denied_cmd", access.denials(acl_denial::reason::command));
+        text += line("acl_access_denied_key", access.denials(acl_denial::reason::key));
+        text += line("acl_access_denied_channel", access.denials(acl_denial::reason::channel));
+    }
+    if (section("Replication")) {
+        text += line("role", "master");
+        text += line("connected_slaves", 0U);
+        text += line("phoenix_links", status.links.size());
+        text += line("phoenix_peers",
+                     status.peer_counts.linked + status.peer_counts.unlinked + status.peer_counts.former);
+        text += describe_peers(status);
+        text += describe_targets(status);
+    }
+    if (section("Raft")) {
+        text += c.owner.peers().describe_group();
+    }
+    if (section("CPU")) {
+        rusage used{};
+        ::getrusage(RUSAGE_SELF, &used);
+        text += line("used_cpu_sys", seconds(used.ru_stime));
+        text += line("used_cpu_user", seconds(used.ru_utime));
+    }
+    if (section("Keyspace") && c.keys().size() > 0) {
+        text +=
+            line("db0", fmt::format("keys={},expires={},avg_ttl=0", c.keys().size(), c.keys().expiring()));
+    }
+    c.reply.text(text);
+}
+
+} // namespace resp

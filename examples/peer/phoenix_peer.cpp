@@ -1,0 +1,311 @@
+// phoenix-peer: a node that serves stock Redis clients.
+#include <phoenix/crdt/hash_seed.hpp>
+#include <phoenix/net/error.hpp>
+#include <phoenix/net/listener.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/signals.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/until_free.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/node.hpp>
+#include <phoenix/replication/telemetry/json_log.hpp>
+
+#include <peer/commands/command.hpp>
+#include <peer/commands/executor.hpp>
+#include <peer/commands/heap.hpp>
+#include <peer/commands/operation_commands.hpp>
+#include <peer/config/options.hpp>
+#include <peer/server/descriptor_limit.hpp>
+#include <peer/server/metrics_server.hpp>
+#include <peer/server/program_metrics.hpp>
+#include <peer/server/server.hpp>
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <csignal>
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <filesystem>
+#include <iostream>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <unistd.h>
+
+namespace {
+
+using namespace resp;
+
+class node_cluster final : public cluster {
+public:
+    node_cluster(net::loop& here, replication::node& node, const raft_frontend& agreed)
+        : loop_(here), node_(node), agreed_(agreed), heap_(here, node.buffers()), started_(here.now()) {
+        node_.set_memory_gauge([this] { return heap_.used(); });
+    }
+
+    node_cluster(const node_cluster&) = delete;
+    node_cluster& operator=(const node_cluster&) = delete;
+
+    ~node_cluster() override { node_.set_memory_gauge({}); }
+
+    [[nodiscard]] std::vector<node_id> absent_members() const override { return node_.absent_members(); }
+
+    [[nodiscard]] replication::node_status status() const override { return node_.status(); }
+
+    [[nodiscard]] replication::node_status brief_status() const override { return node_.brief_status(); }
+
+    [[nodiscard]] replication::cluster_lag lag() const override { return node_.lag(); }
+
+    [[nodiscard]] std::vector<replication::logged_update> recent_updates(std::size_t count) const override {
+        return node_.recent_updates(count);
+    }
+
+    [[nodiscard]] replication::update_log& updates() noexcept override { return node_.updates(); }
+
+    void cut(node_id node) override { node_.cut(node); }
+
+    void heal(node_id node) override { node_.heal(node); }
+
+    bool remove_member(node_id node, replication::departure kind) override {
+        return node_.remove_member(node, kind);
+    }
+
+    void repair_now() override { node_.repair_now(); }
+
+    bool repair_now(node_id peer) override { return node_.repair_now(peer); }
+
+    bool dial(const std::string& address) override { return node_.dial(address); }
+
+    bool stop_dialling(std::string_view address) override { return node_.stop_dialling(address); }
+
+    [[nodiscard]] replication::write_mark mark() override { return node_.mark(); }
+
+    [[nodiscard]] replication::causal_token token() override { return node_.token(); }
+
+    [[nodiscard]] net::nanoseconds uptime() const override { return loop_.now() - started_; }
+
+    [[nodiscard]] bool is_loading() const noexcept override { return !has_rejoined_ || node_.is_loading(); }
+
+    [[nodiscard]] std::string describe_loading() const override {
+        return agreed_.is_outside_list()
+                   ? "this peer is not in the member list: it has left, or has not joined yet"
+                   : cluster::describe_loading();
+    }
+
+    [[nodiscard]] std::size_t used_memory() override { return heap_.used(); }
+
+    void measure_turns(net::histogram* into) override { loop_.measure_turns(into); }
+
+    [[nodiscard]] std::shared_ptr<replication::presence_registry> rooms() override { return node_.rooms(); }
+
+    [[nodiscard]] std::string describe_group() const override { return agreed_.describe(); }
+
+    /// Keeps this peer loading until it has its votes. Operators replace the next peer once this one answers PING.
+    [[nodiscard]] net::task<> rejoin() {
+        try {
+            co_await node_.caught_up();
+        } catch (const std::system_error& e) {
+            if (e.code() != replication::errc::stopping) {
+                throw;
+            }
+            co_return;
+        }
+        co_await node_.until_rejoined();
+        has_rejoined_ = true;
+    }
+
+private:
+    net::loop& loop_;
+    replication::node& node_;
+    const raft_frontend& agreed_;
+    heap_gauge heap_;
+    net::monotonic_time started_;
+    bool has_rejoined_ = false;
+};
+
+class node_clock final : public expiry_clock {
+public:
+    node_clock(net::loop& here, const replication::node& node) : loop_(here), node_(node) {}
+
+    [[nodiscard]] unix_milliseconds now() const override { return node_.cluster_time() / 1000; }
+
+    [[nodiscard]] unix_milliseconds stable_time() const override { return node_.stable_time() / 1000; }
+
+    [[nodiscard]] unix_milliseconds wall_time() const override {
+        const auto since_1970 = loop_.wall_now().time_since_epoch();
+        return static_cast<unix_milliseconds>(
+            std::chrono::duration_cast<std::chrono::milliseconds>(since_1970).count());
+    }
+
+private:
+    net::loop& loop_;
+    const replication::node& node_;
+};
+
+/// Deletes expired keys, a few at a time, until it is stopped.
+net::task<> sweep_expired(keyspace* keys) {
+    constexpr auto pause = std::chrono::milliseconds(100);
+    for (;;) {
+        if (keys->sweep()) {
+            // Sleeps to let clients be served. With net::yield(), this task could resume before sockets are polled.
+            co_await net::sleep_for(net::nanoseconds(1));
+        } else {
+            co_await net::sleep_for(pause);
+        }
+    }
+}
+
+/// Serves clients until the task is stopped. Then closes the listeners, so that new clients go to another peer.
+net::task<> serve_until_stopped(client_ports* doors, executor* run, replication::node* node,
+                                raft_frontend* agreed, server_options clients) {
+    struct closed_at_end {
+        client_ports& doors;
+
+        ~closed_at_end() { doors.close(); }
+    };
+
+    const closed_at_end closing{*doors};
+    const tls_doors secure = doors->secure();
+    co_await serve_clients(doors->plain(), *run, *node, clients, agreed, secure);
+}
+
+net::task<> run_all(net::scope& children, replication::node* node, client_ports* doors, executor* run,
+                    net::loop* here, raft_frontend* agreed, node_cluster* around, server_options clients) {
+    children.spawn(node->run());
+    children.spawn(around->rejoin());
+    children.spawn(release_free_memory(here, &node->objects(), &node->buffers()));
+    children.spawn(sweep_expired(&run->keys()));
+    children.spawn(doors->watch_certificates());
+    children.spawn(serve_until_stopped(doors, run, node, agreed, clients));
+    co_await children.join();
+}
+
+/// Starts `server` if --metrics was given.
+net::task<> serve_metrics(net::loop* here, replication::node* node, const peer_options* options,
+                          net::cpu_set cpus, std::optional<metrics_server>* server) {
+    if (const std::optional<net::endpoint> address = options->metrics) {
+        const auto open = [&] {
+            const metrics_server& started = server->emplace(*here, node->metrics(), *address, cpus);
+            options->announce(net::log_level::info, "metrics_started",
+                              "metrics at http://" + started.local_endpoint().to_string() + "/metrics");
+        };
+        co_await net::until_free(open);
+    }
+}
+
+/// Lowers the limits on clients and TLS handshakes until the process has enough descriptors for both.
+void fit_into_descriptors(server_options& limits, bool has_tls) {
+    const std::size_t wanted = limits.clients_max + (has_tls ? limits.handshakes_max : 0);
+    std::size_t room = make_room_for_clients(wanted);
+    if (has_tls && room < wanted) {
+        limits.handshakes_max = std::clamp<std::size_t>(room / 4, 1, limits.handshakes_max);
+        room -= limits.handshakes_max;
+    }
+    limits.clients_max = std::clamp<std::size_t>(room, 1, limits.clients_max);
+}
+
+/// `cpus` is the CPU affinity that the process had before --cpu was applied.
+net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
+    replication::type_registry types;
+    add_redis_value(types, options.durability);
+    if (!options.data.empty()) {
+        std::filesystem::create_directories(options.data);
+    }
+    std::optional<replication::node> opened;
+    client_ports doors(options.ports);
+    const auto open = [&] {
+        if (!opened) {
+            opened.emplace(here, types, options.to_node_options());
+        }
+        doors.open(here, client_listener_options(options.client_keepalive));
+    };
+    co_await net::until_free(open);
+    replication::node& node = *opened;
+    const auto raft_values = std::make_shared<raft_keys>();
+    raft::group group = node.open_group("keys", raft_values);
+    if (options.bootstrap_expect == 0) {
+        group.follow_members(0); // the operator chooses the members, with PHOENIX.RAFT
+    }
+    raft_frontend agreed(node, group, *raft_values, options.data, node.members());
+    node_cluster around(here, node, agreed);
+    const node_clock clock(here, node);
+    keyspace keys(node.objects(), clock);
+    executor run(keys, around, {.strict_nx = options.strict_nx, .memory_max = options.memory_max});
+    run.access().configure(options.access);
+    node.set_client_handler(node.objects().types().at<redis_value>(),
+                            [&run](const auto& write) { run_client_write(run, write); });
+    options.announce(net::log_level::info, "started",
+                     fmt::format("node {}, incarnation {}, driver {}; listens for peers: {}, for clients: {}",
+                                 options.id, node.self().incarnation, here.driver_name(),
+                                 to_string(node.status().listens), doors.describe()));
+    const std::size_t clients_wanted = options.clients.clients_max;
+    fit_into_descriptors(options.clients, !options.ports.tls.empty());
+    if (options.clients.clients_max < clients_wanted) {
+        here.log(net::log_level::warning, "resp.server", "few_descriptors",
+                 fmt::format("serving at most {} clients instead of {}: raise RLIMIT_NOFILE (ulimit -n)",
+                             options.clients.clients_max, clients_wanted));
+    }
+    if (options.peers.empty()) {
+        constexpr auto margin = std::chrono::seconds(1);
+        options.clients.opening_max = replication::loading_options().links_max_beside_open + margin;
+    }
+    const replication::telemetry::registration own_metrics = add_program_metrics(node.metrics(), run);
+    std::optional<metrics_server> metrics;
+    co_await serve_metrics(&here, &node, &options, cpus, &metrics);
+    co_await net::with_scope(&run_all, &node, &doors, &run, &here, &agreed, &around, options.clients);
+}
+
+int run_program(peer_options options) {
+    // The program must not end if it logs to a closed pipe.
+    (void)std::signal(SIGPIPE, SIG_IGN);
+    // A peer must survive the SIGHUP that is sent when its terminal closes or its logs are rotated.
+    (void)std::signal(SIGHUP, SIG_IGN);
+
+    net::loop_options settings;
+    settings.driver = options.driver;
+    settings.busy_poll = options.busy_poll;
+    settings.cpu = options.cpu;
+    settings.log.level = options.log;
+    if (options.logs_json) {
+        settings.log.sink = replication::json_log_sink({{"node", options.id}});
+    }
+    net::loop here(settings);
+    // Clients choose the keys, so the hash function needs a secret seed.
+    std::uint64_t seed = 0;
+    here.random_bytes(std::as_writable_bytes(std::span(&seed, 1)));
+    crdt::seed_hashes(seed);
+    here.run(
+        net::when_any(net::until_signal(), peer(here, std::move(options), net::cpu_set::of_this_thread())));
+    return 0;
+}
+
+} // namespace
+
+int main(int argc, char** argv) try {
+    keep_standard_streams();
+    if (const std::optional<int> exit_code = run_maintenance(argc, argv)) {
+        return *exit_code;
+    }
+    parsed_options parsed = parse_options(argc, argv);
+    if (parsed.exit_code) {
+        return *parsed.exit_code;
+    }
+    try {
+        return run_program(parsed.options);
+    } catch (const std::exception& error) {
+        parsed.options.announce(net::log_level::error, "failed", error.what());
+        return 1;
+    }
+} catch (const std::exception& error) {
+
+    std::cerr << "phoenix-peer: " << error.what() << '\n';
+    return 1;
+}

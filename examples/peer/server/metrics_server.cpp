@@ -1,0 +1,234 @@
+#include <peer/server/metrics_server.hpp>
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/listener.hpp>
+#include <phoenix/net/serve.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_any.hpp>
+#include <phoenix/net/without_signals.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
+
+#include <peer/server/waiting_room.hpp>
+
+#include <boost/algorithm/string/find.hpp>
+#include <fmt/format.h>
+
+#include <chrono>
+#include <functional>
+#include <optional>
+#include <stdexcept>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include <pthread.h>
+#include <zlib.h>
+
+namespace resp {
+
+namespace {
+
+namespace net = phoenix::net;
+namespace telemetry = phoenix::replication::telemetry;
+
+[[nodiscard]] bool accepts_gzip(std::string_view request) {
+    const auto name = boost::algorithm::ifind_first(request, "\naccept-encoding:");
+    const std::string_view rest(name.end(), request.end());
+    return rest.find("gzip") < rest.find('\n');
+}
+
+[[nodiscard]] std::string gzipped(std::string text) {
+    constexpr int window_with_gzip_header = MAX_WBITS + 16;
+    z_stream stream{};
+    deflateInit2(&stream, Z_BEST_SPEED, Z_DEFLATED, window_with_gzip_header, MAX_MEM_LEVEL,
+                 Z_DEFAULT_STRATEGY);
+    const phoenix::replication::scope_exit release([&stream] { ::deflateEnd(&stream); });
+    std::string compressed(::deflateBound(&stream, text.size()), '\0');
+    stream.next_in = reinterpret_cast<Bytef*>(text.data());
+    stream.avail_in = static_cast<uInt>(text.size());
+    stream.next_out = reinterpret_cast<Bytef*>(compressed.data());
+    stream.avail_out = static_cast<uInt>(compressed.size());
+    if (::deflate(&stream, Z_FINISH) != Z_STREAM_END) { // also if the initialization has failed
+        throw std::runtime_error("zlib cannot compress the metrics");
+    }
+    compressed.resize(stream.total_out);
+    return compressed;
+}
+
+/// Each line of `headers` must end in CR LF.
+[[nodiscard]] std::string http_reply(std::string_view status, std::string_view headers,
+                                     std::string_view body) {
+    return fmt::format("HTTP/1.1 {}\r\n{}Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n"
+                       "Content-Length: {}\r\nConnection: close\r\n\r\n{}",
+                       status, headers, body.size(), body);
+}
+
+[[nodiscard]] net::loop_options http_loop_options() {
+    net::loop_options made;
+    made.driver = net::driver_kind::asio; // it is always available, and reserves no buffers
+    made.log.level = net::log_level::off; // unauthenticated clients cause nearly all errors here
+    return made;
+}
+
+} // namespace
+
+/// The constructor, the destructor and collect() run on the program's thread. Everything else runs on `thread_`.
+class metrics_server::running {
+public:
+    /// Listens at `address`, and updates it with the port that the kernel chose.
+    running(net::loop& program, telemetry::registry& metrics, net::endpoint& address)
+        : program_(program), metrics_(metrics), loop_(http_loop_options()), listener_(loop_, address) {
+        address = listener_.local_endpoint();
+        thread_ = std::thread([this] { loop_.run(run()); });
+    }
+
+    ~running() {
+        *is_alive_ = false;
+        loop_.stop();
+        thread_.join();
+    }
+
+private:
+    /// A further connection evicts one of these: see waiting_room.
+    static constexpr std::size_t connections_max = 64;
+    static constexpr std::size_t request_bytes_max = 16UL * 1024;
+    static constexpr std::chrono::seconds connection_lifetime{30};
+    static constexpr std::chrono::seconds collection_timeout{2};
+
+    /// A request to the program's loop. Concurrent scrapes share it, so the queue of a stuck loop does not fill up.
+    struct collection {
+        net::monotonic_time deadline;
+        net::event done;
+        std::optional<std::vector<telemetry::metric_family>> families;
+    };
+
+    [[nodiscard]] net::task<> run() {
+        ::pthread_setname_np(::pthread_self(), "metrics");
+        net::serve_options limits;
+        // Evicted connections need a moment to end.
+        limits.max_connections = connections_max + 8;
+        const auto handler = std::bind_front(&running::serve, this);
+        try {
+            co_await net::serve(listener_, handler, limits);
+        } catch (const std::exception&) {
+            // After a failure, scrapes are refused, but the peer goes on.
+            listener_.close();
+        }
+    }
+
+    [[nodiscard]] net::task<> serve(net::stream client) {
+        const client_source source(client.peer_endpoint());
+        if (clients_.size() >= connections_max && !clients_.evict_for(source, loop_.now())) {
+            co_return;
+        }
+        net::event evicted;
+        const waiting_room::seat taken(clients_, source, loop_.now(), [&evicted] { evicted.set(); });
+        const auto first =
+            co_await net::when_any(answer(client), evicted.wait(), net::sleep_for(connection_lifetime));
+        if (first.index() != 0) {
+            client.reset();
+        }
+    }
+
+    [[nodiscard]] net::task<> answer(net::stream& client) {
+        std::string request;
+        while (request.find("\n\r\n") == std::string::npos && request.find("\n\n") == std::string::npos) {
+            const std::span<const std::byte> data = co_await client.read_some();
+            if (data.empty() || request.size() + data.size() > request_bytes_max) {
+                co_return;
+            }
+            request.append(reinterpret_cast<const char*>(data.data()), data.size());
+        }
+        std::string reply;
+        if (request.starts_with("GET /metrics ") || request.starts_with("GET /metrics?")) {
+            const std::string text = co_await scrape();
+            reply = accepts_gzip(request) ? http_reply("200 OK", "Content-Encoding: gzip\r\n", gzipped(text))
+                                          : http_reply("200 OK", "", text);
+            ++scrapes_;
+            sent_bytes_ += reply.size();
+        } else {
+            reply = http_reply(request.starts_with("GET ") ? "404 Not Found" : "405 Method Not Allowed",
+                               "Allow: GET\r\n", "");
+        }
+        co_await client.write(reply);
+        co_await client.flush();
+    }
+
+    [[nodiscard]] net::task<std::string> scrape() {
+        const net::monotonic_time began = loop_.now();
+        const std::shared_ptr<collection> shared = pending_ ? pending_ : request_collection();
+        co_await net::when_any(shared->done.wait(), net::sleep_until(shared->deadline));
+        telemetry::metric_writer own;
+        own.gauge("phoenix_loop_responsive", "0 if the event loop did not answer this scrape in time.")
+            .add(shared->families.has_value());
+        own.gauge("phoenix_loop_response_seconds", "Time for which this scrape waited for the event loop.")
+            .add(loop_.now() - began);
+        own.counter("exposer_scrapes_total", "Scrapes that were answered.").add(scrapes_);
+        own.counter("exposer_transferred_bytes_total", "Size of the replies to scrapes.").add(sent_bytes_);
+        std::string text = telemetry::to_string(own.finish());
+        if (shared->families) {
+            text += telemetry::to_string(*shared->families);
+        }
+        co_return text;
+    }
+
+    [[nodiscard]] std::shared_ptr<collection> request_collection() {
+        auto made = std::make_shared<collection>();
+        made->deadline = loop_.now() + collection_timeout;
+        const bool is_posted = program_.try_post([this, is_alive = is_alive_] {
+            if (*is_alive) {
+                collect();
+            }
+        });
+        pending_ = is_posted ? made : nullptr;
+        return made;
+    }
+
+    /// Completes `pending_`, even if a collector throws.
+    void collect() {
+        std::optional<std::vector<telemetry::metric_family>> families;
+        const phoenix::replication::scope_exit deliver([&] {
+            loop_.post([this, collected = std::move(families)]() mutable {
+                pending_->families = std::move(collected);
+                std::exchange(pending_, nullptr)->done.set();
+            });
+        });
+        families = metrics_.collect();
+    }
+
+    net::loop& program_;
+    telemetry::registry& metrics_;
+    /// Shared with the call that is posted to `program_`, which may run after the server is gone.
+    const std::shared_ptr<bool> is_alive_ = std::make_shared<bool>(true);
+    net::loop loop_;
+    net::listener listener_;
+    waiting_room clients_{std::chrono::seconds(0)};
+    std::shared_ptr<collection> pending_;
+    std::uint64_t scrapes_ = 0;
+    std::uint64_t sent_bytes_ = 0;
+    std::thread thread_;
+};
+
+void metrics_server::check(const net::endpoint& address) {
+    if (!address.is_tcp()) {
+        throw std::runtime_error(
+            "--metrics: expected an IP address and a port, such as 127.0.0.1:9121, found " +
+            address.to_string());
+    }
+}
+
+metrics_server::metrics_server(net::loop& here, telemetry::registry& metrics, const net::endpoint& address,
+                               const net::cpu_set& cpus)
+    : address_(address) {
+    check(address);
+    // The new thread inherits the signal mask and the CPUs of this thread.
+    const net::without_signals masked;
+    const phoenix::replication::scope_exit repin([own = net::cpu_set::of_this_thread()] { own.apply(); });
+    cpus.apply();
+    running_ = std::make_unique<running>(here, metrics, address_);
+}
+
+metrics_server::~metrics_server() = default;
+
+} // namespace resp

@@ -1,0 +1,46 @@
+// Serves a registry of metrics to Prometheus, at http://ADDRESS/metrics.
+//
+//   const metrics_server serving(here, node.metrics(), net::endpoint::parse("127.0.0.1:9121"), cpus);
+//
+// The server has a thread and a loop of its own. For each scrape, it asks the program's loop to collect the metrics.
+// Formatting, compression and slow clients take no time from that loop. If it does not answer within two seconds, the
+// reply has `phoenix_loop_responsive 0` instead of the registry's metrics.
+#pragma once
+
+#include <phoenix/net/cpu_set.hpp>
+#include <phoenix/net/endpoint.hpp>
+#include <phoenix/net/loop.hpp>
+#include <phoenix/replication/telemetry/registry.hpp>
+
+#include <memory>
+
+namespace resp {
+
+/// The server must be created and destroyed on the loop's thread.
+class metrics_server {
+public:
+    /// Throws std::runtime_error if `address` is not a TCP address.
+    static void check(const phoenix::net::endpoint& address);
+
+    /// `here` and `metrics` must outlive the server. The thread runs on `cpus`, so that it need not share the CPU of a
+    /// pinned loop. Throws like check(), and std::system_error if the address is not available.
+    metrics_server(phoenix::net::loop& here, phoenix::replication::telemetry::registry& metrics,
+                   const phoenix::net::endpoint& address, const phoenix::net::cpu_set& cpus);
+
+    metrics_server(const metrics_server&) = delete;
+    metrics_server& operator=(const metrics_server&) = delete;
+
+    /// Closes all connections, and joins the thread.
+    ~metrics_server();
+
+    /// The address, with the port that the kernel chose.
+    [[nodiscard]] const phoenix::net::endpoint& local_endpoint() const noexcept { return address_; }
+
+private:
+    class running;
+
+    phoenix::net::endpoint address_;
+    std::unique_ptr<running> running_;
+};
+
+} // namespace resp

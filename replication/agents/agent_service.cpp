@@ -1,0 +1,82 @@
+#include <phoenix/replication/agents/agent_service.hpp>
+
+#include <phoenix/replication/agents/core/field_service.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/detail/service_host.hpp>
+#include <phoenix/replication/node.hpp>
+
+#include <fmt/format.h>
+
+namespace phoenix::replication {
+
+namespace {
+
+/// Throws errc::invalid_options if a node with these options cannot keep the promise of a field.
+void check_policies(const agents::schema& declared, const node_options& options) {
+    for (const auto& field : declared.fields()) {
+        const agents::policy& rules = field->declared;
+        const std::string start =
+            fmt::format("the field {} has the policy \"{}\", ", field->name, to_string(rules));
+        if (rules.durability() != agents::durability_level::memory && options.directory.empty()) {
+            throw_error(errc::invalid_options, start + "which needs a disk: set node_options::directory");
+        }
+        const bool counts_nodes = rules.durability() == agents::durability_level::replicated ||
+                                  rules.consistency() == agents::tier::consensus;
+        if (counts_nodes && !options.members.empty() && options.members.size() < rules.factor()) {
+            throw_error(
+                errc::invalid_options,
+                fmt::format(
+                    "{}but the number of node_options::members is {}: add members, or use with_factor()",
+                    start, options.members.size()));
+        }
+    }
+}
+
+/// Connects a field_service to its node.
+class hosted_agents final : public agents::detail::field_service {
+public:
+    hosted_agents(net::loop& owner, node& host, raft::raft_service& groups, const agents::schema& declared)
+        : field_service(owner, host.objects(), groups, declared, host.options().cache,
+                        !host.options().directory.empty()),
+          node_(host) {}
+
+private:
+    bool is_loading() const noexcept override { return node_.is_loading(); }
+
+    net::task<> caught_up() override { return node_.caught_up(); }
+
+    net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
+                                                     net::nanoseconds timeout) override {
+        return node_.read_barrier(wanted, timeout);
+    }
+
+    net::task<result<acknowledgements>> acknowledge_writes(bool has_own_delta,
+                                                           const consistency_level& wanted,
+                                                           net::nanoseconds timeout) override {
+        return detail::acknowledge_writes(&node_, has_own_delta, wanted, timeout);
+    }
+
+    node& node_;
+};
+
+} // namespace
+
+// These members are defined here, so that only programs with agents link this folder.
+
+node::node(net::loop& owner, const node_options& options, const agents::schema& schema)
+    : node(owner, schema.types().with_opened_types(), options) {
+    check_policies(schema, options);
+    const auto added = std::make_shared<hosted_agents>(owner, *this, services_->groups(), schema);
+    add(added);
+    services_->agents = added.get();
+}
+
+agents::agent_service& node::agents() {
+    if (services_->agents == nullptr) {
+        throw_error(errc::invalid_options,
+                    "using agents: expected a node that was constructed with a schema");
+    }
+    return *services_->agents;
+}
+
+} // namespace phoenix::replication

@@ -1,0 +1,73 @@
+// The parts of a node that all of its fields share. field_service owns them.
+#pragma once
+
+#include <phoenix/net/loop.hpp>
+#include <phoenix/replication/agents/cache/cache_service.hpp>
+#include <phoenix/replication/agents/core/raft_fields.hpp>
+#include <phoenix/replication/agents/exchange/commit_exchange.hpp>
+#include <phoenix/replication/agents/exchange/schema_exchange.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/result.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+namespace phoenix::replication::agents::detail {
+
+class field_slot;
+
+/// The functions of a node that fields need.
+class field_host {
+public:
+    virtual ~field_host() = default;
+
+    [[nodiscard]] virtual bool is_loading() const noexcept = 0;
+    [[nodiscard]] virtual net::task<> caught_up() = 0;
+    [[nodiscard]] virtual net::task<result<acknowledgements>> read_barrier(const consistency_level& wanted,
+                                                                           net::nanoseconds timeout) = 0;
+
+    /// Waits until the writes made so far meet a level. `has_own_delta` is false if the last write may have changed
+    /// nothing; the writes of other nodes must then meet the level, too.
+    [[nodiscard]] virtual net::task<result<acknowledgements>>
+    acknowledge_writes(bool has_own_delta, const consistency_level& wanted, net::nanoseconds timeout) = 0;
+};
+
+struct field_context {
+    static constexpr std::size_t tiers = 5;
+    static constexpr std::size_t outcomes = 4;
+
+    net::loop& loop;
+    field_host& host;
+    object_store& store;
+    const raft_fields& agreed;
+    raft::group group;
+    cache_service& cache;
+    const schema_exchange& schema;
+    commit_exchange& commits;
+    bool has_disk = false;
+
+    /// The open fields, by key. A slot removes itself when it is destroyed.
+    std::map<std::string, std::weak_ptr<field_slot>, std::less<>> slots = {};
+    /// Reused for encoding values.
+    crdt::byte_writer buffer = {};
+    /// The numbers of updates, by tier and by outcome.
+    std::array<std::array<std::uint64_t, outcomes>, tiers> updates = {};
+
+    [[nodiscard]] net::nanoseconds time_left(net::monotonic_time deadline) const noexcept {
+        return std::max(deadline - loop.now(), net::nanoseconds(0));
+    }
+
+    void count(tier where, outcome kind) noexcept {
+        ++updates[static_cast<std::size_t>(where)][static_cast<std::size_t>(kind)];
+    }
+};
+
+} // namespace phoenix::replication::agents::detail

@@ -1,0 +1,88 @@
+// The parts of a node that serve fields, and the background work that they need.
+#pragma once
+
+#include <phoenix/net/event.hpp>
+#include <phoenix/replication/agents/agent_service.hpp>
+#include <phoenix/replication/agents/core/field_context.hpp>
+#include <phoenix/replication/agents/exchange/conflict_server.hpp>
+#include <phoenix/replication/agents/schema.hpp>
+#include <phoenix/replication/raft/group/raft_service.hpp>
+#include <phoenix/replication/telemetry/metric_writer.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace phoenix::replication::agents::detail {
+
+/// The node derives from this class to implement field_host.
+class field_service : public service, public agent_service, private conflict_source, private field_host {
+public:
+    /// Opens the fields' group in `groups`. `store` and `groups` are those of the node.
+    field_service(net::loop& owner, object_store& store, raft::raft_service& groups, schema declared,
+                  const cache_options& cache, bool has_disk);
+    ~field_service() override;
+
+private:
+    // --- service
+    void attach(const node_context& node) override { conflict_server_.serve(node.calls); }
+
+    std::vector<protocol*> protocols() override { return {&cache_, &announcements_, &commits_}; }
+
+    net::task<> run() override;
+    void write_metrics(telemetry::metric_writer& out) const override;
+
+    // --- agent_service and conflict_source
+    net::task<std::vector<field_conflict>> conflicts() override;
+    net::task<result<>> resolve(std::string field, std::string agent, std::uint64_t ticket,
+                                std::size_t write) override;
+
+    net::task<result<>> resolve(const field_conflict& found, std::size_t write) override {
+        return resolve(found.field, found.agent, found.ticket, write);
+    }
+
+    std::vector<dispute> disputes() const override { return announcements_.disputes(); }
+
+    agents::cache_status cache_status() const override { return cache_.status(); }
+
+    raft::group group() noexcept override { return group_; }
+
+    std::shared_ptr<const void> layout_of(std::type_index state) const override {
+        return schema_.kind_of(state).layout;
+    }
+
+    std::shared_ptr<field_slot> open_slot(std::type_index state, std::size_t index,
+                                          std::string_view id) override;
+
+    /// Returns the slot of a field, and creates it if the field is not open.
+    [[nodiscard]] std::shared_ptr<field_slot> open(const field_definition& field, std::string_view agent);
+    /// Returns null if the schema has no field of this name.
+    [[nodiscard]] const field_definition* find_field(std::string_view name) const noexcept;
+    /// Returns null if the schema has no field for this key.
+    [[nodiscard]] std::shared_ptr<field_slot> open_key(std::string_view key);
+    [[nodiscard]] bool may_have_conflict(const stored_object& object) const;
+    [[nodiscard]] net::task<> watch_members();
+    [[nodiscard]] net::task<> excuse_former_members();
+    void note_move(std::string_view key);
+    [[nodiscard]] net::task<> confirm_moves();
+    [[nodiscard]] net::task<bool> hand_over_stranded_changes();
+    [[nodiscard]] net::task<bool> confirm_move(std::string key);
+
+    const schema schema_;
+    net::event has_moved_;
+    /// The keys of the fields that have moved while they were open, until their local changes are handed over.
+    std::set<std::string> moved_slots_;
+    raft_fields agreed_;
+    raft::group group_;
+    cache_service cache_;
+    schema_exchange announcements_;
+    commit_exchange commits_;
+    conflict_server conflict_server_;
+    field_context context_;
+};
+
+} // namespace phoenix::replication::agents::detail

@@ -1,0 +1,231 @@
+#include <phoenix/replication/agents/core/field_slot.hpp>
+
+#include <phoenix/replication/agents/core/field_tiers.hpp>
+
+#include <fmt/format.h>
+
+namespace phoenix::replication::agents::detail {
+
+field_slot::field_slot(field_context& context, const field_definition& field, std::string_view agent)
+    : context_(context), field_(field), key_(key_of(field.name, agent)),
+      tiers_(std::make_unique<field_tiers>(context, *this)) {}
+
+field_slot::~field_slot() {
+    context_.slots.erase(key_);
+}
+
+std::string field_slot::key_of(std::string_view field, std::string_view agent) {
+    return std::string(field).append("/").append(agent);
+}
+
+node_id field_slot::node() const noexcept {
+    return context_.store.self().node;
+}
+
+crdt::byte_writer& field_slot::buffer() noexcept {
+    return context_.buffer;
+}
+
+crdt::timestamp field_slot::stamp() {
+    return where() == tier::consensus ? tiers_->consensus.stamp() : context_.store.stamp();
+}
+
+bool field_slot::has_copies() const {
+    return tiers_->consensus.has_copies();
+}
+
+// --- The present tier.
+
+tier field_slot::where() const noexcept {
+    return tiers_->cell.epoch().where;
+}
+
+bool field_slot::is_ready() {
+    tiers_->cell.refresh();
+    const bool is_in_store = where() == tier::crdt || where() == tier::persistent;
+    return tiers_->cell.is_adopted && !(is_in_store && context_.host.is_loading());
+}
+
+net::task<> field_slot::until_ready(net::monotonic_time deadline) {
+    while (!is_ready()) {
+        if (context_.host.is_loading() && where() != tier::consensus) {
+            co_await tiers_->cell.until_loaded(deadline);
+        } else if (!context_.group.is_readable() && !tiers_->cell.is_marked()) {
+            // The state of a demoted field may be missing.
+            co_await tiers_->consensus.until_readable(deadline);
+        } else {
+            adopt_epoch();
+        }
+    }
+}
+
+void field_slot::adopt_epoch() {
+    tiers_->local.hand_over();
+    if (where() != tier::consensus && !tiers_->cell.is_marked()) {
+        tiers_->cell.seed();
+    }
+    tiers_->local.begin_epoch();
+    tiers_->consensus.begin_epoch();
+    tiers_->cell.is_adopted = true;
+}
+
+bool field_slot::has_stranded_changes() {
+    if (tiers_->local.has_changes()) {
+        tiers_->cell.refresh();
+    }
+    return tiers_->local.has_changes() && !tiers_->cell.is_adopted;
+}
+
+void field_slot::close() noexcept {
+    try {
+        if (has_stranded_changes()) {
+            tiers_->local.hand_over();
+        }
+    } catch (const std::exception& e) {
+        context_.loop.log(
+            net::log_level::warning, "fields", "field_changes_dropped",
+            "the local changes of a promoted field are lost, because its agent was closed before "
+            "they could be handed over",
+            {{"field", key_}, {"reason", e.what()}});
+    }
+}
+
+net::task<bool> field_slot::confirm_epoch(net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+    try {
+        co_await tiers_->cell.until_loaded(deadline);
+        co_await until_ready(deadline);
+        check_declaration();
+        if (!context_.group.is_readable()) {
+            co_return false;
+        }
+        const tier_epoch confirmed = tiers_->cell.epoch();
+        // After a restart, the cell's mark tells this node the tier before the group can.
+        tiers_->cell.seed();
+        if (context_.has_disk) {
+            const result<acknowledgements> kept = co_await context_.host.acknowledge_writes(
+                true, consistency_level::local.durable(), context_.time_left(deadline));
+            if (!kept) {
+                co_return false;
+            }
+        }
+        co_await tiers_->consensus.commit_late_changes(deadline);
+        std::vector<std::byte> command = raft_fields::encode(confirm_command{key_, confirmed.number, node()});
+        const auto sent = co_await context_.group.propose(std::move(command), context_.time_left(deadline));
+        co_return sent.is_ok();
+    } catch (const refusal&) {
+        co_return false;
+    }
+}
+
+// --- Updates.
+
+void field_slot::check_declaration() const {
+    if (context_.schema.is_disputed(field_.index)) [[unlikely]] {
+        throw refusal(errc::schema_mismatch, context_.schema.why_disputed(field_.index));
+    }
+}
+
+void field_slot::check_level(const consistency_level& wanted) const {
+    if (!wanted.is_local() && (where() == tier::local || where() == tier::cache)) [[unlikely]] {
+        throw refusal(
+            errc::invalid_options,
+            fmt::format("the tier {} has no consistency levels: leave the level out, or choose another tier",
+                        to_string(where())));
+    }
+}
+
+net::task<result<>> field_slot::update(std::unique_ptr<field_operation> change, consistency_level wanted,
+                                       net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+    result<> status;
+    try {
+        do {
+            if (!is_ready()) {
+                co_await until_ready(deadline);
+            }
+            check_declaration();
+            check_level(wanted);
+            tier_backend::pending_update pending = tiers_->current().update(*change, wanted, deadline);
+            if (!pending) {
+                context_.count(where(), outcome::ok);
+                co_return result<>();
+            }
+            status = co_await std::move(*pending);
+        } while (status.error == errc::stale);
+    } catch (const refusal& why) {
+        status = result<>::rejected(why.error, why.what());
+    }
+    context_.count(where(), status.outcome);
+    co_return named(std::move(status));
+}
+
+net::task<result<>> field_slot::keep(std::uint64_t /*ticket*/, std::size_t /*write*/,
+                                     net::nanoseconds /*timeout*/) {
+    co_return named(result<>::rejected(errc::invalid_request, "the field is a CRDT, and has no conflicts"));
+}
+
+result<> field_slot::named(result<> status) const {
+    if (!status) {
+        status.reason.insert(0, key_ + ": ");
+    }
+    return status;
+}
+
+// --- Reads.
+
+std::optional<field_source> field_slot::try_locate(const consistency_level& wanted) {
+    if (!is_ready() || where() == tier::consensus || !wanted.is_local()) {
+        return std::nullopt;
+    }
+    const field_source found = tiers_->current().held();
+    return found.at.is_empty && where() == tier::cache ? std::nullopt : std::optional(found);
+}
+
+net::task<result<field_source>> field_slot::locate(consistency_level wanted, net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(context_.loop.now(), timeout);
+    try {
+        // Each wait may end in a new epoch. The read then begins again, in the new tier.
+        for (;;) {
+            co_await until_ready(deadline);
+            check_level(wanted);
+            const tier_epoch began = tiers_->cell.epoch();
+            const field_source found = co_await tiers_->current().read(wanted, deadline);
+            if (is_ready() && tiers_->cell.epoch() == began) {
+                co_return result<field_source>::ok(found);
+            }
+        }
+    } catch (const refusal& why) {
+        co_return failed_read(why);
+    }
+}
+
+std::optional<field_source> field_slot::held() {
+    if (!is_ready() || (where() == tier::consensus && !context_.group.is_readable())) {
+        return std::nullopt;
+    }
+    return tiers_->current().held();
+}
+
+net::task<result<>> field_slot::until_held(net::monotonic_time deadline) {
+    try {
+        co_await until_ready(deadline);
+        if (where() == tier::consensus && !context_.group.is_readable()) {
+            co_await tiers_->consensus.until_readable(deadline);
+        }
+    } catch (const refusal& why) {
+        co_return failed_read(why);
+    }
+    co_return result<>();
+}
+
+result<> field_slot::failed_read(const refusal& why) const {
+    return result<>::rejected(why.error, fmt::format("reading {}: {}", key_, why.what()));
+}
+
+void field_slot::throw_wrong_type() const {
+    throw_error(errc::unknown_type,
+                fmt::format("reading {}: expected a {}, but {}", key_, field_.type, wrong_type_advice));
+}
+
+} // namespace phoenix::replication::agents::detail

@@ -1,0 +1,229 @@
+// One field of one agent on one node: follows the field's moves, and passes reads and updates to the backend of its
+// present tier (tier_backend.hpp).
+//
+// This class does not know the field's type. crdt_slot and value_slot derive from it, and hold the value of the tier
+// `local`.
+#pragma once
+
+#include <phoenix/crdt/conflict/strategy.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/net/core/frame_pool.hpp>
+#include <phoenix/net/task.hpp>
+#include <phoenix/net/time.hpp>
+#include <phoenix/replication/admin/field_conflict.hpp>
+#include <phoenix/replication/agents/core/cell_type.hpp>
+#include <phoenix/replication/agents/policy.hpp>
+#include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/result.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+
+namespace phoenix::replication::agents::detail {
+
+class field_slot;
+struct field_context;
+
+/// A value in the form of crdt::write_value().
+using encoded_value = std::string;
+
+/// The type and the strategy of a field, in terms of bytes.
+struct value_rules {
+    std::uint64_t type = 0;
+    conflict_strategy kind = conflict_strategy::last_writer;
+    /// True if the type is crdt::conflict::value.
+    bool has_semantics = false;
+    /// Used for all kinds but `last_writer`, `first_writer` and `manual`.
+    crdt::conflict::strategy<encoded_value> strategy;
+    /// The default value of the type.
+    encoded_value initial;
+    /// Returns a value as readable text.
+    std::function<std::string(const encoded_value&)> show;
+
+    [[nodiscard]] bool needs_ancestor() const noexcept { return static_cast<bool>(strategy.decide); }
+};
+
+/// Everything that a node knows about one field of one kind of agent. schema::add() creates it.
+struct field_definition {
+    /// The kind of the agent and the name of the member, such as "worker.settings".
+    std::string name;
+    /// The position among all fields of the schema.
+    std::size_t index = 0;
+    policy declared;
+    /// The name of the field's C++ type (reflection.hpp).
+    std::string type;
+    /// The type of the field's cells, and its entry in the node's type registry.
+    std::unique_ptr<const cell_type> cells;
+    const object_type* stored = nullptr;
+    /// Only for a plain value.
+    value_rules values;
+    std::unique_ptr<field_slot> (*make_slot)(field_context&, const field_definition&,
+                                             std::string_view agent) = nullptr;
+};
+
+struct field_tiers;
+
+/// Ends a read or an update before it has had any effect. It never reaches the user's code.
+struct refusal : std::runtime_error {
+    refusal(std::error_code code, const std::string& reason) : runtime_error(reason), error(code) {}
+
+    std::error_code error;
+};
+
+/// The circumstances of a change of a cell.
+struct cell_change {
+    object_store& store;
+    /// The cell before the change; null if there is none.
+    const stored_object* before;
+    /// In cluster time: see cell::editor::change().
+    std::uint64_t now;
+    std::uint64_t deadline;
+};
+
+/// An update, in the form that each tier needs. The functions may throw `refusal`.
+class field_operation : public net::detail::pooled {
+public:
+    virtual ~field_operation() = default;
+
+    virtual void apply_locally(const crdt::replica_id& writer) = 0;
+    virtual void apply_to_cell(const cell_change& context) = 0;
+    [[nodiscard]] virtual encoded_state apply_to_raft(encoded_view state, const crdt::replica_id& writer) = 0;
+
+    /// `entry` is empty if the cache has none.
+    [[nodiscard]] virtual encoded_state apply_to_cached(encoded_view /*entry*/) { return {}; }
+
+    /// True if the result does not depend on the present value.
+    [[nodiscard]] virtual bool is_blind() const noexcept { return false; }
+};
+
+/// The place of a field's present value. Valid until the caller is suspended.
+struct field_source {
+    /// Sources with equal revisions have equal values.
+    struct revision {
+        tier where = tier::local;
+        bool is_empty = true;
+        std::uint64_t number = 0;
+        /// The last change of the cell, if the value of the tier `consensus` includes changes that are not committed.
+        std::uint64_t uncommitted = 0;
+
+        friend bool operator==(const revision&, const revision&) = default;
+    };
+
+    revision at;
+    /// For the tiers `crdt` and `persistent`.
+    const stored_object* object = nullptr;
+    /// For the tiers `consensus` and `cache`.
+    encoded_view bytes = {};
+};
+
+class field_slot {
+public:
+    field_slot(field_context& context, const field_definition& field, std::string_view agent);
+    field_slot(const field_slot&) = delete;
+    field_slot& operator=(const field_slot&) = delete;
+    virtual ~field_slot();
+
+    /// The key of the field in the store, the group and the cache, such as "worker.settings/7".
+    [[nodiscard]] static std::string key_of(std::string_view field, std::string_view agent);
+
+    [[nodiscard]] const std::string& key() const noexcept { return key_; }
+
+    [[nodiscard]] std::string_view agent() const noexcept {
+        return std::string_view(key_).substr(field_.name.size() + 1);
+    }
+
+    [[nodiscard]] const field_definition& definition() const noexcept { return field_; }
+
+    [[nodiscard]] field_tiers& tiers() noexcept { return *tiers_; }
+
+    // --- Updates. Exceptions of the user's function propagate.
+
+    [[nodiscard]] net::task<result<>> update(std::unique_ptr<field_operation> change,
+                                             consistency_level wanted, net::nanoseconds timeout);
+
+    /// Puts the key in front of the reason of a failure.
+    result<> named(result<> status) const;
+
+    // --- Reads.
+
+    /// Returns nothing if locate() must be awaited.
+    [[nodiscard]] std::optional<field_source> try_locate(const consistency_level& wanted);
+
+    [[nodiscard]] net::task<result<field_source>> locate(consistency_level wanted, net::nanoseconds timeout);
+
+    /// Returns the value that this node holds, without asking other nodes. Returns nothing if until_held() must be
+    /// awaited first.
+    [[nodiscard]] std::optional<field_source> held();
+
+    [[nodiscard]] net::task<result<>> until_held(net::monotonic_time deadline);
+
+    /// Throws the error for a stored value that does not have the field's type.
+    [[noreturn]] void throw_wrong_type() const;
+
+    // --- Conflicts. Only plain values have them.
+
+    [[nodiscard]] virtual std::optional<field_conflict> conflict(const field_source& /*source*/) {
+        return std::nullopt;
+    }
+
+    /// Resolves a conflict in favour of one of its writes.
+    [[nodiscard]] virtual net::task<result<>> keep(std::uint64_t ticket, std::size_t write,
+                                                   net::nanoseconds timeout);
+
+    // --- Moves.
+
+    /// Hands this node's changes over to the present tier, and tells the group. Returns false if that must be repeated.
+    [[nodiscard]] net::task<bool> confirm_epoch(net::nanoseconds timeout);
+
+    /// True if this node has local changes from an earlier epoch. until_held() hands them over.
+    [[nodiscard]] bool has_stranded_changes();
+
+    /// Hands such changes over without waiting. Call this before the slot is destroyed.
+    void close() noexcept;
+
+    // --- For operations.
+
+    [[nodiscard]] node_id node() const noexcept;
+    [[nodiscard]] crdt::timestamp stamp();
+
+    /// In the tier `consensus`: true if a cell may hold data that only the tombstones in the group's state keep out.
+    [[nodiscard]] bool has_copies() const;
+
+    /// A buffer that all fields of the node share. Its contents last until the next operation.
+    [[nodiscard]] crdt::byte_writer& buffer() noexcept;
+
+    static constexpr const char* wrong_type_advice =
+        "the stored value has another type: restore that type or its type_name, or rename the field";
+
+    // --- For the tier `local`.
+
+    /// Returns the local value as a state for the cell.
+    [[nodiscard]] virtual encoded_state export_local(const crdt::replica_id& writer,
+                                                     crdt::timestamp changed_at) = 0;
+
+    /// Replaces the local value by that of a cell; by the empty value if `object` is null.
+    virtual void reset_local(const stored_object* object) = 0;
+
+private:
+    [[nodiscard]] tier where() const noexcept;
+    /// True if the present tier can be used without until_ready().
+    [[nodiscard]] bool is_ready();
+    [[nodiscard]] net::task<> until_ready(net::monotonic_time deadline);
+    void adopt_epoch();
+    void check_declaration() const;
+    void check_level(const consistency_level& wanted) const;
+    result<> failed_read(const refusal& why) const;
+
+    field_context& context_;
+    const field_definition& field_;
+    const std::string key_;
+    const std::unique_ptr<field_tiers> tiers_;
+};
+
+} // namespace phoenix::replication::agents::detail

@@ -1,0 +1,137 @@
+// The state of the Raft group of all fields: the values of the tier `consensus`, and the epoch of each field that has
+// moved.
+//
+//   const result<raft::receipt> sent = co_await group.propose(raft_fields::encode(write_command{...}));
+//   if (sent.is_ok() && raft_fields::verdict_of(sent) == verdict::accepted) { ... }
+//
+// The group does not know the types of the fields. A writer computes the new state itself, and the group stores it if
+// the field has not changed meanwhile (compare-and-swap). The leader would win every such race, since its proposals
+// arrive first. So a node that loses a race gets a turn: for a short time, only that node may write the field.
+#pragma once
+
+#include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/agents/core/cell.hpp>
+#include <phoenix/replication/raft/group/group.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::agents::detail {
+
+struct raft_field {
+    tier_epoch epoch;
+    /// The tier of the previous epoch.
+    tier previous = tier::local;
+    /// The members that have not confirmed the epoch yet, ascending.
+    std::vector<node_id> awaited;
+    /// The log index of the last write or move. Unlike the store's revision, it ignores turns and confirmations.
+    std::uint64_t version = 0;
+    /// A hash of the name of the state's type.
+    std::uint64_t type = 0;
+    /// The encoded state; empty for bottom. After a demotion, it is kept until all members have confirmed.
+    std::vector<std::byte> state;
+    /// The nodes that have lost a race, in the order of their turns, and the group's time at which the first turn ends.
+    std::vector<node_id> turns;
+    std::uint64_t turn_ends = 0;
+    /// The latest timestamp that a writer has used for the field.
+    crdt::timestamp stamp;
+    /// True once a writer has had data of the field in its cell. From then on, the state keeps its tombstones.
+    bool has_copies = false;
+
+    void write(crdt::byte_writer& out) const;
+    [[nodiscard]] static raft_field read(crdt::byte_reader& in);
+};
+
+struct write_command {
+    std::string_view key;
+    node_id node = 0;
+    tier_epoch epoch;
+    /// The version from which `state` was computed; 0 if the field did not exist.
+    std::uint64_t version = 0;
+    /// In microseconds; 0 for none.
+    std::uint64_t ttl = 0;
+    std::uint64_t type = 0;
+    std::span<const std::byte> state;
+    crdt::timestamp stamp;
+    bool has_copies = false;
+};
+
+struct move_command {
+    std::string_view key;
+    tier_epoch from;
+    tier to = tier::local;
+    /// The members that must confirm the new epoch, ascending.
+    std::vector<node_id> members;
+};
+
+struct confirm_command {
+    std::string_view key;
+    std::uint64_t epoch = 0;
+    node_id node = 0;
+};
+
+enum class verdict : std::uint8_t {
+    accepted,
+    outdated, ///< the field has another version or epoch
+    busy,     ///< it is the turn of another node, or a member has not confirmed the previous move
+    invalid,  ///< this release cannot read the command
+};
+
+class raft_fields final : public raft::kv_store<raft_field> {
+public:
+    static constexpr std::chrono::microseconds turn_length = std::chrono::milliseconds(200);
+
+    /// `on_move` is called with the key of a field whose epoch may have changed. It must not use this object.
+    explicit raft_fields(std::function<void(std::string_view)> on_move)
+        : kv_store("fields of agents, version 2"), on_move_(std::move(on_move)) {}
+
+    [[nodiscard]] static std::vector<std::byte> encode(const write_command& command);
+    [[nodiscard]] static std::vector<std::byte> encode(const move_command& command);
+    [[nodiscard]] static std::vector<std::byte> encode(const confirm_command& command);
+
+    /// Precondition: the command was committed.
+    [[nodiscard]] static verdict verdict_of(const result<raft::receipt>& sent) noexcept;
+
+    /// Like find(), but also returns null for a field that will expire. Such a field must not decide a slot's tier,
+    /// since a slot that is opened later would not see it.
+    [[nodiscard]] const raft_field* find_lasting(std::string_view key) const {
+        const record* const found = records().find(key);
+        return found != nullptr && !found->deadline ? &found->value : nullptr;
+    }
+
+    /// A number that changes whenever an epoch may have begun.
+    [[nodiscard]] std::uint64_t moves() const noexcept { return moves_; }
+
+    /// The keys of the fields that await a confirmation.
+    [[nodiscard]] const std::set<std::string, std::less<>>& moving() const noexcept { return moving_; }
+
+    [[nodiscard]] std::vector<std::byte> apply(const raft::command& next) override;
+    void validate(std::span<const std::byte> data) const override;
+    void restore(crdt::byte_reader& in) override;
+
+private:
+    [[nodiscard]] verdict execute(const raft::command& next);
+    [[nodiscard]] verdict write(const write_command& command, const raft::command& entry);
+    [[nodiscard]] verdict move(const move_command& command, const raft::command& entry);
+    [[nodiscard]] verdict confirm(const confirm_command& command, const raft::command& entry);
+    void on_erase(std::string_view key) override;
+    void on_restored(const std::string& key, const raft_field& field) override;
+    void note_move(std::string_view key);
+
+    /// The keys of the fields with `awaited` members.
+    std::set<std::string, std::less<>> moving_;
+    std::uint64_t moves_ = 1;
+    std::function<void(std::string_view)> on_move_;
+};
+
+} // namespace phoenix::replication::agents::detail

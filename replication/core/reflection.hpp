@@ -1,0 +1,182 @@
+// The names of a struct's members, and of types. Nodes identify fields and types by these names.
+//
+//   member_name<worker_state, 1>()              // "settings"
+//   type_name<crdt::or_set<std::string>>()      // "or_set<string>"
+//   type_name<settings>()                       // "settings{string,int32}", for a memberwise struct
+//
+// C++20 has no reflection, so the names come from the signatures of function templates. g++ and clang spell those
+// differently. The results therefore contain only unqualified identifiers, on which both agree.
+#pragma once
+
+#include <phoenix/crdt/bytes.hpp>
+
+#include <boost/pfr/core.hpp>
+
+#include <concepts>
+#include <cstddef>
+#include <initializer_list>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+
+namespace phoenix::replication::detail {
+
+/// Returns the last identifier of the first template argument in a __PRETTY_FUNCTION__, ignoring nested arguments.
+[[nodiscard]] std::string last_identifier(std::string_view signature);
+
+/// Returns "name<one,other>". Leaves out allocators and comparisons, which do not affect a container's encoding.
+[[nodiscard]] std::string with_arguments(std::string name, std::initializer_list<std::string> arguments);
+
+/// Returns `name`, with a hash in place of everything after the first 160 bytes.
+[[nodiscard]] std::string shortened_name(const std::string& name);
+
+/// Returns the name of a constant template argument. A char counts as unsigned on all processors.
+template <class Number>
+[[nodiscard]] std::string number_name(Number number) {
+    if constexpr (std::is_enum_v<Number>) {
+        return number_name(static_cast<std::underlying_type_t<Number>>(number));
+    } else if constexpr (std::same_as<Number, char>) {
+        return std::to_string(static_cast<unsigned char>(number));
+    } else {
+        return std::to_string(static_cast<long long>(number));
+    }
+}
+
+/// Returns the number of a struct's members; 0 for a class that does not compile in schema::add().
+template <class State>
+[[nodiscard]] constexpr std::size_t member_count() noexcept {
+    // If `State{}` is invalid, as it is after an error in a policy, Boost.PFR tries every number up to the size of the
+    // struct in bits. The compiler then needs many gigabytes.
+    if constexpr (std::is_aggregate_v<State> && requires { State{}; }) {
+        return boost::pfr::tuple_size_v<State>;
+    } else {
+        return 0;
+    }
+}
+
+/// Storage whose members have constant addresses. No State is ever constructed in it.
+template <class State>
+union layout_of {
+    constexpr layout_of() noexcept : nothing() {}
+
+    constexpr ~layout_of() {}
+
+    char nothing;
+    State state;
+};
+
+template <class State>
+inline constexpr layout_of<State> layout;
+
+/// clang accepts the address of a member as a template argument only within a class.
+template <class Member>
+struct address_of {
+    const Member* member;
+};
+
+template <auto Named>
+[[nodiscard]] std::string name_of() {
+    return last_identifier(__PRETTY_FUNCTION__);
+}
+
+template <class Named>
+[[nodiscard]] std::string name_of() {
+    return last_identifier(__PRETTY_FUNCTION__);
+}
+
+template <class State, std::size_t Index>
+[[nodiscard]] std::string member_name() {
+    using member = boost::pfr::tuple_element_t<Index, State>;
+    return name_of<address_of<member>{&boost::pfr::get<Index>(layout<State>.state)}>();
+}
+
+/// A class can choose its name with `static constexpr std::string_view type_name`. `enclosing` has the names of the
+/// structs whose members are being named, each between spaces.
+template <class T>
+[[nodiscard]] std::string type_name(const std::string& enclosing = {});
+
+template <class T>
+struct class_name {
+    [[nodiscard]] static std::string get(const std::string& /*enclosing*/) { return name_of<T>(); }
+};
+
+template <template <class...> class Template, class... Arguments>
+struct class_name<Template<Arguments...>> {
+    [[nodiscard]] static std::string get(const std::string& enclosing) {
+        return with_arguments(name_of<Template<Arguments...>>(), {type_name<Arguments>(enclosing)...});
+    }
+};
+
+/// The form of crdt::bounded_counter.
+template <template <auto, auto> class Template, auto First, auto Second>
+struct class_name<Template<First, Second>> {
+    [[nodiscard]] static std::string get(const std::string& /*enclosing*/) {
+        return with_arguments(name_of<Template<First, Second>>(), {number_name(First), number_name(Second)});
+    }
+};
+
+/// The form of std::array.
+template <template <class, auto> class Template, class Element, auto Number>
+struct class_name<Template<Element, Number>> {
+    [[nodiscard]] static std::string get(const std::string& enclosing) {
+        return with_arguments(name_of<Template<Element, Number>>(),
+                              {type_name<Element>(enclosing), number_name(Number)});
+    }
+};
+
+/// The form of crdt::lww_map.
+template <template <class, class, auto> class Template, class Key, class Value, auto Number>
+struct class_name<Template<Key, Value, Number>> {
+    [[nodiscard]] static std::string get(const std::string& enclosing) {
+        return with_arguments(name_of<Template<Key, Value, Number>>(),
+                              {type_name<Key>(enclosing), type_name<Value>(enclosing), number_name(Number)});
+    }
+};
+
+/// Returns the name of a type, without the members of a struct.
+template <class T>
+[[nodiscard]] std::string own_name(const std::string& enclosing) {
+    if constexpr (requires { std::string(T::type_name); }) {
+        return std::string(T::type_name);
+    } else if constexpr (std::same_as<T, std::string>) {
+        return "string";
+    } else if constexpr (std::same_as<T, bool> || std::same_as<T, char>) {
+        return name_of<T>();
+    } else if constexpr (std::is_arithmetic_v<T>) {
+        const char* const kind = std::floating_point<T> ? "float" : std::is_signed_v<T> ? "int" : "uint";
+        return kind + std::to_string(sizeof(T) * 8);
+    } else if constexpr (std::is_enum_v<T>) {
+        // An enum cannot declare a type_name, so a struct's name must not depend on it.
+        return enclosing.empty() ? name_of<T>() : "enum";
+    } else if constexpr (crdt::detail::ordered_container<T>) {
+        // The plain names belong to the CRDTs of types.hpp.
+        return "std::" + class_name<T>::get(enclosing);
+    } else {
+        return class_name<T>::get(enclosing);
+    }
+}
+
+template <class T, std::size_t... Index>
+[[nodiscard]] std::string member_types(const std::string& enclosing,
+                                       std::index_sequence<Index...> /*members*/) {
+    std::string all;
+    (all.append(Index == 0 ? "" : ",").append(type_name<boost::pfr::tuple_element_t<Index, T>>(enclosing)),
+     ...);
+    return '{' + all + '}';
+}
+
+template <class T>
+std::string type_name(const std::string& enclosing) {
+    std::string name = own_name<T>(enclosing);
+    // The encoding of such a struct changes with its members. A struct that contains itself lists them only once.
+    if constexpr (requires { requires T::is_memberwise && !crdt::has_byte_members<T>; }) {
+        if (const std::string entry = ' ' + name + ' '; enclosing.find(entry) == std::string::npos) {
+            name +=
+                member_types<T>(enclosing + entry, std::make_index_sequence<boost::pfr::tuple_size_v<T>>());
+        }
+    }
+    return name;
+}
+
+} // namespace phoenix::replication::detail

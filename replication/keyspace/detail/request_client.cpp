@@ -1,0 +1,109 @@
+#include <phoenix/replication/keyspace/detail/request_client.hpp>
+
+#include <phoenix/net/loop.hpp>
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/cluster/failure_detector.hpp>
+#include <phoenix/replication/keyspace/rendezvous.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication::placement::detail {
+
+using codec::reply_status;
+
+namespace {
+
+constexpr net::nanoseconds retry_pause_min = std::chrono::milliseconds(1);
+constexpr net::nanoseconds retry_pause_max = std::chrono::milliseconds(50);
+
+[[nodiscard]] codec::placement_reply own_reply(reply_status status, std::string error) {
+    return {.status = status, .error = std::move(error)};
+}
+
+} // namespace
+
+net::task<codec::placement_reply>
+request_client::call(space_machine& space, codec::placement_request& request, net::nanoseconds timeout) {
+    space.expect_node();
+    net::loop& owner = *shared_.node.loop;
+    const net::monotonic_time deadline = net::later(owner.now(), timeout);
+    const std::uint32_t group = group_of(request.key, space.options().groups);
+    const bool is_read = request.action == codec::placement_action::read;
+    net::nanoseconds patience = is_read ? shared_.options.read_retry_interval : timeout;
+    net::nanoseconds pause = retry_pause_min;
+    std::optional<codec::placement_reply> last;
+    for (std::size_t attempts = 0; owner.now() < deadline; pause = std::min(2 * pause, retry_pause_max)) {
+        if (const std::optional<link_id> link = choose(space, group, attempts)) {
+            const net::monotonic_time until = std::min(deadline, net::later(owner.now(), patience));
+            codec::placement_reply reply = co_await attempt(space, *link, request, until);
+            const bool is_met = reply.status == reply_status::done && reply.nodes.size() >= request.copies;
+            if (is_read ? is_met || reply.status == reply_status::refused
+                        : reply.status != reply_status::elsewhere) {
+                co_return reply;
+            }
+            // A reply that names the missing replicas says more than a later timeout.
+            if (!last || last->status != reply_status::done || reply.status == reply_status::done) {
+                last = std::move(reply);
+            }
+            patience = patience < timeout / 2 ? 2 * patience : timeout;
+            ++attempts;
+        }
+        co_await net::sleep_until(std::min(deadline, net::later(owner.now(), pause)));
+    }
+    if (!last) {
+        last = own_reply(reply_status::elsewhere, space.describe_unserved(group));
+    }
+    co_return *std::move(last);
+}
+
+std::optional<link_id> request_client::choose(const space_machine& space, std::uint32_t group,
+                                              std::size_t attempts) const {
+    // All nodes prefer the same replica, so that successive writes of a key usually see each other.
+    std::vector<std::tuple<bool, bool, std::uint64_t, link_id>> ranked;
+    for (const auto& [link, peer] : space.group(group).peers()) {
+        if (peer.theirs.serves && shared_.calls->has_room(link, shared_.method())) {
+            const bool is_responsive = !shared_.calls->is_overdue(link) &&
+                                       !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node);
+            ranked.emplace_back(is_responsive, peer.theirs.is_holder, score_of(space.id(), group, peer.node),
+                                link);
+        }
+    }
+    if (space.group(group).serves()) {
+        ranked.emplace_back(true, true, ~std::uint64_t{0}, own_link);
+    }
+    if (ranked.empty()) {
+        return std::nullopt;
+    }
+    std::ranges::sort(ranked, std::greater<>());
+    // Later attempts take turns among the nodes, but skip those that are suspected or have left a request unanswered.
+    const auto responsive = std::ranges::count_if(ranked, [](const auto& each) { return std::get<0>(each); });
+    const std::size_t choices = responsive > 0 ? static_cast<std::size_t>(responsive) : ranked.size();
+    return std::get<link_id>(ranked[attempts % choices]);
+}
+
+net::task<codec::placement_reply> request_client::attempt(space_machine& space, link_id link,
+                                                          codec::placement_request& request,
+                                                          net::monotonic_time deadline) {
+    request.space = space.id();
+    space.counters().forwarded += link != own_link ? 1 : 0;
+    const wire_method method = shared_.method();
+    result<codec::placement_reply> reply =
+        co_await shared_.calls->call<codec::placement_reply>(link, method, request, deadline);
+    if (reply) {
+        co_return std::move(reply.value);
+    }
+    const bool has_no_effect =
+        reply.outcome == outcome::rejected || request.action == codec::placement_action::read;
+    if (has_no_effect && reply.error == errc::limit_exceeded) {
+        co_return own_reply(reply_status::refused, reply.reason);
+    }
+    co_return own_reply(reply.outcome == outcome::rejected ? reply_status::elsewhere : reply_status::failed,
+                        reply.reason);
+}
+
+} // namespace phoenix::replication::placement::detail

@@ -1,0 +1,88 @@
+// The state that all parts of a placement_service share, and the state that the groups of one keyspace share.
+#pragma once
+
+#include <phoenix/codec/placement_messages.hpp>
+#include <phoenix/crdt/replica.hpp>
+#include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/keyspace/domain_settings.hpp>
+#include <phoenix/replication/keyspace/placement_options.hpp>
+#include <phoenix/replication/keyspace/placement_service.hpp>
+#include <phoenix/replication/keyspace/placement_status.hpp>
+#include <phoenix/replication/transport/rpc_service.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <set>
+#include <vector>
+
+namespace phoenix::replication::placement::detail {
+
+struct service_state {
+    /// Returns a member that does not know this version of a type; 0 if there is none.
+    [[nodiscard]] node_id find_without(std::uint64_t type) const noexcept {
+        const auto found = members_without.find(type);
+        return found != members_without.end() ? found->second : node_id();
+    }
+
+    /// Returns the id of the previous version of the type while a member needs it; otherwise that of the latest.
+    [[nodiscard]] std::uint64_t common_version(const object_type& type) const noexcept {
+        return type.previous_id() != 0 && find_without(type.id()) != 0 ? type.previous_id() : type.id();
+    }
+
+    [[nodiscard]] wire_method method() const noexcept { return {"phoenix.keyspace", options.requests_max}; }
+
+    placement_options options;
+    domain_settings node;
+    std::map<std::uint64_t, operation_body> operations;
+    /// Null until the service is added to a node.
+    std::shared_ptr<rpc_service> calls;
+    std::map<link_id, link_peer> links;
+    /// Belongs to the node. The node exists as long as `links` is not empty.
+    const failure_detector* detector = nullptr;
+
+    // --- The node, as of the last tick.
+
+    crdt::replica_id self;
+    /// Ascending. This node is missing if it is not a member.
+    std::vector<node_id> members;
+    std::map<std::uint64_t, node_id> members_without;
+    /// The versions of types that at least one member knows.
+    std::set<std::uint64_t> member_types;
+    /// The longest key that all members accept.
+    std::size_t key_bytes_max = 0;
+    /// True once the node has caught up with its peers. Until then, its member list may be incomplete.
+    bool has_started = false;
+    /// True if the node is about to leave the member list. Its groups then move to other members.
+    bool is_leaving = false;
+    /// True if the node is stopping, was fenced, or has asked to be taken off the list. It then gives up its groups.
+    bool is_retiring = false;
+
+    // --- Output, which the next tick passes on.
+
+    protocol_output out;
+    std::uint64_t last_offer = 0;
+};
+
+struct space_state {
+    /// The number of replicas that consistency_level::majority needs.
+    [[nodiscard]] std::size_t majority() const noexcept { return options.factor / 2 + 1; }
+
+    service_state& shared;
+    const space_options options;
+    const std::uint64_t id;
+    /// The nodes among which the replicas are chosen, ascending: the members, except those known to be leaving.
+    std::vector<node_id> candidates = {};
+    /// A hash of `candidates`; 0 before the first tick.
+    std::uint64_t view = 0;
+    /// The other members that have not announced the same view as this node, ascending; and the number of them that
+    /// have announced no view at all.
+    std::vector<node_id> awaited = {};
+    std::size_t unreachable = 0;
+    /// The number of groups that are receiving their first data; at most placement_options::moves_max.
+    std::size_t moves = 0;
+    space_counters counters = {};
+};
+
+} // namespace phoenix::replication::placement::detail

@@ -1,0 +1,273 @@
+#include <phoenix/replication/keyspace/placement_service.hpp>
+
+#include <phoenix/replication/core/options_check.hpp>
+#include <phoenix/replication/keyspace/detail/request_client.hpp>
+#include <phoenix/replication/keyspace/detail/space_machine.hpp>
+#include <phoenix/replication/keyspace/placement_options.hpp>
+#include <phoenix/replication/keyspace/rendezvous.hpp>
+#include <phoenix/replication/rpc.hpp>
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <iterator>
+#include <map>
+#include <optional>
+#include <tuple>
+
+namespace phoenix::replication::placement {
+
+struct placement_service::parts {
+    struct hosted_space {
+        hosted_space(parts& all, const space_options& options)
+            : machine(all.shared, options), handle(machine, all.client, all.shared.operations) {}
+
+        detail::space_machine machine;
+        keyspace handle;
+    };
+
+    [[nodiscard]] detail::space_machine* find(std::uint64_t space) {
+        const auto found = spaces.find(space);
+        return found != spaces.end() ? &found->second.machine : nullptr;
+    }
+
+    [[nodiscard]] detail::space_machine& announced(std::uint64_t id) {
+        detail::space_machine* const space = find(id);
+        if (space == nullptr) {
+            throw_error(errc::protocol_violation,
+                        fmt::format("expected a keyspace that this node has announced, found {}", id));
+        }
+        return *space;
+    }
+
+    detail::service_state shared;
+    detail::request_client client{shared};
+    std::map<std::uint64_t, hosted_space> spaces;
+    subscription serving;
+    leaving_step leaving = leaving_step::none;
+    /// The node's condition at the last observe_node(): the changes of its member list, its number of peers, its
+    /// identity, its phase, whether it was fenced, and `leaving`.
+    std::optional<
+        std::tuple<std::uint64_t, std::size_t, crdt::replica_id, codec::node_phase, bool, leaving_step>>
+        observed;
+};
+
+placement_service::placement_service(const placement_options& options) : parts_(std::make_unique<parts>()) {
+    options.validate();
+    parts_->shared.options = options;
+}
+
+placement_service::~placement_service() = default;
+
+keyspace& placement_service::add_space(const space_options& options) {
+    options.validate();
+    if (parts_->observed || !parts_->shared.links.empty()) {
+        throw_error(errc::invalid_options,
+                    "adding keyspace '" + options.name + "': expected a node that does not run yet");
+    }
+    const auto [added, is_new] = parts_->spaces.try_emplace(space_id(options.name), *parts_, options);
+    if (!is_new) {
+        throw_error(errc::invalid_options, "adding keyspace '" + options.name + "': expected an unused name");
+    }
+    return added->second.handle;
+}
+
+// --- The node.
+
+std::span<const codec::frame_kind> placement_service::kinds() const noexcept {
+    using enum codec::frame_kind;
+    static constexpr std::array all{placement_copies, placement_frames};
+    return all;
+}
+
+void placement_service::attach(const node_context& node) {
+    if (others_ != nullptr) {
+        throw_error(errc::invalid_options, "adding a placement_service: expected one that no node has used");
+    }
+    detail::group_domain::options_for(node.domains.delta, parts_->shared.options).validate();
+    parts_->shared.node = node.domains;
+    node_self_ = &node.self;
+    others_ = &node.members;
+    parts_->shared.self = node.self;
+    parts_->shared.detector = &node.detector;
+    parts_->shared.calls = node.calls.service();
+    parts_->serving = node.calls.service()->serve<codec::placement_request>(
+        parts_->shared.method(), [this](const rpc_call& served, codec::placement_request request) {
+            detail::space_machine& space = parts_->announced(request.space);
+            space.accept(parts_->shared.node.loop->now(), served, std::move(request));
+        });
+}
+
+void placement_service::observe_node(net::monotonic_time now) {
+    detail::service_state& shared = parts_->shared;
+    const member_list& list = others_->members();
+    const std::tuple condition(list.changes().count(), others_->known_nodes(), *node_self_, others_->phase(),
+                               shared.node.is_fenced(), parts_->leaving);
+    if (parts_->observed == condition) {
+        return;
+    }
+    std::vector<node_id> members = others_->other_members();
+    if (list.is_listed(node_self_->node)) {
+        members.insert(std::ranges::lower_bound(members, node_self_->node), node_self_->node);
+    }
+    const bool was_alone = shared.members.size() == 1 && members.size() > 1;
+    shared.self = *node_self_;
+    shared.members = std::move(members);
+    shared.has_started = shared.has_started || others_->phase() == codec::node_phase::open;
+    shared.is_leaving = parts_->leaving != leaving_step::none;
+    shared.is_retiring = others_->phase() == codec::node_phase::stopping || shared.node.is_fenced() ||
+                         parts_->leaving == leaving_step::done;
+    shared.key_bytes_max = list.lowest_limits(shared.node.delta.frames).key_bytes_max;
+    shared.member_types.clear();
+    for (const auto& [node, row] : list.rows()) {
+        if (list.is_listed(node) || node == list.self()) {
+            shared.member_types.insert(row.types.begin(), row.types.end());
+        }
+    }
+    shared.members_without.clear();
+    for (const std::uint64_t type : shared.node.types.ids()) {
+        shared.members_without[type] = list.find_without(type);
+    }
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.reassign(now, was_alone);
+    }
+    parts_->observed = condition;
+}
+
+// --- Links.
+
+void placement_service::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& peer) {
+    parts_->shared.links.try_emplace(link, peer);
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.link_up(link);
+    }
+}
+
+void placement_service::link_down(net::monotonic_time now, link_id link) noexcept {
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.link_down(now, link);
+    }
+    parts_->shared.links.erase(link);
+}
+
+void placement_service::receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) {
+    const codec::limits& bounds = parts_->shared.node.delta.frames;
+    if (frame.kind() == codec::frame_kind::placement_copies) {
+        const auto message = codec::decode<codec::placement_copies>(frame, bounds);
+        // During a rolling upgrade, a peer may announce a keyspace that this node lacks.
+        if (detail::space_machine* const space = parts_->find(message.space)) {
+            space->receive(now, link, message);
+        }
+    } else {
+        const codec::placement_envelope envelope = codec::read_envelope(frame.payload(), bounds);
+        parts_->announced(envelope.address.space).receive(now, link, envelope);
+    }
+}
+
+// --- Ticks.
+
+void placement_service::tick(net::monotonic_time now, protocol_output& out) {
+    detail::service_state& shared = parts_->shared;
+    observe_node(now);
+    for (auto& [id, space] : parts_->spaces) {
+        space.machine.tick(now, out);
+    }
+    // The announcements are in `out` already. They must precede the groups' frames: a peer interprets each report by
+    // the role that this node has announced last.
+    std::ranges::move(shared.out.frames, std::back_inserter(out.frames));
+    std::ranges::move(shared.out.failed, std::back_inserter(out.failed));
+    std::ranges::move(shared.out.records, std::back_inserter(out.records));
+    shared.out.clear();
+}
+
+net::monotonic_time placement_service::next_tick() const noexcept {
+    net::monotonic_time next = net::no_deadline;
+    for (const auto& [id, space] : parts_->spaces) {
+        next = std::min(next, space.machine.next_tick());
+    }
+    return next;
+}
+
+std::uint64_t placement_service::bulk_window() const noexcept {
+    const detail::service_state& shared = parts_->shared;
+    const std::uint64_t channel =
+        detail::group_domain::options_for(shared.node.delta, shared.options).bulk_window();
+    // The lane holds this node's requests, and its replies to the peer's requests.
+    const std::uint64_t requests =
+        std::min<std::uint64_t>(shared.options.requests_max, std::uint64_t{1} << 32);
+    std::uint64_t bytes = 2 * requests * shared.node.delta.frames.frame_bytes_max;
+    for (const auto& [id, space] : parts_->spaces) {
+        bytes += space.machine.options().groups * channel;
+    }
+    return bytes;
+}
+
+bool placement_service::delays_stop() const noexcept {
+    return std::ranges::any_of(parts_->spaces,
+                               [](const auto& each) { return each.second.machine.delays_stop(); });
+}
+
+void placement_service::set_leaving(leaving_step step) {
+    parts_->leaving = step;
+}
+
+std::string placement_service::leaving_obstacle() const {
+    for (const auto& [id, space] : parts_->spaces) {
+        if (std::string found = space.machine.leaving_obstacle(); !found.empty()) {
+            return found;
+        }
+    }
+    return {};
+}
+
+void placement_service::write_metrics(telemetry::metric_writer& out) const {
+    auto groups = out.gauge("phoenix_placement_groups", "Shards, by the role of this node.");
+    auto objects = out.gauge("phoenix_placement_objects", "Objects in the copies of this node.");
+    auto awaited = out.gauge("phoenix_placement_awaited_members",
+                             "Members that are unreachable, or that have a different member list.");
+    auto writes = out.counter("phoenix_placement_writes_total", "Writes of this node's program, by outcome.");
+    auto reads = out.counter("phoenix_placement_reads_total", "Reads of this node's program, by outcome.");
+    auto forwarded = out.counter("phoenix_placement_forwarded_total", "Requests sent to other nodes.");
+    auto copies = out.counter("phoenix_placement_copies_total", "Copies that were loaded or dropped.");
+    auto moved = out.counter("phoenix_placement_moved_bytes_total", "Bytes received to fill new copies.");
+    for (const auto& [id, hosted] : parts_->spaces) {
+        const space_status now = hosted.machine.status();
+        const telemetry::label space{"space", now.name};
+        const auto add = [&](telemetry::family_writer& to, const char* label, const char* value,
+                             std::uint64_t number) {
+            to.add({{label, value}, space}, number);
+        };
+        add(groups, "role", "loading", now.loading);
+        add(groups, "role", "holding", now.holding);
+        add(groups, "role", "leaving", now.leaving);
+        objects.add({space}, now.objects);
+        awaited.add({space}, now.awaited.size());
+        add(writes, "outcome", "applied", now.counters.writes_applied);
+        add(writes, "outcome", "rejected", now.counters.writes_rejected);
+        add(writes, "outcome", "unknown", now.counters.writes_unknown);
+        add(reads, "outcome", "answered", now.counters.reads_answered);
+        add(reads, "outcome", "failed", now.counters.reads_failed);
+        forwarded.add({space}, now.counters.forwarded);
+        add(copies, "event", "loaded", now.counters.loaded);
+        add(copies, "event", "dropped", now.counters.dropped);
+        moved.add({space}, now.counters.moved_bytes);
+    }
+}
+
+void space_options::validate() const {
+    constexpr options_check expect("space_options");
+    expect(!name.empty() && name.size() <= 200, "name", "1 to 200 bytes long");
+    expect(groups >= 1 && groups <= 4096, "groups", "from 1 to 4096");
+    expect(factor >= 1 && factor <= 64, "factor", "from 1 to 64");
+}
+
+void placement_options::validate() const {
+    constexpr options_check expect("placement_options");
+    expect(load_timeout >= net::nanoseconds(0), "load_timeout", "0 or more");
+    expect(moves_max > 0, "moves_max", "at least 1");
+    expect(requests_max > 0, "requests_max", "at least 1");
+    expect(read_retry_interval > net::nanoseconds(0), "read_retry_interval", "positive");
+}
+
+} // namespace phoenix::replication::placement

@@ -1,0 +1,79 @@
+"""Installs a build into a temporary folder, and then builds a program that finds this installation with find_package(phoenix)."""
+
+import argparse
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+
+def run(*command):
+    result = subprocess.run([str(word) for word in command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    if result.returncode != 0:
+        sys.exit(f"{result.stdout}\nexpected this to succeed: {' '.join(map(str, command))}")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    for option in ("--cmake", "--build", "--compiler", "--work"):
+        parser.add_argument(option, required=True)
+    options = parser.parse_args()
+
+    work = Path(options.work)
+    shutil.rmtree(work, ignore_errors=True)
+    prefix = work / "prefix"
+    # `cmake --install` must first build any missing libraries. To test this, delete one library. Rebuilding that
+    # library is fast, because its object files remain.
+    (Path(options.build) / "net/sim/runner/libphoenix_sim_runner.a").unlink(missing_ok=True)
+    run(options.cmake, "--install", options.build, "--prefix", prefix)
+
+    for program in ("phoenix-peer", "phoenix-bench"):
+        run(prefix / "bin" / program, "--version")
+
+    include = prefix / "include"
+    headers = sorted(str(path.relative_to(include)) for path in include.rglob("*.hpp"))
+    private = [header for header in headers if "/detail/" in header]
+    if private or "phoenix/config.hpp" not in headers or not any(header.startswith("phoenix/net/") for header in headers):
+        sys.exit(f"expected config.hpp and the public headers of net to be installed, but nothing of detail/, found {headers}")
+    source = work / "user.cpp"
+    # Some versions of Boost.Asio cannot share a source with standalone Asio.
+    source.write_text("".join(f"#include <{header}>\n" for header in headers if "/boost_" not in header)
+                      + """
+int main(int count, char** arguments) {
+    PHOENIX_ASSERT(PHOENIX_VERSION_STRING[0] != 0, "a version");
+    const phoenix::net::tls_context needs_openssl(phoenix::net::tls_credentials{});
+    const auto run = [](const phoenix::net::sim::run_options&) { return phoenix::net::sim::outcome(); };
+    return phoenix::net::sim::run_scenarios(count, arguments, {{"none", "does nothing", run}});
+}
+""")
+    (work / "mistaken.cc").write_text("""#include <phoenix/net/sleep.hpp>
+phoenix::net::task<bool> is_ready();
+phoenix::net::task<> wait() { while (!co_await is_ready()) {} }
+""")
+    run(options.cmake, "-S", Path(__file__).parent, "-B", work / "build", "-G", "Ninja",
+        f"-DCMAKE_PREFIX_PATH={prefix}", f"-DCMAKE_CXX_COMPILER={options.compiler}", f"-DUSER_FOLDER={work}",
+        "-DCMAKE_CXX_FLAGS=-Wall -Wextra -Werror")
+    run(options.cmake, "--build", work / "build")
+    run(work / "build" / "user", "--help")
+
+    refused = subprocess.run([options.cmake, "--build", str(work / "build"), "--target", "mistaken"],
+                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    if refused.returncode == 0 or "mistaken.cc:3: co_await inside a larger expression" not in refused.stdout:
+        sys.exit(f"{refused.stdout}\nexpected phoenix_check_coroutines() to refuse line 3 of mistaken.cc")
+
+    try_net_only(options, work / "net")
+
+
+def try_net_only(options, build):
+    """Checks which libraries PHOENIX_NET_ONLY would install. Only configures the build, since compiling would take a minute."""
+    run(options.cmake, "-S", Path(__file__).parents[3], "-B", build, "-G", "Ninja", "-DPHOENIX_NET_ONLY=ON",
+        f"-DCMAKE_CXX_COMPILER={options.compiler}")
+    exported = "".join(path.read_text() for path in build.rglob("phoenix-targets.cmake"))
+    libraries = sorted(set(re.findall(r"add_library\((phoenix::\w+) (?:STATIC|SHARED)", exported)))
+    if libraries != ["phoenix::net", "phoenix::net_sim", "phoenix::sim_runner"]:
+        sys.exit(f"expected PHOENIX_NET_ONLY to install phoenix::net and its simulator, found {libraries}")
+
+
+if __name__ == "__main__":
+    main()

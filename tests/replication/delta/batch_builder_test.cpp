@@ -1,0 +1,122 @@
+// The class `batch_builder` decides when a batch is closed, and how changes are divided among batches.
+#include "part_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(batch_builder_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+
+/// Returns options with which two changes of 350 bytes fill a frame.
+delta_options small_frames() {
+    delta_options options;
+    options.frames.frame_bytes_max = 1024;
+    options.frames.key_bytes_max = 256;
+    return options;
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_change_is_sent_at_once_if_no_batch_is_in_flight) {
+    part_lab node;
+    batch_builder own(node.context);
+    BOOST_TEST((own.close_if_due(node.now, in_flight::nothing) == net::no_deadline));
+    BOOST_TEST(node.counters.batches_made == 0U);
+    node.add("basket", "tea");
+    BOOST_TEST(own.is_open());
+    BOOST_TEST((own.close_if_due(node.now, in_flight::nothing) == net::no_deadline));
+    BOOST_TEST(!own.is_open());
+    BOOST_TEST(node.joined.vector.at(node.objects.self()) == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(changes_are_collected_for_a_limited_time_while_a_peer_has_a_backlog) {
+    part_lab node;
+    batch_builder own(node.context);
+    node.add("basket", "tea");
+    const net::monotonic_time due = own.close_if_due(node.now, in_flight::backlog);
+    BOOST_TEST((due == node.now + node.options.batch_interval_max));
+    // A later change does not delay the batch.
+    node.add("basket", "milk");
+    BOOST_TEST((own.close_if_due(due - 1ns, in_flight::backlog) == due));
+    BOOST_TEST(node.counters.batches_made == 0U);
+    own.close_if_due(due, in_flight::backlog);
+    BOOST_TEST(node.counters.batches_made == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(closing_a_batch_without_changes_returns_the_last_batch_number) {
+    part_lab node;
+    batch_builder own(node.context);
+    BOOST_TEST(own.close(node.now) == 0U);
+    node.add("basket", "tea");
+    BOOST_TEST(own.close(node.now) == 1U);
+    BOOST_TEST(own.close(node.now) == 1U);
+    BOOST_TEST(node.joined.log.batches() == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(changes_kept_together_become_one_entry_of_the_batch_log) {
+    part_lab node(small_frames());
+    batch_builder own(node.context);
+    const auto write = [&] {
+        for (const char* const key : {"a", "b", "c"}) {
+            node.add(key, std::string(350, 'x'));
+        }
+    };
+    write();
+    BOOST_TEST(own.close(node.now) == 2U);
+    BOOST_TEST(node.joined.log.batches() == 2U);
+    write();
+    node.objects.keep_together();
+    BOOST_TEST(own.close(node.now) == 4U);
+    BOOST_TEST(node.joined.log.batches() == 3U);
+    const logged_batch* const group = node.joined.log.find(node.objects.self(), 3);
+    BOOST_TEST_REQUIRE(group != nullptr);
+    BOOST_TEST(group->last == 4U);
+    BOOST_TEST(group->frames.size() == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(a_change_too_large_for_a_member_is_held_back_while_others_are_sent) {
+    part_lab node;
+    node.lowest.object_bytes_max = 4096;
+    batch_builder own(node.context);
+    node.add("large", std::string(5000, 'x'));
+    node.add("basket", "tea");
+    BOOST_TEST(own.close(node.now) == 1U);
+    BOOST_TEST_REQUIRE(node.out.records.size() == 1U);
+    BOOST_TEST(node.out.records[0].text.find("\"large\"") != std::string::npos);
+    // Once the limit is raised, the object's next change is sent together with the change that was held back.
+    node.lowest.object_bytes_max = node.options.frames.object_bytes_max;
+    own.update_limits();
+    node.add("large", "x");
+    BOOST_TEST(own.close(node.now) == 2U);
+    BOOST_TEST(node.joined.log.find(node.objects.self(), 2)->bytes > 5000U);
+}
+
+BOOST_AUTO_TEST_CASE(a_change_whose_key_is_too_long_for_a_member_is_held_back_while_others_are_sent) {
+    part_lab node;
+    batch_builder own(node.context);
+    const std::string long_key(900, 'k');
+    const auto write = [&] {
+        node.add("a", std::string(2000, 'x'));
+        node.add(long_key, std::string(5000, 'x'));
+        node.add("tea", "x");
+        own.update_limits();
+    };
+    node.lowest.key_bytes_max = 899;
+    write();
+    BOOST_TEST(own.close(node.now) == 1U);
+    // Now the key is short enough, but a frame with this key has no room for a part of the change.
+    node.lowest = node.options.frames;
+    node.lowest.frame_bytes_max = 1024;
+    write();
+    node.objects.keep_together();
+    BOOST_TEST(own.close(node.now) == 3U);
+    BOOST_TEST(node.out.records.size() == 2U);
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing

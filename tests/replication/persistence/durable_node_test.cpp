@@ -1,0 +1,288 @@
+// Nodes with a directory keep their objects through crashes and power failures.
+#include <phoenix/net/sim/disk_plan.hpp>
+#include <phoenix/replication/core/error.hpp>
+
+#include "../node/sim_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <string>
+#include <system_error>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(durable_node_test)
+
+namespace {
+
+using namespace std::chrono_literals;
+
+[[nodiscard]] node_options durable(node_id id, std::vector<std::string> peers = {}) {
+    node_options options = sim_lab::options(id, std::move(peers));
+    options.directory = "/";
+    options.durability.journal.segment_bytes = 16'384;
+    options.durability.snapshot_after_bytes = 65'536;
+    return options;
+}
+
+void count(const sim_peer& peer, std::uint64_t amount = 1) {
+    peer->open<crdt::grow_counter>("hits").update(
+        [&](auto& counter, auto& here) { return counter.increment(here, amount); });
+}
+
+[[nodiscard]] std::uint64_t counted(const sim_peer& peer) {
+    return peer->open<crdt::grow_counter>("hits")->value();
+}
+
+/// Returns random bytes, which take their full size in a snapshot.
+[[nodiscard]] std::string incompressible(const sim_peer& peer, std::size_t size) {
+    std::string bytes(size, '\0');
+    for (char& each : bytes) {
+        each = static_cast<char>(peer.machine().here().random());
+    }
+    return bytes;
+}
+
+[[nodiscard]] bool is_open(const sim_peer& peer) {
+    return peer.is_running() && !peer->is_loading();
+}
+
+[[nodiscard]] net::task<> confirm(node& writer, std::uint64_t& confirmed) {
+    co_await writer.until_durable();
+    ++confirmed;
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_lone_node_keeps_its_objects_through_a_loss_of_power) {
+    sim_lab here;
+    const sim_peer& one = here.add(durable(1));
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+    for (std::uint64_t round = 1; round <= 3; ++round) {
+        count(one);
+        here.all.run_for(2s);
+        here.all.lose_power(one.machine());
+        here.all.run_for(1s);
+        here.all.start(one.machine());
+        BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+        BOOST_TEST(counted(one) == round);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(all_nodes_lose_power_at_once_and_nothing_durable_is_lost) {
+    sim_lab here;
+    const std::vector<std::string> all{"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"};
+    std::vector<const sim_peer*> peers;
+    for (node_id id = 1; id <= 3; ++id) {
+        peers.push_back(&here.add(durable(id, all)));
+    }
+    const auto are_open = [&] {
+        return std::ranges::all_of(peers, [](const sim_peer* each) { return is_open(*each); });
+    };
+    BOOST_TEST_REQUIRE(here.all.run_until(are_open, 20s));
+    for (const sim_peer* const each : peers) {
+        count(*each);
+    }
+    here.all.run_for(2s);
+    for (const sim_peer* const each : peers) {
+        here.all.lose_power(each->machine());
+    }
+    here.all.run_for(1s);
+    for (const sim_peer* const each : peers) {
+        here.all.start(each->machine());
+    }
+    BOOST_TEST_REQUIRE(here.all.run_until(are_open, 20s));
+    for (const sim_peer* const each : peers) {
+        BOOST_TEST(counted(*each) == 3U);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_restarted_node_receives_only_what_has_changed) {
+    sim_lab here;
+    const sim_peer& one = here.add(durable(1));
+    const sim_peer& two = here.add(durable(2, {"10.0.0.1:7000"}));
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one) && is_open(two); }, 20s));
+    const auto add = [&](int index) {
+        one->objects().edit<crdt::or_set<std::string>>(std::to_string(index),
+                                                       [](auto set) { set.add(std::string(1000, 'x')); });
+    };
+    for (int index = 0; index < 500; ++index) {
+        add(index);
+    }
+    here.all.run_for(3s);
+    here.all.kill(two.machine());
+    here.all.run_for(1s);
+    for (int index = 500; index < 510; ++index) {
+        add(index);
+    }
+    here.all.start(two.machine());
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(two); }, 20s));
+    BOOST_TEST(two->objects().size() == 510U);
+    BOOST_TEST(two->status().links.front().received_bytes < 30'000U);
+    BOOST_TEST(two->status().delta.transfers_joined == 0U);
+}
+
+BOOST_AUTO_TEST_CASE(a_full_disk_refuses_changes_until_there_is_space_again) {
+    sim_lab here;
+    const sim_peer& one = here.add(durable(1));
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+    net::sim::disk_plan small;
+    small.capacity_bytes = 400'000;
+    here.all.change_disk(one.machine(), small);
+    std::uint64_t accepted = 0;
+    const auto fill = [&] {
+        // Elements are never removed, so snapshots cannot free their space.
+        one->objects().edit<crdt::or_set<std::string>>("basket",
+                                                       [&](auto set) { set.add(incompressible(one, 2000)); });
+    };
+    while (accepted < 1000 && one->status().durability->accepts_changes) {
+        fill();
+        ++accepted;
+        here.all.run_for(20ms);
+    }
+    BOOST_TEST(accepted > 20U);
+    BOOST_TEST(accepted < 1000U);
+    BOOST_CHECK_EXCEPTION(fill(), std::system_error,
+                          [](const auto& e) { return e.code() == errc::storage_full; });
+    BOOST_TEST(one->objects().read<crdt::or_set<std::string>>("basket").size() == accepted);
+
+    here.all.change_disk(one.machine(), {});
+    BOOST_TEST(here.all.run_until([&] { return one->status().durability->accepts_changes; }, 10s));
+    fill();
+    here.all.run_for(2s);
+    here.all.lose_power(one.machine());
+    here.all.start(one.machine());
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+    BOOST_TEST(one->objects().read<crdt::or_set<std::string>>("basket").size() == accepted + 1);
+}
+
+BOOST_AUTO_TEST_CASE(restarts_on_a_full_disk_do_not_use_up_the_reserved_segment) {
+    sim_lab here;
+    const sim_peer& one = here.add(durable(1));
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+    // Make enough changes that all segments contain old records when the disk becomes full.
+    for (int round = 0; round < 100; ++round) {
+        one->objects().edit<crdt::or_set<std::string>>("churn", [&](auto set) {
+            set.clear();
+            set.add(std::to_string(round) + std::string(4000, 'x'));
+        });
+        here.all.run_for(20ms);
+    }
+    BOOST_TEST(one->status().durability->snapshots > 1U);
+    net::sim::disk_plan small;
+    small.capacity_bytes = 400'000;
+    here.all.change_disk(one.machine(), small);
+    for (int added = 0; added < 1000 && one->status().durability->accepts_changes; ++added) {
+        one->objects().edit<crdt::or_set<std::string>>("basket",
+                                                       [&](auto set) { set.add(incompressible(one, 2000)); });
+        here.all.run_for(20ms);
+    }
+    BOOST_TEST_REQUIRE(!one->status().durability->accepts_changes);
+    for (std::int64_t restart = 1; restart <= 10; ++restart) {
+        // This type is registered with `durability::memory`, so it accepts changes although the disk is full.
+        one->open<crdt::pn_counter>("restarts").update([](auto& counter, auto& self) {
+            return counter.increment(self, 1);
+        });
+        here.all.run_for(3s);
+        here.all.lose_power(one.machine());
+        here.all.start(one.machine());
+        BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+        BOOST_TEST(one->open<crdt::pn_counter>("restarts")->value() == restart);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_slow_disk_is_noticed_before_changes_are_refused) {
+    sim_lab here;
+    node_options options = durable(1);
+    options.durability.journal.backlog_bytes_max = 65'536;
+    const sim_peer& one = here.add(options);
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+    net::sim::disk_plan slow;
+    slow.operation = 2s;
+    here.all.change_disk(one.machine(), slow);
+    BOOST_TEST(!one->is_disk_behind());
+    for (int added = 0; added < 100; ++added) {
+        one->objects().edit<crdt::or_set<std::string>>(
+            "basket", [&](auto set) { set.add(std::to_string(added) + std::string(2000, 'x')); });
+        here.all.run_for(10ms);
+        // A real program would await until_durable() instead of polling.
+        BOOST_TEST_REQUIRE(here.all.run_until([&] { return !one->is_disk_behind(); }, 60s));
+    }
+    BOOST_TEST(one->status().durability->interruptions == 0U);
+    BOOST_TEST(one->status().durability->accepts_changes);
+}
+
+BOOST_AUTO_TEST_CASE(a_burst_from_a_peer_delays_durable_writes_but_does_not_fail_them) {
+    sim_lab here;
+    node_options options = durable(1);
+    options.durability.journal.backlog_bytes_max = 65'536;
+    const sim_peer& one = here.add(options);
+    const sim_peer& two = here.add(sim_lab::options(2, {"10.0.0.1:7000"}));
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one) && is_open(two); }, 10s));
+    net::sim::disk_plan slow;
+    slow.operation = 500ms;
+    here.all.change_disk(one.machine(), slow);
+
+    std::uint64_t written = 0;
+    std::uint64_t confirmed = 0;
+    for (int round = 0; round < 20; ++round) {
+        if (one->status().durability->accepts_changes) {
+            count(one);
+            ++written;
+        }
+        one.machine().here().spawn(confirm(*one, confirmed));
+        two->objects().edit<crdt::or_set<std::string>>(std::to_string(round),
+                                                       [](auto set) { set.add(std::string(10'000, 'x')); });
+        here.all.run_for(10ms);
+    }
+    BOOST_TEST(one->status().durability->interruptions > 0U);
+    here.all.kill(two.machine());
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return confirmed == 20; }, 600s));
+
+    here.all.lose_power(one.machine());
+    here.all.change_disk(one.machine(), {});
+    here.all.run_for(1s);
+    here.all.start(one.machine());
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 60s));
+    BOOST_TEST(counted(one) == written);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_with_damaged_data_opens_only_if_a_peer_can_replace_the_data) {
+    for (const bool has_peer : {false, true}) {
+        sim_lab here;
+        const sim_peer& one = here.add(
+            durable(1, has_peer ? std::vector<std::string>{"10.0.0.2:7000"} : std::vector<std::string>()));
+        if (has_peer) {
+            here.add(durable(2, {"10.0.0.1:7000"}));
+        }
+        BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 20s));
+        for (int round = 0; round < 20; ++round) {
+            count(one);
+            here.all.run_for(1100ms);
+        }
+        net::sim::disk_plan damaging;
+        damaging.corrupt_rate = 1'000'000;
+        here.all.change_disk(one.machine(), damaging);
+        // Each read flips a bit, but not always in a part of the file that matters.
+        for (int start = 0; start < 50 && !one.has_said("is damaged"); ++start) {
+            here.all.kill(one.machine());
+            here.all.run_for(100ms);
+            here.all.start(one.machine());
+            here.all.run_for(1s);
+        }
+        here.all.run_for(20s);
+        BOOST_TEST(one.has_said("is damaged"));
+        BOOST_TEST(is_open(one) == has_peer);
+        if (has_peer) {
+            BOOST_TEST(counted(one) == 20U);
+        }
+    }
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
