@@ -181,7 +181,11 @@ clock_poll clock_exchange::make_poll(net::monotonic_time now, const vote_map& vo
     if (floor_) {
         poll.floor = lead_of(floor_->at(now), at(now));
     } else if (standing_ != clock_standing::agreed && cluster_->members().configured().empty()) {
-        poll.expected = std::max(poll.members, 1 + around_.named_nodes());
+        // The address of a removed member may still be dialled. It does not stand for an unknown node.
+        const member_list& list = cluster_->members();
+        const std::size_t removed = std::ranges::count_if(
+            list.rows(), [&](const auto& row) { return row.second.is_named && !list.is_listed(row.first); });
+        poll.expected = std::max(poll.members + removed, 1 + around_.named_nodes()) - removed;
     }
     return poll;
 }

@@ -41,6 +41,7 @@ struct machine {
     int drift = 0;
     /// Changes each frame that the machine sends.
     std::function<void(codec::clock_readings&)> alter;
+    std::size_t dialled = 0;
     tracked_vector joined;
     ack_options options;
     codec::limits frames;
@@ -51,8 +52,8 @@ struct machine {
     clock_exchange clocks{frames,
                           now,
                           {[this] { return wall_us; },
-                           [] {
-                               return std::size_t{0};
+                           [this] {
+                               return dialled;
                            }}};
     shard_clock follower{objects, acks, clocks};
 };
@@ -263,6 +264,19 @@ BOOST_AUTO_TEST_CASE(a_majority_of_disks_overrules_one_running_node_only_if_that
         const clock_vote restored{.restored = 0us};
         const clock_poll poll{restored, {restored, {running, clock_standing::agreed}}, 3, 3};
         BOOST_TEST((judge_clocks(poll).ahead == std::min(running, 0h)));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(the_address_of_a_removed_member_does_not_keep_the_time_provisional) {
+    const type_registry types;
+    for (const bool was_dialled : {false, true}) {
+        machine survivor(types, 1, {});
+        survivor.dialled = 1;
+        survivor.list.merge({.node = 2, .incarnation = 1, .is_named = was_dialled});
+        BOOST_TEST_REQUIRE(survivor.list.remove_member(2, true));
+        survivor.clocks.judge(survivor.now);
+        // If nobody has ever dialled node 2, the address belongs to another node, whose clock is still needed.
+        BOOST_TEST(survivor.objects.is_time_provisional() == !was_dialled);
     }
 }
 
