@@ -268,15 +268,22 @@ BOOST_AUTO_TEST_CASE(a_majority_of_disks_overrules_one_running_node_only_if_that
 }
 
 BOOST_AUTO_TEST_CASE(the_address_of_a_removed_member_does_not_keep_the_time_provisional) {
-    const type_registry types;
     for (const bool was_dialled : {false, true}) {
-        machine survivor(types, 1, {});
-        survivor.dialled = 1;
-        survivor.list.merge({.node = 2, .incarnation = 1, .is_named = was_dialled});
-        BOOST_TEST_REQUIRE(survivor.list.remove_member(2, true));
-        survivor.clocks.judge(survivor.now);
-        // If nobody has ever dialled node 2, the address belongs to another node, whose clock is still needed.
-        BOOST_TEST(survivor.objects.is_time_provisional() == !was_dialled);
+        clock_lab survivors(0, 0);
+        for (const node_id id : {1, 2}) {
+            const std::uint64_t other = 3 - id;
+            machine& added = survivors.all.emplace_back(survivors.types, id, std::vector<node_id>());
+            added.dialled = 2;
+            added.list.merge({.node = id, .incarnation = 1, .is_named = true});
+            added.list.merge({.node = other, .incarnation = 1, .is_named = true});
+            added.list.merge({.node = 3, .incarnation = 1, .is_named = was_dialled});
+            BOOST_TEST_REQUIRE(added.list.remove_member(3, true));
+            added.clocks.link_up(added.now, link_id{other}, {.replica = {node_id(other), 1}});
+        }
+        survivors[2].wall_us += hour_us;
+        survivors.pass(10s);
+        // If nobody has ever dialled node 3, the address belongs to another node, whose clock is still needed.
+        BOOST_TEST(survivors.is_confirmed() == was_dialled);
     }
 }
 
