@@ -6,7 +6,7 @@ target_link_libraries(phoenix_node PUBLIC phoenix_net phoenix_tls phoenix_codec 
 add_library(phoenix_replication INTERFACE)
 add_library(phoenix::replication ALIAS phoenix_replication)
 set_target_properties(phoenix_replication PROPERTIES EXPORT_NAME replication)
-foreach(part IN ITEMS admin agents causal keyspace)
+foreach(part IN ITEMS admin agents causal keyspace threads)
   phoenix_library(${part} ${part})
   target_link_libraries(phoenix_${part} PUBLIC phoenix_node)
   target_link_libraries(phoenix_replication INTERFACE phoenix_${part})

@@ -1,26 +1,51 @@
-// The notification that an object has changed.
+// Notifications that an object has changed.
 //
-//   subscription watching = self.on_change([](const change& seen) { ... seen.state<counter>() ... });
+//   subscription one = guests.on_change([](const set<std::string>& all, const auto& event) {
+//       for (const std::string& name : event.removed) { ... }
+//       if (event.kind == change_kind::expired) { ... }
+//   });
+//   subscription any = node.on_change([](const change& seen) { ... seen.state<counter>() ... });
+//
+// docs/guides/events.md describes when callbacks run.
 #pragma once
 
+#include <phoenix/crdt/diff.hpp>
 #include <phoenix/replication/core/subscription.hpp>
 #include <phoenix/replication/shard/store/typed_object.hpp>
 
+#include <cstdint>
 #include <functional>
-#include <string>
+#include <string_view>
+#include <type_traits>
 
 namespace phoenix::replication {
 
-class change_feed;
+/// The effect of a change on an object as a whole.
+enum class change_kind : std::uint8_t {
+    added,   ///< the object is new, has returned, or existed when a subscription to its prefix began
+    changed, ///< the object existed before, and still exists
+    removed, ///< the object was removed, or has lost its last element
+    expired, ///< the deadline has passed
+};
 
+/// The difference (crdt/diff.hpp) between an object's value and the value that the subscriber has seen last. After a
+/// removal or an expiry, it lists the whole former content. Valid during the callback.
+template <class Value>
+struct change_event : crdt::diff<Value> {
+    change_kind kind = change_kind::changed;
+    std::string_view key;
+};
+
+/// A change of an object of any type. Valid during the callback.
 struct change {
+    /// The object as it is now.
     const stored_object& object;
     /// True if a local write changed the object.
     bool here = false;
     /// True if a delta or a state from another node changed the object.
     bool elsewhere = false;
-    /// The join of all changes since the last notification; null unless a subscriber of this object has asked for it.
-    const object_delta* delta = nullptr;
+    /// True if the object's deadline has passed.
+    bool is_expired = false;
 
     /// Returns the object's state; null if the state is not a `T`. Ignores the deadline.
     template <class T>
@@ -29,19 +54,11 @@ struct change {
         if constexpr (std::is_same_v<stored_type<T>, T>) {
             return typed != nullptr ? &typed->state() : nullptr;
         } else {
-            return typed != nullptr ? &typed->state().at(0) : nullptr;
+            return typed != nullptr ? &typed->state().value() : nullptr;
         }
     }
 };
 
 using change_callback = std::function<void(const change&)>;
-
-namespace detail {
-
-/// Calls change_feed::subscribe(), whose header is not installed.
-[[nodiscard]] subscription subscribe(change_feed& changes, const object_type& type, std::string key,
-                                     change_callback callback, bool wants_delta);
-
-} // namespace detail
 
 } // namespace phoenix::replication

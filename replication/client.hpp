@@ -19,6 +19,7 @@
 #include <phoenix/replication/change.hpp>
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/shard/repair/repair_options.hpp>
+#include <phoenix/replication/shard/store/object_patch.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/transport/security_options.hpp>
 #include <phoenix/replication/transport/session_options.hpp>
@@ -42,17 +43,6 @@ namespace phoenix::replication {
 namespace detail {
 
 class client_impl;
-
-/// The type that readers of a T see.
-template <class T>
-struct visible_type {
-    using type = T;
-};
-
-template <expirable T>
-struct visible_type<T> {
-    using type = typename T::value_type;
-};
 
 } // namespace detail
 
@@ -165,7 +155,7 @@ private:
 template <crdt::delta_crdt T>
 class client_object {
 public:
-    using value_type = typename detail::visible_type<T>::type;
+    using value_type = detail::visible_type<T>;
 
     [[nodiscard]] const std::string& key() const noexcept { return key_; }
 

@@ -6,7 +6,7 @@ phoenix_node_dep = declare_dependency(link_with: phoenix_node,
   dependencies: [phoenix_options, phoenix_net_dep, phoenix_tls_dep, phoenix_codec_dep, phoenix_crdt_dep])
 
 replication_parts = []
-foreach part : ['admin', 'causal', 'keyspace', 'agents']
+foreach part : ['admin', 'causal', 'keyspace', 'agents', 'threads']
   part_sources = []
   foreach source : fs.read(part / 'sources.txt').split()
     part_sources += part / source

@@ -1,6 +1,7 @@
 #include <phoenix/replication/node.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
@@ -179,6 +180,33 @@ bool node::is_time_provisional() const noexcept {
 
 std::uint64_t node::stable_time() const noexcept {
     return impl_->data().progress().stable_time();
+}
+
+net::task<key_page> node::list_keys(const object_type* type, std::string prefix, std::uint64_t cursor,
+                                    std::size_t limit) const {
+    if (limit == 0) {
+        throw_error(errc::invalid_options, "listing objects: expected a limit of at least 1, found 0");
+    }
+    constexpr std::size_t examined_per_turn = 4096;
+    key_page page;
+    // A caller that awaits one small page after the other must not keep the loop either.
+    co_await net::next_turn();
+    for (std::size_t examined = 1; (cursor = objects_.table().find_present(cursor)) != no_index;
+         ++examined, ++cursor) {
+        const stored_object& object = objects_.at(cursor);
+        if (&object.type() == type && object.key().starts_with(prefix) &&
+            !object.is_expired(objects_.wall_time())) {
+            if (page.keys.size() == limit) {
+                page.next = cursor;
+                break;
+            }
+            page.keys.emplace_back(object.key());
+        }
+        if (examined % examined_per_turn == 0) {
+            co_await net::next_turn();
+        }
+    }
+    co_return page;
 }
 
 subscription node::on_change(change_callback callback) {

@@ -101,6 +101,7 @@ class schema;
 namespace detail {
 class node_impl;
 class service_host;
+class view_host;
 } // namespace detail
 
 /// One address or several: `options.listen = "127.0.0.1:7001"`. Invalid text throws net::errc::invalid_endpoint.
@@ -186,6 +187,13 @@ struct node_options {
     /// Throws errc::invalid_options with the name of the invalid field. Does not check addresses and types. Throws
     /// net::tls_errc::invalid_credentials if the TLS credentials are malformed, or are not those of this node.
     void validate() const;
+};
+
+/// One page of node::list().
+struct key_page {
+    std::vector<std::string> keys = {};
+    /// The cursor of the next page, valid until the node stops; 0 after the last page.
+    std::uint64_t next = 0;
 };
 
 class node {
@@ -285,6 +293,16 @@ public:
         return object<T>(objects_, changes_, std::move(key), this);
     }
 
+    /// Returns up to `limit` keys that begin with `prefix`, of objects of type T that are neither removed nor expired.
+    /// `cursor` is 0, or key_page::next of the previous page. The order is arbitrary. An object that exists during the
+    /// whole listing appears exactly once. A listing examines all objects of the node, some thousands in each turn.
+    /// Throws like open(), and errc::invalid_options if `limit` is 0.
+    template <crdt::delta_crdt T>
+    [[nodiscard]] net::task<key_page> list(std::string_view prefix, std::uint64_t cursor = 0,
+                                           std::size_t limit = 1000) {
+        return list_keys(&type_of<T>(), std::string(prefix), cursor, limit);
+    }
+
     /// Opens a room of entries that disappear with the node that made them.
     template <class T>
     [[nodiscard]] presence<T> open_presence(std::string room) {
@@ -377,7 +395,17 @@ public:
     /// at the end of a turn, and when the node stops. The hook may use the node. If it throws, the exception is logged.
     [[nodiscard]] subscription on_trace(std::function<void(const trace_event&)> hook);
 
-    /// Calls `callback` for every object that changes, here or on another node.
+    /// Calls callback(value, change_event) for the objects of type T whose keys begin with `prefix`: first with
+    /// change_kind::added for each present object, and then like object::on_change(). Calls `on_loaded`, if given, once
+    /// the present objects have all been reported. The subscription keeps a copy of the objects. Throws like open().
+    template <crdt::delta_crdt T, class Callback>
+    [[nodiscard]] subscription on_change(std::string prefix, Callback callback,
+                                         std::function<void()> on_loaded = {}) {
+        return detail::watch_prefix<stored_type<T>>(changes_, type_of<T>(), std::move(prefix),
+                                                    std::move(callback), std::move(on_loaded));
+    }
+
+    /// Calls `callback` for every object that expires or changes, here or on another node.
     [[nodiscard]] subscription on_change(change_callback callback);
 
     /// Calls `callback` for every object that another node changes, and not for local writes.
@@ -500,6 +528,16 @@ public:
     [[nodiscard]] telemetry::registry& metrics() noexcept;
 
 private:
+    friend class detail::view_host;
+
+    template <class T>
+    [[nodiscard]] const object_type& type_of() const {
+        type_registry::declare_opened<T>();
+        return objects_.types().at<stored_type<T>>();
+    }
+
+    [[nodiscard]] net::task<key_page> list_keys(const object_type* type, std::string prefix,
+                                                std::uint64_t cursor, std::size_t limit) const;
     void trace(const trace_context& context, const std::function<void()>& change);
 
     /// Declared first, because `impl_` refers to the services until it is destroyed.

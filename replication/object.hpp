@@ -5,7 +5,7 @@
 //   std::cout << hits->value();
 //   object<set<std::string>> names = node.open<set<std::string>>("names");
 //   names.update([](auto set) { set.add("ann"); });
-//   const subscription watching = names.on_change([](const auto& all, const auto& added) { ... });
+//   const subscription watching = names.on_change([](const auto& all, const auto& event) { ... });
 //   names.remove();
 //   const auto add_bob = [](auto set) { set.add("bob"); };
 //   const result<acknowledgements> written = co_await names.update(add_bob, consistency_level::majority, 50ms);
@@ -22,6 +22,7 @@
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/change.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/shard/store/object_patch.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/types.hpp>
 
@@ -166,27 +167,21 @@ public:
                                                                              : std::nullopt;
     }
 
-    /// Calls callback(state) or callback(state, delta) after local and remote changes. Changes in quick succession
-    /// share one call. `delta` is the join of all changes since the last call: for a set, the elements that were added.
-    /// An expiry causes a call only when the object is removed, some seconds after its deadline.
+    /// Calls callback(value) or callback(value, change_event) after later changes, local or remote, and at the deadline.
+    /// Changes in quick succession share one call. With the second form, the subscription keeps a copy of the object,
+    /// and leaves out changes that readers cannot see.
     template <class Callback>
     [[nodiscard]] subscription on_change(Callback callback) const {
-        using value = decltype(**this);
-        constexpr bool wants_delta = std::is_invocable_v<Callback&, value, value>;
-        return detail::subscribe(
-            *changes_, *type_, key_,
-            [callback = std::move(callback), store = store_](const replication::change& seen) mutable {
-                value state = visible(static_cast<const typed_object<T>&>(seen.object).state(), *store);
-                if constexpr (!wants_delta) {
-                    callback(state);
-                } else if (seen.delta != nullptr) {
-                    value delta = visible(static_cast<const typed_delta<T>*>(seen.delta)->delta, *store);
-                    if (!crdt::is_bottom(delta)) {
-                        callback(state, delta);
-                    }
-                }
-            },
-            wants_delta);
+        if constexpr (std::is_invocable_v<Callback&, decltype(read())>) {
+            return detail::subscribe(
+                *changes_, *type_, key_,
+                [callback = std::move(callback), store = store_](const replication::change& seen) mutable {
+                    callback(visible(static_cast<const typed_object<T>&>(seen.object).state(), *store));
+                });
+        } else {
+            return detail::watch_object<T>(*changes_, *type_, key_, state(), store_->wall_time(),
+                                           std::move(callback));
+        }
     }
 
 private:

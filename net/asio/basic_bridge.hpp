@@ -51,16 +51,22 @@ struct stoppable {
     bool stop_wanted = false;
 };
 
-/// Passes the result to `handler`, on the handler's executor, and releases the work guard of that executor.
-template <class Context, class T, class Handler, class WorkGuard>
-void post_result(Handler handler, WorkGuard guard, outcome<T>& result) {
-    const auto executor = guard.get_executor();
-    const auto post = [&](auto... arguments) {
-        bridge_traits<Context>::post(executor, [handler = std::move(handler), guard = std::move(guard),
-                                                values = std::tuple(std::move(arguments)...)]() mutable {
+/// Returns a callback that any thread may call once, and that passes its arguments to `handler` on the guard's executor.
+template <class Context, class Handler, class WorkGuard>
+auto posting_callback(Handler handler, WorkGuard guard) {
+    return [handler = std::move(handler), guard = std::move(guard)](auto... arguments) mutable {
+        const auto target = guard.get_executor();
+        bridge_traits<Context>::post(target, [handler = std::move(handler), guard = std::move(guard),
+                                              values = std::tuple(std::move(arguments)...)]() mutable {
             std::apply(std::move(handler), std::move(values));
         });
     };
+}
+
+/// Passes the result to `handler`, on the handler's executor, and releases the work guard of that executor.
+template <class Context, class T, class Handler, class WorkGuard>
+void post_result(Handler handler, WorkGuard guard, outcome<T>& result) {
+    auto post = posting_callback<Context>(std::move(handler), std::move(guard));
     if constexpr (std::is_void_v<T>) {
         post(result.error());
     } else {

@@ -39,7 +39,7 @@ public:
             const std::uint64_t sequence = index->sequence.load(std::memory_order_acquire);
             const auto lag = static_cast<std::int64_t>(sequence - position);
             if (lag == 0) {
-                if (tail_.compare_exchange_weak(position, position + 1, std::memory_order_relaxed)) {
+                if (tail_.compare_exchange_weak(position, position + 1)) {
                     break;
                 }
             } else if (lag < 0) {
@@ -54,6 +54,9 @@ public:
         index->sequence.store(position + 1, std::memory_order_seq_cst);
         return true;
     }
+
+    /// The number of calls, including those that are still being pushed. Only for the consumer.
+    [[nodiscard]] std::size_t size() const noexcept { return tail_.load() - head_; }
 
     /// True if no call is ready. Only for the consumer.
     [[nodiscard]] bool empty() const noexcept {

@@ -2,6 +2,7 @@
 
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/cluster/cluster_clock.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -17,7 +18,20 @@ constexpr net::nanoseconds slice = std::chrono::milliseconds(1);
 
 } // namespace
 
+void notifier::check_deadlines() {
+    const std::optional<std::uint64_t> left_us = changes_.check_deadlines();
+    if (!left_us) {
+        return next_expiry_.set(net::no_deadline);
+    }
+    // The timer is early, since a cluster clock that catches up is faster than the loop's.
+    constexpr std::uint64_t hour_us = 3'600'000'000;
+    const std::chrono::microseconds left(std::min(*left_us, hour_us));
+    next_expiry_.set(
+        net::later(loop_.now(), left > slice ? left - left / cluster_clock::slew_divisor : left));
+}
+
 void notifier::notify(bool has_sent) {
+    check_deadlines();
     if (changes_.empty() && peers_.empty()) {
         return;
     }
@@ -38,6 +52,7 @@ net::task<> notifier::run() {
             co_await net::sleep_for(net::nanoseconds(1));
         }
         is_postponed_ = false;
+        check_deadlines();
         deliver();
     }
 }
@@ -56,6 +71,7 @@ void notifier::deliver() {
         objects = std::min(2 * objects, objects_max);
     } while (changes_.is_delivering() && loop_.backend().now() - begun < slice);
     peers_.deliver(log_failed);
+    check_deadlines();
     if (!changes_.empty()) {
         next_turn_.set(loop_.now());
     }

@@ -23,7 +23,9 @@ class notifier {
 public:
     /// `owner` and `objects` must outlive the notifier. `has_unsent` returns true while frames wait for the kernel.
     notifier(net::loop& owner, object_store& objects, std::function<bool()> has_unsent)
-        : loop_(owner), has_unsent_(std::move(has_unsent)), changes_(objects), next_turn_(owner, is_due_) {}
+        : loop_(owner), has_unsent_(std::move(has_unsent)),
+          changes_(objects, [this] { next_turn_.set(loop_.now()); }), next_turn_(owner, is_due_),
+          next_expiry_(owner, is_due_) {}
 
     [[nodiscard]] change_feed& changes() noexcept { return changes_; }
 
@@ -36,6 +38,7 @@ public:
     [[nodiscard]] net::task<> run();
 
 private:
+    void check_deadlines();
     void deliver();
 
     net::loop& loop_;
@@ -46,6 +49,7 @@ private:
     bool is_postponed_ = false;
     net::event is_due_;
     net::event_timer next_turn_;
+    net::event_timer next_expiry_;
 };
 
 } // namespace phoenix::replication::detail

@@ -37,13 +37,14 @@ RULES = {
     ),
 }
 
-# Files in net/, each with the rules from which it is exempt. Add a file only if it cannot do its job otherwise.
+# Files, each with the rules from which it is exempt. Add a file only if it cannot do its job otherwise.
 ALLOWED = {
     "net/uring/*": ("clock", "random"),
     "net/asio/*": ("clock", "random"),
     "net/detail/machine.*": ("clock", "random"),
     "net/detail/resolver*": ("thread",),
     "net/detail/file_threads.*": ("thread",),
+    "replication/threads/*": ("clock", "thread"),
 }
 
 COMPILED = {kind: [re.compile(pattern) for pattern in patterns] for kind, patterns in RULES.items()}

@@ -16,7 +16,7 @@ from installed_headers import LIST
 
 GROUND = ("net", "crdt", "codec")
 # The layers of replication/, from the lowest to the highest. Layers on the same line must not include each other. Files directly in
-# replication/, such as node.hpp, and those in replication/detail/ are above all layers.
+# replication/, such as node.hpp, and those in replication/detail/ are above all layers. Only threads/ is above them.
 REPLICATION = (
     ("core",),
     ("telemetry",),
@@ -54,6 +54,8 @@ INCLUDE = re.compile(r"^[ \t]*#[ \t]*(?:include|import)[ \t]*([<\"])([^>\"\n]+)[
 
 def replication_layer(path):
     parts = path.split("/")
+    if parts[1] == "threads":
+        return TOP + 1, "threads"
     if len(parts) == 2 or parts[1] == "detail" or path in NODE_MEMBERS:
         name = VOCABULARY.get(parts[1].partition(".")[0])
         if name is None:

@@ -24,6 +24,9 @@ public:
     /// Removes the object with the earliest time and returns it, if that time has come.
     [[nodiscard]] std::optional<std::size_t> pop(std::uint64_t now);
 
+    /// Precondition: the index is not empty.
+    [[nodiscard]] std::uint64_t earliest() const noexcept { return order_.begin()->first; }
+
     [[nodiscard]] std::size_t size() const noexcept { return times_.size(); }
 
 private:

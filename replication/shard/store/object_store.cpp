@@ -48,7 +48,7 @@ object_store::~object_store() = default;
 stored_object& object_store::find_or_create(const object_type& type, std::string_view key) {
     const auto [object, is_new] = objects_.find_or_create(type, key);
     if (is_new) {
-        object.is_watched_ = find_watch(type, key) != nullptr;
+        object.is_watched_ = watcher_ != nullptr && watcher_->watches(object);
         object.start_above(used_);
     }
     return object;
@@ -87,6 +87,7 @@ stored_object* object_store::change_from_bytes(const object_type& type, std::str
             objects_.erase(object);
         } else {
             // The object may have changed before the exception.
+            note_replacement(object);
             note_change(object);
             note_removal(object, object.shows_nothing());
         }
@@ -165,40 +166,27 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
     const latest_version latest(*type, id, state);
     return *notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
         object.restore(latest.bytes.base, self_);
+        note_replacement(object);
         return true;
     }));
 }
 
-void object_store::add_watch(object_watch& added) {
-    PHOENIX_ASSERT(find_watch(added.type(), added.key()) == nullptr, "an object has at most one watch",
-                   added.key());
-    watches_.make_room();
-    watches_.insert(object_table::hash_of(added.type(), added.key()), &added);
-    if (stored_object* const found = objects_.find(added.type(), added.key())) {
-        found->is_watched_ = true;
+void object_store::note_replacement(const stored_object& object) const noexcept {
+    if (is_watched(object)) {
+        watcher_->replaced(object);
     }
 }
 
-void object_store::remove_watch(object_watch& gone) noexcept {
-    watches_.erase(object_table::hash_of(gone.type(), gone.key()), &gone);
-    if (stored_object* const found = objects_.find(gone.type(), gone.key())) {
-        found->is_watched_ = false;
+void object_store::compact(std::size_t index, std::span<const std::byte> stable) {
+    stored_object& object = objects_.at(index);
+    if (stable.empty()) {
+        object.compact();
+    } else {
+        object.compact(stable);
     }
-}
-
-object_watch* object_store::find_watch(const object_type& type, std::string_view key) const noexcept {
-    if (watches_.size() == 0) {
-        return nullptr;
+    if (is_watched(object)) {
+        watcher_->cleaned(object, cleanup_kind::compact, stable);
     }
-    object_watch* const* const found =
-        watches_.find(object_table::hash_of(type, key),
-                      [&](const object_watch* each) { return &each->type() == &type && each->key() == key; });
-    return found != nullptr ? *found : nullptr;
-}
-
-object_delta* object_store::watched_delta(const stored_object& object) const noexcept {
-    const object_watch* const watch = find_watch(object.type(), object.key());
-    return watch != nullptr ? watch->delta_.get() : nullptr;
 }
 
 void object_store::publish(std::size_t index, const stored_object& part) {
@@ -434,12 +422,13 @@ bool object_store::write_invisibly(std::size_t index, Write&& write) {
 bool object_store::fold(std::size_t index, fold_step step) {
     // The previous version of a type may be unable to represent folded counters.
     return write_invisibly(index, [&](stored_object& object) {
-        return is_current_everywhere(object.type()) && object.fold(self_, step);
+        return is_current_everywhere(object.type()) && object.fold(self_, step, delta_of(object));
     });
 }
 
 bool object_store::retire(std::size_t index, const crdt::byte_source& stable) {
-    return write_invisibly(index, [&](stored_object& object) { return object.retire(self_, stable); });
+    return write_invisibly(
+        index, [&](stored_object& object) { return object.retire(self_, stable, delta_of(object)); });
 }
 
 void object_store::remove(std::size_t index) {
@@ -454,6 +443,9 @@ void object_store::remove(std::size_t index) {
 bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
     stored_object& object = objects_.at(index);
     const bool is_bottom = object.collect(stable, self_);
+    if (is_watched(object)) {
+        watcher_->cleaned(object, cleanup_kind::collect, stable);
+    }
     if (!stable.empty()) {
         objects_.note_rebuild();
         if (is_bottom && !object.is_removed()) {
@@ -523,6 +515,7 @@ void object_store::drop_all() {
     for (std::size_t index = 0; index < objects_.indices(); ++index) {
         if (stored_object* const object = objects_.find_at(index)) {
             object->drop();
+            note_replacement(*object);
             note_change(*object);
             note_removal(*object, true);
             notify_elsewhere(object);

@@ -12,7 +12,6 @@
 // state are valid until the next change or turn of the event loop. Use only on the thread of its node.
 #pragma once
 
-#include <phoenix/crdt/core/hash_index.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/replication/core/error.hpp>
@@ -114,7 +113,7 @@ public:
                                           const crdt::byte_source& state);
 
     /// Replaces an object's state with one from a snapshot or a peer. Creates the object if needed. This counts as a
-    /// change made elsewhere, but subscribers get no delta. Pending changes are kept. Returns the object's index.
+    /// change made elsewhere. Pending changes are kept. Returns the object's index.
     /// Throws errc::unknown_type or crdt::decode_error without changing anything. Precondition: `state` contains all
     /// writes of this node's current incarnation to the object, except for pending changes.
     std::size_t restore(std::uint64_t type, std::string_view key, std::span<const std::byte> state);
@@ -122,11 +121,8 @@ public:
     /// Drops an object's tombstones, and other data that only lagging nodes need. Readers see no difference, and this
     /// does not count as a change. `stable` is the object's state (stored_object::write_state) at an earlier moment.
     /// Each member must have joined `stable`. This node must have joined all writes that a member made before that
-    /// member joined `stable`.
-    void compact(std::size_t index, std::span<const std::byte> stable) { objects_.at(index).compact(stable); }
-
-    /// Like the overload above, with the object's current state as `stable`.
-    void compact(std::size_t index) { objects_.at(index).compact(); }
+    /// member joined `stable`. No bytes stand for the current state.
+    void compact(std::size_t index, std::span<const std::byte> stable = {});
 
     /// Returns the ids of the types for which this node has skipped objects or changes, in ascending order. Data is
     /// skipped if its type is not registered here, or if it exceeds this node's limits.
@@ -313,12 +309,12 @@ public:
     /// Sets the store's only delta observer; null removes it.
     void set_delta_observer(delta_observer* observer) noexcept { delta_observer_ = observer; }
 
-    /// Registers a watch for an object, which need not exist yet. The watch must be removed before it is destroyed.
-    /// Precondition: the object has no other watch.
-    void add_watch(object_watch& added);
-    void remove_watch(object_watch& gone) noexcept;
+    /// Sets the store's only watcher; null removes it.
+    void set_watcher(store_watcher* watcher) noexcept { watcher_ = watcher; }
 
-    [[nodiscard]] object_watch* find_watch(const object_type& type, std::string_view key) const noexcept;
+    void set_watched(std::size_t index, bool is_watched) noexcept {
+        objects_.at(index).is_watched_ = is_watched;
+    }
 
 private:
     template <crdt::delta_crdt Value, class T>
@@ -377,11 +373,15 @@ private:
                       crdt::byte_writer& out);
 
     /// Returns null if no subscriber needs a delta of the object's changes.
-    [[nodiscard]] object_delta* delta_of(const stored_object& object) const noexcept {
-        return object.is_watched() ? watched_delta(object) : nullptr;
+    [[nodiscard]] object_delta* delta_of(const stored_object& object) const {
+        return is_watched(object) ? watcher_->delta_for(object) : nullptr;
     }
 
-    [[nodiscard]] object_delta* watched_delta(const stored_object& object) const noexcept;
+    [[nodiscard]] bool is_watched(const stored_object& object) const noexcept {
+        return object.is_watched() && watcher_ != nullptr;
+    }
+
+    void note_replacement(const stored_object& object) const noexcept;
     void note_pending(stored_object& object);
     void update_restriction() noexcept;
 
@@ -444,7 +444,7 @@ private:
     std::vector<change_observer*> observers_;
     std::vector<erasure_observer*> erasure_observers_;
     delta_observer* delta_observer_ = nullptr;
-    crdt::detail::hash_index<object_watch*> watches_;
+    store_watcher* watcher_ = nullptr;
 };
 
 } // namespace phoenix::replication

@@ -51,45 +51,26 @@ public:
     }
 };
 
-/// Marks an object that has subscribers, and collects its changes for them.
-///
-///   object_watch basket(types.at<text_set>(), "basket");
-///   basket.collect_deltas();
-///   objects.add_watch(basket);
-///   ...                                         // the object changes
-///   const auto delta = basket.take_delta();       // all changes since collect_deltas(), as one delta
-///
-/// Use only on the store's thread.
-class object_watch {
+enum class cleanup_kind : std::uint8_t { collect, compact };
+
+/// An observer of every step that changes the state of a watched object (object_store::set_watched), even if readers
+/// see no difference. It must not change any state.
+class store_watcher {
 public:
-    object_watch(const object_type& type, std::string key) noexcept : type_(type), key_(std::move(key)) {}
+    virtual ~store_watcher() = default;
 
-    object_watch(const object_watch&) = delete;
-    object_watch& operator=(const object_watch&) = delete;
-    ~object_watch() = default;
+    /// Decides whether a new object is watched.
+    [[nodiscard]] virtual bool watches(const stored_object& object) const noexcept = 0;
 
-    [[nodiscard]] const object_type& type() const noexcept { return type_; }
+    /// Called before a write or a join. Returns the delta into which the store joins the effect, or null.
+    [[nodiscard]] virtual object_delta* delta_for(const stored_object& object) = 0;
 
-    [[nodiscard]] const std::string& key() const noexcept { return key_; }
+    /// Called after a change that no delta describes.
+    virtual void replaced(const stored_object& object) noexcept = 0;
 
-    /// Starts to collect the object's changes for take_delta(). This makes each change more expensive.
-    void collect_deltas() {
-        if (delta_ == nullptr) {
-            delta_ = type_.create_delta();
-        }
-    }
-
-    /// Returns the join of all changes since the last call; null if collect_deltas() was not called.
-    [[nodiscard]] std::unique_ptr<object_delta> take_delta() {
-        return delta_ != nullptr ? std::exchange(delta_, type_.create_delta()) : nullptr;
-    }
-
-private:
-    friend class object_store;
-
-    const object_type& type_;
-    const std::string key_;
-    std::unique_ptr<object_delta> delta_;
+    /// Called after object_store::collect() or compact(), with their argument.
+    virtual void cleaned(const stored_object& object, cleanup_kind kind,
+                         const crdt::byte_source& stable) noexcept = 0;
 };
 
 } // namespace phoenix::replication

@@ -94,9 +94,10 @@ public:
     /// Returns true if the state is bottom afterwards.
     virtual bool collect(const crdt::byte_source& stable, const crdt::replica_id& here) = 0;
 
-    /// retire() and fold() return true if they have made a change, which is then pending.
-    virtual bool retire(const crdt::replica_id& here, const crdt::byte_source& stable) = 0;
-    virtual bool fold(const crdt::replica_id& here, fold_step step) = 0;
+    /// retire() and fold() return true if they have made a change, which is then pending, and added to `effect`.
+    virtual bool retire(const crdt::replica_id& here, const crdt::byte_source& stable,
+                        object_delta* effect) = 0;
+    virtual bool fold(const crdt::replica_id& here, fold_step step, object_delta* effect) = 0;
 
     /// Adds the change to `effect` if that is not null.
     virtual void remove_all(const crdt::replica_id& here, object_delta* effect) = 0;

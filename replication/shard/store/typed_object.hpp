@@ -218,18 +218,19 @@ public:
         return crdt::is_bottom(state_);
     }
 
-    bool retire(const crdt::replica_id& here, const crdt::byte_source& stable) override {
+    bool retire(const crdt::replica_id& here, const crdt::byte_source& stable,
+                object_delta* effect) override {
         if constexpr (crdt::retiring<T>) {
-            return with_state(stable,
-                              [&](const T& earlier) { return add_pending(state_.retire(here, earlier)); });
+            return with_state(
+                stable, [&](const T& earlier) { return add_pending(state_.retire(here, earlier), effect); });
         }
         return false;
     }
 
-    bool fold(const crdt::replica_id& here, fold_step step) override {
+    bool fold(const crdt::replica_id& here, fold_step step, object_delta* effect) override {
         if constexpr (crdt::foldable<T>) {
-            return add_pending(step == fold_step::prepare ? state_.prepare_fold(here)
-                                                          : state_.complete_fold(here));
+            return add_pending(
+                step == fold_step::prepare ? state_.prepare_fold(here) : state_.complete_fold(here), effect);
         }
         return false;
     }
@@ -295,11 +296,14 @@ private:
     }
 
     /// Returns false if the delta is bottom.
-    bool add_pending(const T& delta) {
+    bool add_pending(const T& delta, object_delta* effect) {
         if (crdt::is_bottom(delta)) {
             return false;
         }
         pending().join(delta);
+        if (effect != nullptr) {
+            static_cast<typed_delta<T>*>(effect)->delta.join(delta);
+        }
         return true;
     }
 

@@ -1,0 +1,261 @@
+// Copies of objects that follow their originals, at a cost in proportion to the changes. Events and views use them.
+//
+//   T copy = objects.read<T>("guests");
+//   subscription following = follow(changes, {.type = &type, .key = "guests", .snapshot = &snapshot_of<T>},
+//                                   [&](const shared_patch& patch) { apply_patch(copy, *patch); });
+//
+// A copy also repeats the garbage collection of its original, so the two stay equal.
+#pragma once
+
+#include <phoenix/crdt/byte_rope.hpp>
+#include <phoenix/crdt/core/key_hash.hpp>
+#include <phoenix/crdt/diff.hpp>
+#include <phoenix/replication/change.hpp>
+#include <phoenix/replication/shard/store/store_observers.hpp>
+
+#include <cstddef>
+#include <cstdint>
+#include <exception>
+#include <functional>
+#include <limits>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+namespace phoenix::replication {
+
+class change_feed;
+
+namespace detail {
+
+/// The steps from one state of an object to a later one.
+struct object_patch {
+    /// A call of object_store::collect() or compact().
+    struct cleanup {
+        cleanup_kind kind;
+        /// Empty for the state after the first step.
+        crdt::byte_rope stable;
+        crdt::replica_id here;
+    };
+
+    std::string key;
+    /// The first step: a typed_delta that is joined, or that replaces the state. May be null.
+    std::unique_ptr<object_delta> delta;
+    bool is_replacement = false;
+    std::optional<cleanup> then;
+    /// The cluster times of the first and the last change; 0 for a type without deadlines.
+    std::uint64_t first_time = 0;
+    std::uint64_t last_time = 0;
+
+    /// Precondition: `delta` is not null, and the object is a T.
+    template <class T>
+    [[nodiscard]] const T& state() const noexcept {
+        return static_cast<const typed_delta<T>&>(*delta).delta;
+    }
+};
+
+/// A patch that no longer changes, so that any thread may read it.
+using shared_patch = std::shared_ptr<const object_patch>;
+using patch_callback = std::function<void(const shared_patch&)>;
+
+struct follow_request {
+    const object_type* type = nullptr;
+    std::string key = {};
+    /// If set, the patches cover all objects whose keys begin with `key`, and start from bottom. Otherwise, they start
+    /// from the present state of the object, which the subscriber copies itself.
+    bool is_prefix = false;
+    /// Asks for a patch, possibly without steps, whenever a deadline passes.
+    bool wants_expiry = false;
+    std::unique_ptr<object_delta> (*snapshot)(const stored_object&) = nullptr;
+    /// Called once all objects under the prefix have had their first patch. May be empty.
+    std::function<void()> on_loaded = {};
+};
+
+// These two call change_feed, whose header is not installed.
+[[nodiscard]] subscription subscribe(change_feed& changes, const object_type& type, std::string key,
+                                     change_callback callback);
+[[nodiscard]] subscription follow(change_feed& changes, follow_request request, patch_callback callback);
+
+template <class T>
+[[nodiscard]] std::unique_ptr<object_delta> snapshot_of(const stored_object& object) {
+    auto copy = std::make_unique<typed_delta<T>>();
+    copy->delta = static_cast<const typed_object<T>&>(object).state();
+    return copy;
+}
+
+template <class T>
+void apply_cleanup(T& copy, const object_patch::cleanup& step) {
+    const T decoded = step.stable.size() == 0 ? T() : crdt::decode<T>(step.stable);
+    const T& stable = step.stable.size() == 0 ? copy : decoded;
+    if (step.kind == cleanup_kind::compact) {
+        crdt::compact(copy, stable);
+    } else if constexpr (crdt::collectable<T>) {
+        copy.collect(stable, step.here);
+    }
+}
+
+template <class T>
+void apply_patch(T& copy, const object_patch& patch) {
+    if (patch.is_replacement) {
+        copy = patch.state<T>();
+    } else if (patch.delta != nullptr) {
+        copy.join(patch.state<T>());
+    }
+    if (patch.then) {
+        apply_cleanup(copy, *patch.then);
+    }
+}
+
+// --- A stored state, as readers see it.
+
+inline constexpr std::uint64_t no_expiry = std::numeric_limits<std::uint64_t>::max();
+
+/// Ignores the deadline.
+template <class T>
+[[nodiscard]] const auto& value_in(const T& state) noexcept {
+    if constexpr (expirable<T>) {
+        return state.value();
+    } else {
+        return state;
+    }
+}
+
+/// The type that readers see of an object that was opened as a T.
+template <class T>
+using visible_type = std::remove_cvref_t<decltype(value_in(std::declval<const stored_type<T>&>()))>;
+
+/// Returns the cluster time from which the object does not exist; 0 if it was removed or never written.
+template <class T>
+[[nodiscard]] std::uint64_t end_of(const T& state) {
+    if constexpr (expirable<T>) {
+        return state.is_removed() ? 0 : state.deadline();
+    } else if constexpr (crdt::removable<T>) {
+        return state.is_removed() ? 0 : no_expiry;
+    } else {
+        return crdt::is_bottom(state) ? 0 : no_expiry;
+    }
+}
+
+template <class Value>
+[[nodiscard]] const Value& empty_value() {
+    static const Value empty{};
+    return empty;
+}
+
+/// Turns the patches of one object into events, with the help of a copy of the state that was reported last.
+template <class T>
+class event_source {
+public:
+    using value_type = visible_type<T>;
+    using callback = std::function<void(const value_type&, const change_event<value_type>&)>;
+
+    event_source() = default;
+
+    event_source(const T& state, std::uint64_t now) : state_(state), exists_(now < end_of(state)) {}
+
+    /// True if the source is as good as new.
+    [[nodiscard]] bool is_bottom() const { return crdt::is_bottom(state_); }
+
+    /// Applies the whole patch even if `notify` throws, and then rethrows the first exception.
+    void apply(const object_patch& patch, const callback& notify) {
+        std::exception_ptr failure;
+        const auto report = [&](change_kind kind, crdt::diff<value_type>&& difference) {
+            exists_ = kind == change_kind::added || kind == change_kind::changed;
+            try {
+                notify(exists_ ? value_in(state_) : empty_value<value_type>(),
+                       {std::move(difference), kind, patch.key});
+            } catch (...) {
+                failure = failure != nullptr ? failure : std::current_exception();
+            }
+        };
+        const auto expire = [&](std::uint64_t now) {
+            if (exists_ && end_of(state_) <= now) {
+                report(change_kind::expired, crdt::diff_between(value_in(state_), empty_value<value_type>()));
+            }
+        };
+
+        expire(patch.first_time);
+        if (!exists_) {
+            apply_patch(state_, patch);
+            if (patch.last_time < end_of(state_)) {
+                report(change_kind::added, crdt::diff_between(empty_value<value_type>(), value_in(state_)));
+            }
+        } else if (crdt::diff<value_type> difference = apply_and_diff(patch); is_removed()) {
+            report(change_kind::removed, std::move(difference));
+        } else if (!difference.empty()) {
+            report(change_kind::changed, std::move(difference));
+        }
+        expire(patch.last_time);
+        if (failure != nullptr) {
+            std::rethrow_exception(failure);
+        }
+    }
+
+private:
+    [[nodiscard]] bool is_removed() const { return end_of(value_in(state_)) == 0; }
+
+    [[nodiscard]] crdt::diff<value_type> apply_and_diff(const object_patch& patch) {
+        crdt::diff<value_type> difference;
+        if (patch.is_replacement) {
+            difference = crdt::diff_between(value_in(state_), value_in(patch.state<T>()));
+            state_ = patch.state<T>();
+        } else if (patch.delta != nullptr) {
+            if constexpr (expirable<T>) {
+                difference = state_.join_and_diff(patch.state<T>());
+            } else {
+                difference = crdt::join_and_diff(state_, patch.state<T>());
+            }
+        }
+        if (patch.then) {
+            apply_cleanup(state_, *patch.then);
+        }
+        return difference;
+    }
+
+    T state_;
+    /// True if the subscriber has last seen the value in `state_`, and false if it has seen bottom.
+    bool exists_ = false;
+};
+
+/// Reports the later changes of one object, whose state is `present` at the cluster time `now`.
+template <class T>
+[[nodiscard]] subscription watch_object(change_feed& changes, const object_type& type, std::string key,
+                                        const T& present, std::uint64_t now,
+                                        typename event_source<T>::callback callback) {
+    return follow(changes,
+                  {.type = &type, .key = std::move(key), .wants_expiry = true, .snapshot = &snapshot_of<T>},
+                  [source = event_source<T>(present, now), callback = std::move(callback)](
+                      const shared_patch& patch) mutable { source.apply(*patch, callback); });
+}
+
+/// Reports the present objects under a prefix, and their changes.
+template <class T>
+[[nodiscard]] subscription watch_prefix(change_feed& changes, const object_type& type, std::string prefix,
+                                        typename event_source<T>::callback callback,
+                                        std::function<void()> on_loaded) {
+    using source_table =
+        std::unordered_map<std::string, event_source<T>, crdt::detail::key_hash<std::string>>;
+    return follow(
+        changes,
+        {.type = &type,
+         .key = std::move(prefix),
+         .is_prefix = true,
+         .wants_expiry = true,
+         .snapshot = &snapshot_of<T>,
+         .on_loaded = std::move(on_loaded)},
+        [sources = source_table(), callback = std::move(callback)](const shared_patch& patch) mutable {
+            const auto found = sources.try_emplace(patch->key).first;
+            found->second.apply(*patch, callback);
+            if (found->second.is_bottom()) {
+                sources.erase(found);
+            }
+        });
+}
+
+} // namespace detail
+
+} // namespace phoenix::replication

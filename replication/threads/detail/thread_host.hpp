@@ -1,0 +1,134 @@
+// The implementation of node_thread: the thread, and the three ways into it.
+//
+// Calls and writes pass a bounded queue. Increments are summed up in a buffer. Requests of blocked threads, which are
+// few and must not be refused, are kept in a list. One coroutine serves all three, in slices of limited time.
+#pragma once
+
+#include <phoenix/net/core/post_queue.hpp>
+#include <phoenix/net/event.hpp>
+#include <phoenix/net/scope.hpp>
+#include <phoenix/replication/threads/detail/increment_buffer.hpp>
+#include <phoenix/replication/threads/detail/view_host.hpp>
+#include <phoenix/replication/threads/node_thread.hpp>
+
+#include <atomic>
+#include <cstdint>
+#include <deque>
+#include <exception>
+#include <functional>
+#include <future>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+namespace phoenix::replication::detail {
+
+/// node_thread documents the public functions.
+class thread_host {
+public:
+    using node_factory = std::function<std::unique_ptr<node>(net::loop&)>;
+
+    explicit thread_host(thread_options options);
+
+    /// If this throws, the thread has ended.
+    void start(const node_factory& make_node);
+    /// Stops and joins the thread. Call this once, before the destructor.
+    void join() noexcept;
+
+    void wait_until_caught_up();
+    void stop();
+    void request_stop() noexcept;
+    void submit(std::unique_ptr<call_job> call);
+    result<> submit(std::unique_ptr<write_job> write);
+    result<> submit(std::string_view key, const increment& added);
+    result<> flush(net::nanoseconds timeout);
+    [[nodiscard]] std::shared_ptr<const view_state> open_view(view_source source);
+
+private:
+    class entry;
+    using request = std::function<void()>;
+
+    struct write_failures {
+        result<> first;
+        std::uint64_t count = 0;
+    };
+
+    // --- On any thread.
+    /// Leaves `work` unchanged if it is refused.
+    template <class Work>
+    result<> enqueue(Work& work);
+    /// Runs `work` after all earlier calls and writes. Returns false if a stop has begun.
+    [[nodiscard]] bool ask(request work);
+    /// Precondition: the caller has an `entry`.
+    void signal() noexcept;
+    /// Returns false after the timeout.
+    [[nodiscard]] bool wait_for_views(net::nanoseconds timeout);
+    void expect_other_thread(std::string_view action) const;
+    result<> refusal() const;
+
+    // --- On the node's thread.
+    void run(const node_factory& make_node, std::promise<void>& started);
+    [[nodiscard]] static net::task<> serve(net::scope& children, thread_host* host);
+    [[nodiscard]] static net::task<> serve_calls(net::scope& tasks, thread_host* host);
+    [[nodiscard]] net::task<> pump();
+    /// Runs the jobs that are in the queue now, and then `sums_`.
+    [[nodiscard]] net::task<> drain();
+    [[nodiscard]] bool is_slice_over() noexcept;
+    void take_requests();
+    void execute(std::unique_ptr<call_job> call);
+    [[nodiscard]] net::task<> finish(std::unique_ptr<call_job> call, net::task<> rest);
+    void answer(call_job& call, std::exception_ptr error) noexcept;
+    template <class Write>
+    void execute(const std::string& key, std::uint64_t thread, Write write);
+    void execute(const increment_buffer::sum& sum);
+    void report(const std::string& key, std::uint64_t thread, const result<>& failure);
+    void log_callback_failure() noexcept;
+    /// Answers everything that a failure of the node has left behind.
+    void refuse_rest();
+
+    const thread_options options_;
+    const std::shared_ptr<view_domain> domain_ = std::make_shared<view_domain>();
+    net::detail::post_queue queue_;
+    increment_buffer increments_;
+
+    /// The number of threads that are handing over work. The loop exists until it is 0 after `is_closed_` was set.
+    std::atomic<std::size_t> entered_{0};
+    std::atomic<bool> is_closed_{false};
+    std::atomic<bool> is_signalled_{false};
+    /// True while a timer ensures the next collection of increments.
+    std::atomic<bool> is_collecting_{false};
+    std::atomic<bool> has_requests_{false};
+
+    /// The exception of node::run(). Other threads may read it once `has_failed_` is set.
+    std::exception_ptr failure_;
+    std::atomic<bool> has_failed_{false};
+
+    std::mutex mutex_;
+    // --- Guarded by `mutex_`.
+    std::vector<request> requests_;
+    /// By thread_number(), since that thread's last flush().
+    std::map<std::uint64_t, write_failures> write_failures_;
+
+    // --- Set before start() returns.
+    std::uint64_t own_thread_ = 0;
+    net::loop* loop_ = nullptr;
+    net::event* has_work_ = nullptr;
+
+    // --- Used only by the node's thread.
+    alignas(false_sharing_bytes) node* node_ = nullptr;
+    view_host* views_ = nullptr;
+    /// The tasks of calls; null once no more work is carried out.
+    net::scope* tasks_ = nullptr;
+    /// Collected increments. The last one is applied first.
+    std::vector<increment_buffer::sum> sums_;
+    /// Requests, each with the round of `increments_` that must be complete first.
+    std::deque<std::pair<std::uint64_t, request>> waiting_;
+    std::uint32_t jobs_ = 0;
+
+    std::shared_future<void> ended_;
+    std::thread thread_;
+};
+
+} // namespace phoenix::replication::detail

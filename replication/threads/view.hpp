@@ -1,0 +1,199 @@
+// Views let any thread read replicated state, without a lock or a system call.
+//
+//   const view<map<std::string, bool>> flags = thread.view_of<map<std::string, bool>>("flags");
+//   const prefix_view<counter> hits = thread.view_of_prefix<counter>("hits:");
+//   // on any thread:
+//   if (flags->contains("dark") && hits->get("hits:ann").value() < 100) { ... }
+//   const auto pinned = flags.read();                  // several reads of one state
+//   for (const auto& [name, is_on] : *pinned) { ... }
+//
+// A view shows a state that its node has had, usually less than a millisecond ago, and never returns to an earlier one.
+// Expired objects read as empty from their deadline on. Copies of a view are cheap, and share its data. A view may
+// outlive its node, and then keeps the last state.
+//
+// A view has two copies of its objects. Readers use one, while a background thread updates the other. A reader that
+// keeps its pin for long makes that thread build a further copy, but holds up neither the node nor other readers.
+// Sources: P. Ramalhete, A. Correia, Left-Right (2015); M. Michael, Hazard Pointers (2004).
+#pragma once
+
+#include <phoenix/crdt/core/key_hash.hpp>
+#include <phoenix/replication/threads/view_state.hpp>
+
+#include <boost/unordered/unordered_flat_map.hpp>
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace phoenix::replication {
+
+/// One state of a viewed object, which stays unchanged as long as this object exists. It may be moved to another
+/// thread, and must not outlive the last copy of its view.
+template <class Value>
+class pinned {
+public:
+    explicit pinned(const detail::view_state& state)
+        : pin_(state),
+          exists_(pin_->end == detail::no_expiry || (pin_->end != 0 && state.now() < pin_->end)) {}
+
+    /// False if the object was never written, was removed or has expired. Its value is then empty.
+    [[nodiscard]] bool exists() const noexcept { return exists_; }
+
+    [[nodiscard]] const Value* operator->() const {
+        return exists_ ? static_cast<const Value*>(pin_->value) : &detail::empty_value<Value>();
+    }
+
+    [[nodiscard]] const Value& operator*() const& { return *operator->(); }
+
+    /// The reference would outlive the pin, as in `for (auto& each : *view.read())`. Give the pin a name.
+    void operator*() const&& = delete;
+
+private:
+    detail::pin pin_;
+    bool exists_;
+};
+
+namespace detail {
+
+template <class T>
+class object_copy final : public view_copy {
+public:
+    explicit object_copy(T state) : state_(std::move(state)) { expose(); }
+
+    [[nodiscard]] std::unique_ptr<view_copy> clone() const override {
+        return std::make_unique<object_copy>(state_);
+    }
+
+    void apply(const object_patch& patch) override {
+        apply_patch(state_, patch);
+        expose();
+    }
+
+private:
+    void expose() {
+        value = &value_in(state_);
+        end = end_of(state_);
+    }
+
+    T state_;
+};
+
+template <class T>
+struct prefix_copy final : view_copy {
+    struct entry {
+        /// The result of end_of().
+        std::uint64_t end = 0;
+        T state;
+    };
+
+    struct hash : crdt::detail::key_hash<std::string> {
+        using is_transparent = void;
+    };
+
+    [[nodiscard]] std::unique_ptr<view_copy> clone() const override {
+        auto copy = std::make_unique<prefix_copy>();
+        copy->objects = objects;
+        return copy;
+    }
+
+    void apply(const object_patch& patch) override {
+        const auto found = objects.try_emplace(patch.key).first;
+        entry& changed = found->second;
+        apply_patch(changed.state, patch);
+        changed.end = end_of(changed.state);
+        if (changed.end == 0 && crdt::is_bottom(changed.state)) {
+            objects.erase(found);
+            if (constexpr std::size_t slots_kept = 1024;
+                objects.bucket_count() > slots_kept + 8 * objects.size()) {
+                objects.rehash(2 * objects.size());
+            }
+        }
+    }
+
+    boost::unordered_flat_map<std::string, entry, hash, std::equal_to<>> objects;
+};
+
+} // namespace detail
+
+/// Like `pinned`, for the objects under a prefix at one moment. Keys include the prefix. Pointers and references are
+/// valid as long as this object. Use it on one thread at a time.
+template <class T>
+class pinned_objects {
+public:
+    using value_type = detail::visible_type<T>;
+
+    explicit pinned_objects(const detail::view_state& state) : pin_(state), state_(&state) {}
+
+    /// Returns null if the object was never written, was removed or has expired.
+    [[nodiscard]] const value_type* find(std::string_view key) const {
+        const auto found = objects().find(key);
+        return found != objects().end() && exists(found->second.end) ? &detail::value_in(found->second.state)
+                                                                     : nullptr;
+    }
+
+    /// Like find(), but returns the empty value instead of null.
+    [[nodiscard]] const value_type& get(std::string_view key) const {
+        const value_type* const found = find(key);
+        return found != nullptr ? *found : detail::empty_value<value_type>();
+    }
+
+    /// Calls visit(key, value) for each object, in arbitrary order.
+    template <class Visit>
+    void for_each(Visit visit) const {
+        for (const auto& [key, entry] : objects()) {
+            if (exists(entry.end)) {
+                visit(key, detail::value_in(entry.state));
+            }
+        }
+    }
+
+    [[nodiscard]] const pinned_objects* operator->() const noexcept { return this; }
+
+private:
+    [[nodiscard]] const auto& objects() const noexcept {
+        return static_cast<const detail::prefix_copy<stored_type<T>>&>(*pin_).objects;
+    }
+
+    [[nodiscard]] bool exists(std::uint64_t end) const noexcept {
+        if (now_ == 0 && end != 0 && end != detail::no_expiry) {
+            now_ = state_->now();
+        }
+        return now_ < end;
+    }
+
+    detail::pin pin_;
+    const detail::view_state* state_;
+    /// The one time by which all deadlines are judged; 0 until it is needed.
+    mutable std::uint64_t now_ = 0;
+};
+
+/// A handle from node_thread. Any number of threads may read through the same handle.
+template <class Pinned>
+class basic_view {
+public:
+    explicit basic_view(std::shared_ptr<const detail::view_state> state) noexcept
+        : state_(std::move(state)) {}
+
+    /// Returns the latest state. Allocates memory only if hundreds of pins exist at once.
+    [[nodiscard]] Pinned read() const& { return Pinned(*state_); }
+
+    /// The pin would outlive the view. Give the view a name.
+    void read() const&& = delete;
+
+    /// Pins the latest state until the end of the expression. Don't keep pointers or references beyond that.
+    [[nodiscard]] Pinned operator->() const { return Pinned(*state_); }
+
+private:
+    std::shared_ptr<const detail::view_state> state_;
+};
+
+template <class T>
+using view = basic_view<pinned<detail::visible_type<T>>>;
+
+template <class T>
+using prefix_view = basic_view<pinned_objects<T>>;
+
+} // namespace phoenix::replication
