@@ -15,6 +15,7 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/core/splice_builder.hpp>
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/replica.hpp>
@@ -28,6 +29,7 @@
 #include <map>
 #include <ranges>
 #include <utility>
+#include <vector>
 
 namespace phoenix::crdt {
 
@@ -79,6 +81,50 @@ public:
     [[nodiscard]] auto begin() const { return std::views::values(entries_).begin(); }
 
     [[nodiscard]] auto end() const { return std::views::values(entries_).end(); }
+
+    // --- The hooks of diff.hpp.
+
+    /// Finds the index of a new entry by counting the entries that follow it.
+    [[nodiscard]] list_diff<Entry> join_and_diff(const append_log& delta) {
+        detail::splice_builder<Entry> splices;
+        const std::uint64_t until = delta.trimmed_.leq(trimmed_) ? 0 : delta.latest_trimmed();
+        std::size_t index = 0;
+        for (auto each = entries_.begin(); each != entries_.end() && each->first.first <= until;
+             ++each, ++index) {
+            if (delta.is_trimmed(each->first)) {
+                splices.remove(index, each->second);
+            }
+        }
+        std::vector<position> added;
+        for (const auto& [where, entry] : delta.entries_) {
+            if (!covers(where, entry)) {
+                added.push_back(where);
+                if (const auto replaced = entries_.find(where); replaced != entries_.end()) {
+                    splices.remove(static_cast<std::size_t>(std::distance(entries_.begin(), replaced)),
+                                   replaced->second);
+                }
+            }
+        }
+        join(delta);
+        index = size();
+        for (auto each = entries_.rbegin(); !added.empty(); ++each) {
+            --index;
+            if (each->first == added.back()) {
+                splices.insert(index, each->second);
+                added.pop_back();
+            }
+        }
+        return std::move(splices).finish();
+    }
+
+    [[nodiscard]] list_diff<Entry> diff_to(const append_log& after) const {
+        detail::splice_builder<Entry> splices;
+        for_each_missing_in(after,
+                            [&](std::size_t index, const Entry& each) { splices.remove(index, each); });
+        after.for_each_missing_in(*this,
+                                  [&](std::size_t index, const Entry& each) { splices.insert(index, each); });
+        return std::move(splices).finish();
+    }
 
     // --- The requirements of delta_crdt (lattice.hpp).
 
@@ -154,6 +200,19 @@ private:
             throw_error(errc::limit_exceeded, "appending to a log: expected a Lamport time below 2^64 - 1");
         }
         return latest + 1;
+    }
+
+    /// Calls visit(index, entry) for each entry that `other` lacks.
+    template <class Visitor>
+    void for_each_missing_in(const append_log& other, Visitor&& visit) const {
+        std::size_t index = 0;
+        for (const auto& [where, entry] : entries_) {
+            const auto found = other.entries_.find(where);
+            if (found == other.entries_.end() || !detail::looks_same(entry, found->second)) {
+                visit(index, entry);
+            }
+            ++index;
+        }
     }
 
     void drop_trimmed(std::uint64_t until) {

@@ -144,6 +144,9 @@ public:
             what);
     }
 
+    /// See diff.hpp.
+    [[nodiscard]] std::int64_t observe() const noexcept { return value(); }
+
     void explain(explanation& facts) const { rights_.explain(facts); }
 
     friend bool operator==(const bounded_counter&, const bounded_counter&) = default;

@@ -20,6 +20,7 @@
 #include <phoenix/crdt/core/causal_edit.hpp>
 #include <phoenix/crdt/core/dot_store.hpp>
 #include <phoenix/crdt/core/short_vector.hpp>
+#include <phoenix/crdt/core/store_diff.hpp>
 #include <phoenix/crdt/core/store_members.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
@@ -122,6 +123,26 @@ public:
     }
 
     void keep_only(std::span<const replica_id> writers);
+
+    // --- The hooks of diff.hpp.
+
+    [[nodiscard]] diff<Store> join_and_diff(const Derived& delta)
+        requires detail::diffable_store<Store>
+    {
+        const detail::join_scope scope(context_, delta.context_);
+        diff<Store> changes = detail::start_diff(store_, delta.store_, {context_, &scope});
+        static_cast<Derived&>(*this).join(delta);
+        detail::finish_diff(changes, store_, context_);
+        return changes;
+    }
+
+    [[nodiscard]] diff<Store> diff_to(const Derived& after) const
+        requires detail::diffable_store<Store>
+    {
+        diff<Store> changes = detail::start_diff(store_, after.store_, {context_, nullptr});
+        detail::finish_diff(changes, after.store_, after.context_);
+        return changes;
+    }
 
     // --- Other functions.
 

@@ -49,6 +49,11 @@ class composite_store : public detail::store_members<composite_store<Fields>> {
         using type = std::variant<typename Field::member_type::operation..., counter_operations::reset>;
     };
 
+    template <class... Field>
+    static std::conditional_t<(... && detail::diffable_store<typename Field::member_type>),
+                              struct_diff<Fields>, void>
+    diff_of_fields(const std::tuple<Field...>&);
+
 public:
     class editor;
     class view;
@@ -62,6 +67,23 @@ public:
 
     [[nodiscard]] bool is_present() const noexcept {
         return over([&](const auto&... each) { return (... || detail::is_present(fields_.*each.member)); });
+    }
+
+    /// See core/store_diff.hpp.
+    using diff_type = decltype(diff_of_fields(Fields::fields()));
+
+    [[nodiscard]] struct_diff<Fields> start_diff(const composite_store& theirs,
+                                                 const detail::diff_scope& scope) const {
+        struct_diff<Fields> changes;
+        struct_diff<Fields>::for_each(changes, [&](auto member, auto& part) {
+            part = detail::start_diff(fields_.*member, theirs.fields_.*member, scope);
+        });
+        return changes;
+    }
+
+    void finish_diff(struct_diff<Fields>& changes, const causal_context& context) const {
+        struct_diff<Fields>::for_each(
+            changes, [&](auto member, auto& part) { detail::finish_diff(part, fields_.*member, context); });
     }
 
     void explain(explanation& facts, const causal_context& context) const {

@@ -11,6 +11,7 @@
 // wrote it before the expiry. The type reads no clock; times may have any unit.
 #pragma once
 
+#include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/mv_register.hpp>
 
@@ -47,6 +48,9 @@ public:
         static const T bottom;
         return now < deadline() ? value_ : bottom;
     }
+
+    /// Returns the wrapped state, even after the deadline.
+    [[nodiscard]] const T& value() const noexcept { return value_; }
 
     /// True if readers see anything at this time.
     [[nodiscard]] bool exists(std::uint64_t now) const { return !is_removed() && now < deadline(); }
@@ -156,6 +160,15 @@ public:
         fresh.deadline_ = deadline_.delta_and_merge(theirs.deadline_);
         return fresh;
     }
+
+    /// Joins the value and the deadline, and returns the change of value(). See diff.hpp.
+    [[nodiscard]] diff<T> join_and_diff(const expiring& delta) {
+        diff<T> changes = crdt::join_and_diff(value_, delta.value_);
+        deadline_.join(delta.deadline_);
+        return changes;
+    }
+
+    [[nodiscard]] diff<T> diff_to(const expiring& after) const { return diff_between(value_, after.value_); }
 
     [[nodiscard]] bool leq(const expiring& theirs) const {
         return value_.leq(theirs.value_) && deadline_.leq(theirs.deadline_);

@@ -84,6 +84,9 @@ public:
         return set(here, std::get<typename operations::set>(what).value);
     }
 
+    /// See diff.hpp.
+    [[nodiscard]] std::optional<Value> observe() const { return value(); }
+
     void explain(explanation& facts) const {
         if (value_) {
             facts.add(explanation::verdict::stands, value_text(*value_), "the best value that was set");

@@ -64,6 +64,9 @@ public:
 
     [[nodiscard]] explicit operator bool() const noexcept { return is_enabled(); }
 
+    /// See core/store_diff.hpp.
+    [[nodiscard]] bool observe(const causal_context& /*context*/) const noexcept { return is_enabled(); }
+
     void explain(explanation& facts, const causal_context& context) const;
 };
 
@@ -110,6 +113,9 @@ public:
     [[nodiscard]] bool is_enabled() const noexcept { return inner_.empty(); }
 
     [[nodiscard]] explicit operator bool() const noexcept { return is_enabled(); }
+
+    /// See core/store_diff.hpp.
+    [[nodiscard]] bool observe(const causal_context& /*context*/) const noexcept { return is_enabled(); }
 
     void explain(explanation& facts, const causal_context& context) const;
 };

@@ -94,6 +94,9 @@ public:
 
     [[nodiscard]] static folding_counter read(byte_reader& in);
 
+    /// See diff.hpp.
+    [[nodiscard]] std::int64_t observe() const noexcept { return value(); }
+
     void explain(explanation& facts) const {
         shares_.explain(facts, shares::up, "increments");
         shares_.explain(facts, shares::down, "decrements");

@@ -47,6 +47,9 @@ public:
         return increment(here, std::get<operations::increment>(what).amount);
     }
 
+    /// See diff.hpp.
+    [[nodiscard]] std::uint64_t observe() const noexcept { return value(); }
+
     void explain(explanation& facts) const;
 };
 

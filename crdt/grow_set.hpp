@@ -17,6 +17,7 @@
 #include <phoenix/crdt/core/set_operations.hpp>
 #include <phoenix/crdt/core/sorted_keys.hpp>
 #include <phoenix/crdt/core/state_editor.hpp>
+#include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
@@ -81,6 +82,21 @@ public:
             }
         }
         return fresh;
+    }
+
+    /// See diff.hpp.
+    [[nodiscard]] set_diff<Element> join_and_diff(const grow_set& delta) {
+        set_diff<Element> changes;
+        for (const Element& each : delta) {
+            detail::note_element(changes, *this, each);
+        }
+        join(delta);
+        detail::finish_set(changes, *this);
+        return changes;
+    }
+
+    [[nodiscard]] set_diff<Element> diff_to(const grow_set& after) const {
+        return detail::diff_sets(*this, after);
     }
 
     [[nodiscard]] bool leq(const grow_set& theirs) const {

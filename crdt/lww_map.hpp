@@ -26,6 +26,7 @@
 #include <phoenix/crdt/core/sorted_keys.hpp>
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/core/write_stamp.hpp>
+#include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
@@ -204,6 +205,25 @@ public:
             }
         }
         return fresh;
+    }
+
+    /// See diff.hpp.
+    [[nodiscard]] map_diff<Key, Value> join_and_diff(const lww_map& delta) {
+        map_diff<Key, Value> changes;
+        for (const entry& each : delta.entries_) {
+            const entry* const mine = entries_.find(each.key);
+            if (mine == nullptr || compare(each, *mine) > 0) {
+                detail::add_entry(changes, each.key, find(each.key), delta.find(each.key));
+            }
+        }
+        detail::sort_by_key(changes);
+        join(delta);
+        return changes;
+    }
+
+    [[nodiscard]] map_diff<Key, Value> diff_to(const lww_map& after) const {
+        return detail::diff_maps<map_diff<Key, Value>>(
+            *this, after, [](const lww_map& map, const Key& key) { return map.find(key); });
     }
 
     [[nodiscard]] bool leq(const lww_map& theirs) const {

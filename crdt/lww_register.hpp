@@ -132,6 +132,9 @@ public:
         return set(here, write.value, write.time);
     }
 
+    /// See diff.hpp.
+    [[nodiscard]] std::optional<Value> observe() const { return value(); }
+
     void explain(explanation& facts) const {
         if (value_) {
             facts.add(explanation::verdict::stands, value_text(*value_), "last set " + to_string(stamp_));

@@ -24,6 +24,7 @@
 #include <string>
 #include <utility>
 #include <variant>
+#include <vector>
 
 namespace phoenix::crdt {
 
@@ -81,6 +82,12 @@ public:
         const mv_register_store* store_;
         const causal_context* context_;
     };
+
+    /// See core/store_diff.hpp.
+    [[nodiscard]] std::vector<Value> observe(const causal_context& context) const {
+        const auto all = view(*this, context).values();
+        return std::vector<Value>(all.begin(), all.end());
+    }
 
     void explain(explanation& facts, const causal_context& context) const {
         for (const auto& [by, value] : view(*this, context).siblings()) {

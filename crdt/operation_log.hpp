@@ -176,6 +176,9 @@ public:
                found->second.timestamp->contains(earlier);
     }
 
+    /// See diff.hpp.
+    [[nodiscard]] auto observe() const { return value(); }
+
     void join(const operation_log& theirs) { merge(theirs, nullptr); }
 
     [[nodiscard]] operation_log delta_and_merge(const operation_log& theirs) {

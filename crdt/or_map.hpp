@@ -31,6 +31,7 @@
 
 #include <concepts>
 #include <cstddef>
+#include <optional>
 #include <span>
 #include <string_view>
 #include <type_traits>
@@ -112,6 +113,48 @@ public:
     /// Number of absent keys whose stores are still kept, for example to remember a reset.
     [[nodiscard]] std::size_t hidden() const noexcept { return this->inner_.size() - size(); }
 
+    /// See core/store_diff.hpp.
+    using diff_type = typename detail::diff_of_map<Key, diff<Child>>::type;
+
+    /// Notes present keys as removed, and absent ones as added.
+    [[nodiscard]] diff_type start_diff(const or_map_store& theirs, const detail::diff_scope& scope) const {
+        diff_type changes;
+        this->inner_.for_each_affected(theirs.inner_, scope.join, [&](const Key& key) {
+            const Child& mine = store_of(key);
+            if constexpr (has_nested_diffs) {
+                (detail::is_present(mine) ? changes.removed : changes.added)
+                    .push_back({key, detail::start_diff(mine, theirs.store_of(key), scope)});
+            } else if (auto before = observe_entry(mine, scope.context)) {
+                changes.removed.push_back({key, std::move(*before)});
+            } else {
+                changes.added.push_back({key, {}});
+            }
+        });
+        return changes;
+    }
+
+    template <std::same_as<diff_type> Diff>
+    void finish_diff(Diff& changes, const causal_context& context) const {
+        Diff candidates = std::exchange(changes, {});
+        for (const bool was_present : {false, true}) {
+            for (auto& each : was_present ? candidates.removed : candidates.added) {
+                const Child& mine = store_of(each.key);
+                if constexpr (has_nested_diffs) {
+                    detail::finish_diff(each.diff, mine, context);
+                    if (detail::is_present(mine) != was_present) {
+                        (was_present ? changes.removed : changes.added).push_back(std::move(each));
+                    } else if (was_present && !each.diff.empty()) {
+                        changes.changed.push_back(std::move(each));
+                    }
+                } else {
+                    detail::add_entry(changes, each.key, was_present ? &each.value : nullptr,
+                                      observe_entry(mine, context));
+                }
+            }
+        }
+        detail::sort_by_key(changes);
+    }
+
     void explain(explanation& facts, const causal_context& context) const {
         for (const auto* each : this->inner_.sorted()) {
             facts.path.push_back(value_text(each->key));
@@ -121,6 +164,21 @@ public:
     }
 
 private:
+    static constexpr bool has_nested_diffs = std::same_as<diff_type, nested_map_diff<Key, diff<Child>>>;
+
+    /// Returns the value that a map_diff has for this store, or std::nullopt if its key is absent.
+    [[nodiscard]] static auto observe_entry(const Child& store, const causal_context& context) {
+        using result = std::optional<decltype(diff_type::entry::value)>;
+        return detail::is_present(store) ? result(detail::unboxed(store).observe(context)) : result();
+    }
+
+    /// Returns an empty store for an unknown key.
+    [[nodiscard]] const Child& store_of(const Key& key) const {
+        static const Child nothing;
+        const Child* const found = this->inner_.find(key);
+        return found != nullptr ? *found : nothing;
+    }
+
     [[nodiscard]] const Child* find_present(detail::sought<Key> key) const {
         const Child* const found = this->inner_.find(key);
         return found != nullptr && detail::is_present(*found) ? found : nullptr;

@@ -94,6 +94,21 @@ public:
         this->inner_.replace(element, d, [&](const detail::dot_set& old) { old.for_each_dot(gone); });
     }
 
+    /// See core/store_diff.hpp.
+    using diff_type = set_diff<Element>;
+
+    [[nodiscard]] diff_type start_diff(const or_set_store& theirs, const detail::diff_scope& scope) const {
+        diff_type changes;
+        this->inner_.for_each_affected(theirs.inner_, scope.join, [&](const Element& each) {
+            detail::note_element(changes, *this, each);
+        });
+        return changes;
+    }
+
+    void finish_diff(diff_type& changes, const causal_context& /*context*/) const {
+        detail::finish_set(changes, *this);
+    }
+
     void explain(explanation& facts, const causal_context& context) const {
         for (const auto* each : this->inner_.sorted()) {
             std::vector<dot> by;

@@ -59,6 +59,10 @@ public:
     }
 
     pn_counter apply(const replica_id& here, const operation& what);
+
+    /// See diff.hpp.
+    [[nodiscard]] std::int64_t observe() const noexcept { return value(); }
+
     void explain(explanation& facts) const;
 
 private:

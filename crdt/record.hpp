@@ -22,6 +22,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/core/field.hpp>
 #include <phoenix/crdt/core/state_editor.hpp>
+#include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
@@ -98,6 +99,25 @@ public:
                        crdt::delta_and_merge(fields_.*field.member, theirs.fields_.*field.member)));
         });
         return fresh;
+    }
+
+    /// See diff.hpp.
+    [[nodiscard]] struct_diff<Struct> join_and_diff(const record& delta) {
+        struct_diff<Struct> changes;
+        struct_diff<Struct>::for_each(changes, [&](auto member, auto& part) {
+            if (!crdt::is_bottom(delta.fields_.*member)) {
+                part = crdt::join_and_diff(fields_.*member, delta.fields_.*member);
+            }
+        });
+        return changes;
+    }
+
+    [[nodiscard]] struct_diff<Struct> diff_to(const record& after) const {
+        struct_diff<Struct> changes;
+        struct_diff<Struct>::for_each(changes, [&](auto member, auto& part) {
+            part = diff_between(fields_.*member, after.fields_.*member);
+        });
+        return changes;
     }
 
     void compact(const record& stable) {

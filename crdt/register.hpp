@@ -140,6 +140,12 @@ public:
         const causal_context* context_;
     };
 
+    /// See core/store_diff.hpp.
+    [[nodiscard]] std::optional<Value> observe(const causal_context& context) const {
+        const Value* const found = view(*this, context).value();
+        return found != nullptr ? std::optional<Value>(std::in_place, *found) : std::nullopt;
+    }
+
     void explain(explanation& facts, const causal_context& context) const {
         const entry* const winner = visible(context);
         for (const entry* const each : detail::siblings_by_dot(this->inner_, context)) {

@@ -75,6 +75,9 @@ public:
     /// Drops completely reset shares. Then drops each reset whose floors no longer apply to any share.
     void compact(const detail::stable_dots& stable, detail::dot_changes& changes);
 
+    /// See core/store_diff.hpp.
+    [[nodiscard]] std::int64_t observe(const causal_context& /*context*/) const noexcept { return value(); }
+
     void explain(explanation& facts, const causal_context& context) const;
 
     [[nodiscard]] static constexpr auto members() noexcept {

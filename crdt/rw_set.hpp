@@ -108,6 +108,21 @@ public:
 
     [[nodiscard]] iterator end() const noexcept { return {this->inner_.end(), this->inner_.end()}; }
 
+    /// See core/store_diff.hpp.
+    using diff_type = set_diff<Element>;
+
+    [[nodiscard]] diff_type start_diff(const rw_set_store& theirs, const detail::diff_scope& scope) const {
+        diff_type changes;
+        this->inner_.for_each_affected(theirs.inner_, scope.join, [&](const Element& each) {
+            detail::note_element(changes, *this, each);
+        });
+        return changes;
+    }
+
+    void finish_diff(diff_type& changes, const causal_context& /*context*/) const {
+        detail::finish_set(changes, *this);
+    }
+
     void explain(explanation& facts, const causal_context& context) const {
         const auto expanded = [&](const detail::dot_set& dots) {
             std::vector<dot> list;

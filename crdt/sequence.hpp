@@ -33,6 +33,7 @@
 #pragma once
 
 #include <phoenix/crdt/core/sequence_state.hpp>
+#include <phoenix/crdt/core/splice_builder.hpp>
 #include <phoenix/crdt/core/state_editor.hpp>
 
 #include <boost/container/vector.hpp>
@@ -69,11 +70,6 @@ struct sequence_position {
 };
 
 namespace detail {
-
-template <class Value>
-concept character =
-    std::same_as<Value, char> || std::same_as<Value, char8_t> || std::same_as<Value, char16_t> ||
-    std::same_as<Value, char32_t> || std::same_as<Value, wchar_t>;
 
 /// Appends a character as UTF-8. Invalid characters become U+FFFD.
 void append_utf8(std::string& text, char32_t character);
@@ -219,11 +215,27 @@ public:
     /// index where that element would be. Returns nothing if the neighbour has not arrived yet or is hidden.
     [[nodiscard]] std::optional<std::uint64_t> index_of(const position& slot) const;
 
+    /// See diff.hpp.
+    [[nodiscard]] list_diff<Value> join_and_diff(const sequence& delta);
+    [[nodiscard]] list_diff<Value> diff_to(const sequence& after) const;
+
     void explain(explanation& facts) const;
 
 private:
     sequence insert_values(const replica_id& here, std::uint64_t index, std::span<const Value> values);
     void check_range(std::uint64_t index, std::uint64_t count) const;
+
+    /// Calls `visit(index, value)` for each visible element with one of these counters.
+    template <class Visitor>
+    void for_each_visible(detail::replica_slot slot, detail::interval counters, Visitor&& visit) const {
+        tree_.for_each_in(slot, counters, [&](const detail::sequence_span& span) {
+            if (const auto first = tree_.index_of(span.first); first && span.live) {
+                for (std::uint64_t index = *first; index < *first + span.length; ++index) {
+                    visit(index, (*this)[index]);
+                }
+            }
+        });
+    }
 
     /// Calls `visit(span, values)` for each contiguous part of the visible elements, in order.
     template <class Visitor>
@@ -402,6 +414,60 @@ std::optional<std::uint64_t> sequence<Value>::index_of(const position& chosen_po
         ++*index;
     }
     return index;
+}
+
+template <class Value>
+    requires std::regular<Value> && byte_value<Value>
+list_diff<Value> sequence<Value>::join_and_diff(const sequence& delta) {
+    if (this->is_bottom()) {
+        this->join(delta);
+        return sequence().diff_to(*this);
+    }
+    detail::splice_builder<Value> splices;
+    delta.tree_.for_each([&](const detail::sequence_span& span) {
+        const detail::replica_slot slot = seen_.find_slot(delta.seen_.replica(span.slot()));
+        if (!span.live && slot != detail::no_slot) {
+            for_each_visible(slot, span.counters(),
+                             [&](std::uint64_t index, const Value& each) { splices.remove(index, each); });
+        }
+    });
+    std::vector<detail::sequence_span> placed;
+    this->merge(delta, nullptr, [&](detail::sequence_span span) {
+        span.first = this->slotted(span.first, delta);
+        span.parent = this->slotted(span.parent, delta);
+        tree_.list_placed_by(span, placed);
+    });
+    for (const detail::sequence_span& span : placed) {
+        for_each_visible(span.slot(), span.counters(),
+                         [&](std::uint64_t index, const Value& each) { splices.insert(index, each); });
+    }
+    return std::move(splices).finish();
+}
+
+template <class Value>
+    requires std::regular<Value> && byte_value<Value>
+list_diff<Value> sequence<Value>::diff_to(const sequence& after) const {
+    detail::splice_builder<Value> splices;
+    std::uint64_t next = 0;
+    const auto insert_until = [&](std::uint64_t until) {
+        for (; next < until; ++next) {
+            splices.insert(next, after[next]);
+        }
+    };
+    for (std::uint64_t index = 0; index < size(); ++index) {
+        const position element = position_at(index);
+        const auto found = after.index_of(element);
+        // Unrelated states may use the same ids for other values, or in another order.
+        if (found && *found >= next && after.position_at(*found) == element &&
+            after[*found] == (*this)[index]) {
+            insert_until(*found);
+            ++next;
+        } else {
+            splices.remove(index, (*this)[index]);
+        }
+    }
+    insert_until(after.size());
+    return std::move(splices).finish();
 }
 
 template <class Value>

@@ -19,6 +19,7 @@
 #include <phoenix/crdt/core/set_operations.hpp>
 #include <phoenix/crdt/core/sorted_keys.hpp>
 #include <phoenix/crdt/core/state_editor.hpp>
+#include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
@@ -97,6 +98,24 @@ public:
             theirs, [&](const Element& each) { fresh.live_.insert(each); },
             [&](const Element& each) { fresh.removed_.insert(each); });
         return fresh;
+    }
+
+    /// See diff.hpp.
+    [[nodiscard]] set_diff<Element> join_and_diff(const two_phase_set& delta) {
+        set_diff<Element> changes;
+        for (const Element& each : delta.live_) {
+            detail::note_element(changes, *this, each);
+        }
+        for (const Element& each : delta.removed_) {
+            detail::note_element(changes, *this, each);
+        }
+        join(delta);
+        detail::finish_set(changes, *this);
+        return changes;
+    }
+
+    [[nodiscard]] set_diff<Element> diff_to(const two_phase_set& after) const {
+        return detail::diff_sets(*this, after);
     }
 
     [[nodiscard]] bool leq(const two_phase_set& theirs) const {

@@ -227,6 +227,35 @@ public:
         entries_.tidy();
     }
 
+    /// Calls visit(key) once for each key that a join with `theirs` may change. Scans this map only if that join would
+    /// scan or index it, too. If `scope` is null, visits all keys of both maps.
+    template <class Visitor>
+    void for_each_affected(const dot_map& theirs, const join_scope* scope, Visitor&& visit) const {
+        for (const entry& each : theirs) {
+            visit(each.key);
+        }
+        if (scope != nullptr && !scope->overlap()) {
+            return;
+        }
+        const auto visit_mine = [&](const entry& each) {
+            if (!theirs.contains(each.key)) {
+                visit(each.key);
+            }
+        };
+        if (scope != nullptr && entries_.prefers_index(scope->their_count())) {
+            for (const std::uint32_t index :
+                 entries_.indices_of(scope->theirs(), scope->to_mine(), [](compact_dot) { return true; })) {
+                visit_mine(entries_.at(index));
+            }
+            return;
+        }
+        for (const entry& each : entries_) {
+            if (scope == nullptr || may_lose_dots(each.store, *scope)) {
+                visit_mine(each);
+            }
+        }
+    }
+
     [[nodiscard]] dot_map restricted(const slot_map& slots, const causal_context& wanted) const {
         dot_map kept;
         const auto keep = [&](const entry& each) {
@@ -370,14 +399,25 @@ private:
         }
     }
 
-    /// Scans all entries, and calls drop_at() for each entry that holds a dot seen by `theirs`.
+    /// False only if the other side of the join has seen none of the store's dots.
+    [[nodiscard, gnu::always_inline]] static bool may_lose_dots(const Store& store, const join_scope& scope) {
+        if constexpr (requires { store.nested_keys(); }) {
+            // A large nested set or map finds the dots faster in its own index.
+            constexpr std::size_t most_scanned = 64;
+            if (store.nested_keys() > most_scanned) {
+                return true;
+            }
+        }
+        bool any = false;
+        store.for_each_dot([&](compact_dot each) { any = any || scope.they_saw(each); });
+        return any;
+    }
+
+    /// Scans all entries, and calls drop_at() for each entry that may hold a dot seen by `theirs`.
     void drop_removed(const dot_map& theirs, const join_scope& scope, dot_changes& changes) {
         // Backwards, because in a small map the last entry takes the place of a removed one.
         for (auto index = static_cast<std::uint32_t>(entries_.indices()); index-- > 0;) {
-            bool any = false;
-            entries_.at(index).store.for_each_dot(
-                [&](compact_dot each) { any = any || scope.they_saw(each); });
-            if (any) {
+            if (may_lose_dots(entries_.at(index).store, scope)) {
                 drop_at(index, theirs, scope, changes);
             }
         }

@@ -30,6 +30,24 @@ void sequence_tree::add(const sequence_span& added, const causal_context& contex
     }
 }
 
+void sequence_tree::list_placed_by(const sequence_span& added, std::vector<sequence_span>& placed) const {
+    const position parent = find(added.parent);
+    if (!is_root(added.parent) && (parent.node == none || waits(parent.node))) {
+        return;
+    }
+    placed.push_back(added);
+    for (std::size_t index = placed.size() - 1; index < placed.size(); ++index) {
+        const sequence_span parents = placed[index];
+        waiting_.for_each_from(parents.first.word(), [&](const span_index::entry& each) {
+            const bool is_child = each.key < parents.first.word() + parents.length;
+            if (is_child) {
+                placed.push_back(nodes_[each.node].span);
+            }
+            return is_child;
+        });
+    }
+}
+
 /// Extends the parent's span if the new elements continue it, as in continued typing. Otherwise returns false.
 bool sequence_tree::extend(position parent, const sequence_span& added) {
     node& mine = nodes_[parent.node];

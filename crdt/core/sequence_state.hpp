@@ -73,6 +73,11 @@ protected:
     /// True for types whose values are serialized as one raw byte each.
     static constexpr bool raw = sizeof(Value) == 1 && std::integral<Value> && !std::same_as<Value, bool>;
 
+    /// Joins `theirs`, and adds the new part to `fresh` unless that is null. Calls on_new(span) before it takes a span
+    /// of `theirs`, unless this state is bottom.
+    template <class OnNew>
+    void merge(const Derived& theirs, Derived* fresh, OnNew on_new);
+
     /// Copies the elements of `span` from another state. Precondition: none of them is present here.
     void take(const sequence_state& from, const sequence_span& span);
 
@@ -88,7 +93,10 @@ protected:
     sequence_values<Value> values_;
 
 private:
-    void merge(const Derived& theirs, Derived* fresh);
+    void merge(const Derived& theirs, Derived* fresh) {
+        merge(theirs, fresh, [](const sequence_span&) {});
+    }
+
     [[nodiscard]] bool equals(const sequence_state& other) const;
 };
 
@@ -109,7 +117,8 @@ void sequence_state<Derived, Value>::take(const sequence_state& from, const sequ
 }
 
 template <class Derived, class Value>
-void sequence_state<Derived, Value>::merge(const Derived& theirs, Derived* fresh) {
+template <class OnNew>
+void sequence_state<Derived, Value>::merge(const Derived& theirs, Derived* fresh, OnNew on_new) {
     if (static_cast<const sequence_state*>(&theirs) == this) {
         return;
     }
@@ -140,6 +149,7 @@ void sequence_state<Derived, Value>::merge(const Derived& theirs, Derived* fresh
                 last = std::min(last, after->first - 1);
             }
             if (!is_known) {
+                on_new(span.part({next, last}));
                 take(theirs, span.part({next, last}));
                 if (fresh != nullptr) {
                     fresh->take(theirs, span.part({next, last}));

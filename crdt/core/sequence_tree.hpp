@@ -137,6 +137,9 @@ public:
     /// Adds new elements. They are placed once their parent is in the list, and wait until then.
     void add(const sequence_span& added, const causal_context& context);
 
+    /// Appends the spans that add() would place: none, or `added` and all spans that wait for it, even indirectly.
+    void list_placed_by(const sequence_span& added, std::vector<sequence_span>& placed) const;
+
     /// Inserts new live elements at `index`, which is at most size(). Returns their span, with `parent` filled in.
     sequence_span insert(std::uint64_t index, compact_dot first, std::uint64_t length,
                          const causal_context& context);

@@ -22,6 +22,13 @@ public:
         inner_.join(theirs.inner_, scope, changes);
     }
 
+    /// The number of keys of a set or map, including hidden ones.
+    [[nodiscard]] std::size_t nested_keys() const noexcept
+        requires requires(const Inner& inner) { inner.present(); }
+    {
+        return inner_.size();
+    }
+
     void clear(dot_changes& changes) { inner_.clear(changes); }
 
     void compact(const stable_dots& stable, dot_changes& changes)
