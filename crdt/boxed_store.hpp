@@ -60,6 +60,10 @@ public:
 
     [[nodiscard]] bool is_present() const noexcept { return box_ != nullptr && detail::is_present(*box_); }
 
+    [[nodiscard]] std::size_t nested_keys() const noexcept {
+        return box_ != nullptr ? detail::nested_keys(*box_) : 0;
+    }
+
     template <class Visitor>
     void for_each_dot(Visitor&& visit) const {
         if (box_ != nullptr) {

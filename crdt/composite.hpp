@@ -93,6 +93,12 @@ public:
         });
     }
 
+    [[nodiscard]] std::size_t nested_keys() const noexcept {
+        return over([&](const auto&... each) {
+            return (std::size_t{0} + ... + detail::nested_keys(fields_.*each.member));
+        });
+    }
+
     void write(byte_writer& out, const detail::slot_ranks& ranks) const {
         std::uint64_t filled = 0;
         std::uint64_t bit = 1;

@@ -401,12 +401,10 @@ private:
 
     /// False only if the other side of the join has seen none of the store's dots.
     [[nodiscard, gnu::always_inline]] static bool may_lose_dots(const Store& store, const join_scope& scope) {
-        if constexpr (requires { store.nested_keys(); }) {
-            // A large nested set or map finds the dots faster in its own index.
-            constexpr std::size_t most_scanned = 64;
-            if (store.nested_keys() > most_scanned) {
-                return true;
-            }
+        // A large nested set or map finds the dots faster in its own index.
+        constexpr std::size_t most_scanned = 64;
+        if (detail::nested_keys(store) > most_scanned) {
+            return true;
         }
         bool any = false;
         store.for_each_dot([&](compact_dot each) { any = any || scope.they_saw(each); });

@@ -18,6 +18,16 @@ template <dot_store Store>
     }
 }
 
+/// Returns the number of keys in a set or map, or in the fields of a struct; 0 for other stores.
+template <dot_store Store>
+[[nodiscard]] std::size_t nested_keys(const Store& store) noexcept {
+    if constexpr (requires { store.nested_keys(); }) {
+        return store.nested_keys();
+    } else {
+        return 0;
+    }
+}
+
 /// Removes from a store all data that the writer has seen. Called, for example, when a map removes the store's key.
 template <class Editor>
 void reset(Editor&& editor) {
