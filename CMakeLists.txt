@@ -39,7 +39,7 @@ include(phoenix_build)
 include(phoenix_dependencies)
 include(phoenix_check_coroutines)
 
-# codec, crdt and replication start no threads, so a build with the thread sanitizer leaves them out.
+# A build with the thread sanitizer has only those parts of codec, crdt and replication that tests/threads needs.
 set(without_threads "")
 if(PHOENIX_SANITIZE STREQUAL "thread")
   set(without_threads EXCLUDE_FROM_ALL)
@@ -58,7 +58,7 @@ if(PHOENIX_TESTS OR PHOENIX_BENCHMARKS OR PHOENIX_FUZZERS)
   add_subdirectory(tests)
 endif()
 if(PHOENIX_QUICK_PROGRAMS)
-  phoenix_compile_quickly(net/sim/runner examples examples/tools/bench examples/tools/admin
+  phoenix_compile_quickly(net/sim/runner examples examples/http examples/tools/bench examples/tools/admin
     examples/tools/resp_client examples/tools/top tests/bench)
 endif()
 if(PHOENIX_INSTALL)

@@ -3,6 +3,10 @@ include(phoenix_tests)
 if(PHOENIX_TESTS)
   add_subdirectory(net)
   set(folders net)
+  if(NOT PHOENIX_NET_ONLY AND NOT PHOENIX_SANITIZE STREQUAL "undefined")
+    add_subdirectory(threads)
+    list(APPEND folders threads)
+  endif()
   # The other tests start no threads, so the thread sanitizer would find nothing in them. The preset ubsan leaves
   # them out, too, since the preset asan also finds their undefined behaviour.
   if(NOT PHOENIX_SANITIZE MATCHES "^(thread|undefined)$")

@@ -13,6 +13,7 @@
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/client_writes.hpp>
 #include <phoenix/replication/node.hpp>
+#include <phoenix/replication/threads/node_thread.hpp>
 
 #include <boost/test/unit_test.hpp>
 
@@ -278,18 +279,6 @@ net::task<> use_client(node& node) {
     BOOST_TEST(node.open<counter>("hits")->value() == 9);
 }
 
-/// May be called on any thread but that of the loop.
-std::int64_t count_hit(net::loop& loop, node& node) {
-    std::packaged_task<std::int64_t()> call([&node] {
-        auto hits = node.open<counter>("hits");
-        hits.update([](auto count) { count.increment(); });
-        return hits->value();
-    });
-    std::future<std::int64_t> total = call.get_future();
-    loop.post(std::move(call));
-    return total.get(); // rethrows the error of a refused write
-}
-
 net::task<> write_to_peer(node& node) {
     co_await node.caught_up();
     auto basket = node.open<cart>("basket");
@@ -358,13 +347,16 @@ BOOST_AUTO_TEST_CASE(clients_write_through_a_member) {
 
 BOOST_AUTO_TEST_CASE(another_thread_writes_through_the_loop) {
     const node_options options = lone_options();
-    net::loop loop;
-    node node(loop, options);
-    std::thread runner([&] { loop.run(node.run()); });
-    const std::int64_t total = count_hit(loop, node);
-    loop.stop();
-    runner.join();
-    BOOST_TEST(total == 1);
+    node_thread thread(options);
+    const view<counter> hits = thread.view_of<counter>("hits");
+    const auto count_hit = [](node& node) {
+        const auto increment = [](auto count) {
+            count.increment();
+        };
+        return node.open<counter>("hits").update(increment, consistency_level::majority, 5s);
+    };
+    const result<> counted = thread.call(count_hit).get();
+    BOOST_TEST((counted && thread.flush() && hits->value() == 1));
 }
 
 BOOST_AUTO_TEST_CASE(a_program_adds_its_own_metrics) {

@@ -33,3 +33,7 @@ if(TARGET example_phoenix_peer)
   phoenix_command_test(peers/agent_kills "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/agent_kills.py"
     "$<TARGET_FILE:agent_node>" "$<TARGET_FILE:example_phoenix_peer>" --rounds 3)
 endif()
+if(TARGET example_http-service)
+  phoenix_command_test(peers/http_example "${Python3_EXECUTABLE}" -B "${CMAKE_CURRENT_SOURCE_DIR}/http_example.py"
+    "$<TARGET_FILE:example_http-service>")
+endif()

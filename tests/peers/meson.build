@@ -22,3 +22,6 @@ if is_variable('phoenix_peer')
   test('peers/agent_kills', python, args: ['-B', files('agent_kills.py'), agent_node, phoenix_peer, '--rounds', '3'],
     timeout: 300, suite: 'peers')
 endif
+if is_variable('http_service')
+  test('peers/http_example', python, args: ['-B', files('http_example.py'), http_service], timeout: 300, suite: 'peers')
+endif

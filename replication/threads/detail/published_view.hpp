@@ -33,7 +33,8 @@ public:
     void begin(std::unique_ptr<view_copy> first);
     void add(shared_patch patch);
 
-    void complete() noexcept { is_complete_ = true; }
+    /// Returns false if the view is abandoned.
+    [[nodiscard]] bool complete() noexcept { return is_complete_ = loading_ != nullptr; }
 
     /// Ignores patches until the next begin(). Readers keep the current copy.
     void abandon() noexcept;

@@ -58,6 +58,9 @@ void publisher::run() {
         }
         publish();
     }
+    for (const barrier& each : barriers_) {
+        each.callback();
+    }
 }
 
 bool publisher::receive(std::vector<batch>& work) {
@@ -85,6 +88,7 @@ bool publisher::guarded(target& view, Work work) noexcept {
         return work();
     } catch (...) {
         view.abandon();
+        broken_ += std::exchange(view.is_broken, true) ? 0 : 1;
         view.has_failed = true;
         if (!std::exchange(view.is_open, true)) {
             view.opened.set_exception(std::current_exception());
@@ -101,8 +105,11 @@ void publisher::take(step& next) {
             view.add(std::move(*patch));
         } else if (auto* const first = std::get_if<std::unique_ptr<view_copy>>(&next.action)) {
             view.begin(std::move(*first));
-        } else if (std::holds_alternative<completion>(next.action)) {
-            view.complete();
+        } else if (std::holds_alternative<std::monostate>(next.action)) {
+            view.abandon();
+            broken_ -= std::exchange(view.is_broken, false) ? 1 : 0;
+        } else if (view.complete()) {
+            broken_ -= std::exchange(view.is_broken, false) ? 1 : 0;
         }
         if (!view.is_changed) {
             changed_.push_back(next.view);
@@ -139,7 +146,7 @@ void publisher::publish() {
     const auto is_shown = [](const auto& each) {
         return each.first->shown() >= each.second;
     };
-    for (; !barriers_.empty() && std::ranges::all_of(barriers_.front().awaited, is_shown);
+    for (; broken_ == 0 && !barriers_.empty() && std::ranges::all_of(barriers_.front().awaited, is_shown);
          barriers_.pop_front()) {
         barriers_.front().callback();
     }

@@ -32,6 +32,8 @@ public:
         /// Fulfilled when readers may use the view.
         std::promise<void> opened;
         bool is_open = false;
+        /// True from an exception until the view is complete again.
+        bool is_broken = false;
         /// Set after an exception, until the node has begun the view anew.
         std::atomic<bool> has_failed{false};
         /// The number of patches that the node has made, and that the publisher has not taken yet.
@@ -99,6 +101,8 @@ private:
     std::vector<std::shared_ptr<target>> changed_;
     std::vector<std::shared_ptr<target>> untrimmed_;
     std::deque<barrier> barriers_;
+    /// The number of broken views. Barriers wait for them.
+    std::size_t broken_ = 0;
     std::vector<const view_copy*> announced_;
     clock::time_point next_pass_;
     clock::time_point next_trim_;

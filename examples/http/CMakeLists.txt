@@ -1,0 +1,6 @@
+find_package(CppHttplib)
+if(CppHttplib_FOUND)
+  add_executable(example_http-service http-service.cpp)
+  set_target_properties(example_http-service PROPERTIES OUTPUT_NAME http-service)
+  target_link_libraries(example_http-service PRIVATE phoenix_warnings phoenix::threads cpp_httplib::cpp_httplib)
+endif()

@@ -1,0 +1,1 @@
+phoenix_boost_tests(threads phoenix::threads phoenix::agents phoenix_asio)

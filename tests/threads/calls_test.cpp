@@ -1,0 +1,207 @@
+// Calls and writes from other threads: each is carried out or refused, and the caller learns which.
+#include <phoenix/net/asio/bridge.hpp>
+#include <phoenix/net/sleep.hpp>
+
+#include "lab.hpp"
+
+#include <atomic>
+#include <limits>
+#include <stdexcept>
+#include <vector>
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(calls_test)
+
+namespace {
+
+net::task<int> answer_after(net::nanoseconds time) {
+    co_await net::sleep_for(time);
+    co_return 42;
+}
+
+net::task<> append(std::string* to, char letter) {
+    *to += letter;
+    co_return;
+}
+
+node_id id_of(node& self) {
+    return self.self().node;
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(a_future_gets_the_value_or_the_exception) {
+    for (const net::driver_kind driver : {net::driver_kind::automatic, net::driver_kind::asio}) {
+        thread_options options = quiet();
+        options.loop.driver = driver;
+        node_thread one(options_of(1), options);
+        BOOST_TEST(one.call(id_of).get() == 1U);
+        BOOST_TEST(one.call([](node&) { return answer_after(1ms); }).get() == 42);
+        BOOST_TEST(
+            *one.call([owned = std::make_unique<int>(7)](node&) mutable { return std::move(owned); }).get() ==
+            7);
+        BOOST_CHECK_THROW(one.call([](node&) { throw std::range_error("mine"); }).get(), std::range_error);
+    }
+}
+
+BOOST_AUTO_TEST_CASE(calls_and_their_tasks_begin_in_order_even_if_a_callback_throws) {
+    node_thread one(options_of(1), quiet());
+    std::string order;
+    {
+        const blockade busy(one);
+        one.call([&](node&) { return append(&order, 'a'); }, [](const std::exception_ptr&) { throw 1; });
+        one.call([](node&) { return 'b'; }, [&](const std::exception_ptr&, char letter) { order += letter; });
+    }
+    one.stop();
+    BOOST_TEST(order == "ab");
+}
+
+BOOST_AUTO_TEST_CASE(an_asio_handler_runs_on_its_executor_which_waits_for_it) {
+    node_thread one(options_of(1), quiet());
+    asio::io_context context;
+    std::vector<int> answers;
+    auto handler = asio::bind_executor(context, [&](const std::exception_ptr& error, int value) {
+        answers.push_back(!context.get_executor().running_in_this_thread() ? 0
+                          : error != nullptr                               ? -1
+                                                                           : value);
+    });
+    const auto ask = [](node&) {
+        return answer_after(20ms);
+    };
+    net::async_call(one, ask, handler);
+    context.run();
+    one.stop();
+    net::async_call(one, ask, handler);
+    context.restart();
+    context.run();
+    BOOST_TEST(answers == (std::vector{42, -1}), boost::test_tools::per_element());
+}
+
+BOOST_AUTO_TEST_CASE(the_constructor_throws_the_errors_of_the_node) {
+    BOOST_TEST(error_of([] { node_thread(options_of(0), quiet()); }) == errc::invalid_options);
+    BOOST_TEST(error_of([] { node_thread(options_of(1), quiet({.queue_capacity = 1})); }) ==
+               errc::invalid_options);
+    const auto fail = [](node&) {
+        throw_error(errc::busy, "mine");
+    };
+    BOOST_TEST(error_of([&] { node_thread(options_of(1), quiet({.before_run = fail})); }) == errc::busy);
+}
+
+BOOST_AUTO_TEST_CASE(the_failure_of_the_node_reaches_every_caller) {
+    node_options options = options_of(1);
+    options.directory = "/dev/null/data";
+    node_thread one(options, quiet());
+    std::future<int> pending = one.call([](node&) { return answer_after(1h); });
+    const std::error_code cause = error_of([&] { one.wait_until_caught_up(); });
+    BOOST_TEST((cause && cause != errc::stopping && cause != errc::interrupted));
+    BOOST_CHECK_THROW(pending.get(), std::system_error);
+    BOOST_TEST(one.increment("hits").reason.find(options.directory) != std::string::npos);
+    BOOST_TEST(error_of([&] { return one.view_of<counter>("hits"); }) == errc::stopping);
+    BOOST_TEST(error_of([&] { one.stop(); }) == cause);
+}
+
+BOOST_AUTO_TEST_CASE(a_stop_lets_tasks_finish_and_cancels_those_that_take_too_long) {
+    node_thread one(options_of(1), quiet({.stop_grace = 300ms}));
+    std::future<int> quick = one.call([](node&) { return answer_after(10ms); });
+    std::future<int> endless = one.call([](node&) { return answer_after(1h); });
+    one.stop();
+    BOOST_TEST(quick.get() == 42);
+    BOOST_TEST(error_of([&] { endless.get(); }) == errc::interrupted);
+    BOOST_TEST(error_of([&] { one.call(id_of).get(); }) == errc::stopping);
+}
+
+BOOST_AUTO_TEST_CASE(the_thread_of_the_node_may_write_but_not_wait_for_itself) {
+    node_thread one(options_of(1), quiet());
+    BOOST_TEST(error_of([&] { return one.call([&](node&) { return one.flush(); }).get(); }) ==
+               errc::invalid_request);
+    BOOST_TEST(error_of([&] { one.call([&](node&) { one.stop(); }).get(); }) == errc::invalid_request);
+    BOOST_TEST(one.call([&](node&) { return one.increment("hits"); }).get().is_ok());
+    BOOST_TEST(eventually([&] { return count_at(one, "hits") == 1; }));
+}
+
+BOOST_AUTO_TEST_CASE(a_full_queue_refuses_calls_and_writes_but_no_flush) {
+    node_thread one(options_of(1), quiet({.queue_capacity = 8}));
+    std::size_t accepted = 0;
+    {
+        const blockade busy(one);
+        while (accepted < 100 && one.increment(std::to_string(accepted))) {
+            ++accepted;
+        }
+        BOOST_TEST((accepted >= 8 && accepted <= 16));
+        BOOST_TEST(put(one, "tea", "green").error == errc::overloaded);
+        BOOST_TEST(error_of([&] { one.call(id_of).get(); }) == errc::overloaded);
+        BOOST_TEST(one.flush(1ms).error == net::errc::timed_out);
+    }
+    BOOST_TEST(one.flush().is_ok());
+    BOOST_TEST(one.call([](node& self) { return self.objects().size(); }).get() == accepted);
+}
+
+BOOST_AUTO_TEST_CASE(the_number_of_running_tasks_is_bounded) {
+    node_thread one(options_of(1), quiet({.queue_capacity = 2, .stop_grace = 0s}));
+    std::future<int> last;
+    for (int call = 0; call < 3; ++call) {
+        last = one.call([](node&) { return answer_after(1min); });
+        BOOST_TEST(one.flush().is_ok());
+    }
+    BOOST_TEST(error_of([&] { last.get(); }) == errc::overloaded);
+}
+
+BOOST_AUTO_TEST_CASE(a_failed_write_is_reported_to_the_thread_that_made_it) {
+    std::atomic<int> failures = 0;
+    node_thread one(options_of(1), quiet({.on_write_failure = [&](std::string_view, const result<>&) {
+                        ++failures;
+                    }}));
+    BOOST_TEST(one.increment(std::string(100'000, 'k')).is_ok());
+    BOOST_TEST(one.increment("hits").is_ok());
+    BOOST_TEST(std::async(std::launch::async, [&] { return one.flush(); }).get().is_ok());
+    const result<> refused = one.flush();
+    BOOST_TEST((refused.outcome == outcome::rejected && refused.error == errc::limit_exceeded));
+    BOOST_TEST(count_at(one, "hits") == 1);
+
+    BOOST_TEST(one.update<counter>("hits", [](auto) { throw std::range_error("mine"); }).is_ok());
+    BOOST_TEST(one.flush().error == errc::handler_failed);
+    BOOST_TEST(one.flush().is_ok());
+    BOOST_TEST(failures == 2);
+}
+
+BOOST_AUTO_TEST_CASE(increments_are_combined_and_overtake_no_earlier_write) {
+    node_thread one(options_of(1), quiet());
+    BOOST_TEST((one.increment("hits", 5) && one.flush()));
+    {
+        const blockade busy(one);
+        BOOST_TEST(one.remove<counter>("hits").is_ok());
+        for (int round = 0; round < 20'000; ++round) {
+            BOOST_REQUIRE(one.increment("hits", 2) && one.increment("hits", -3));
+        }
+    }
+    BOOST_TEST(one.flush().is_ok());
+    BOOST_TEST(count_at(one, "hits") == -20'000);
+    BOOST_TEST(one.call([](node& self) { return self.objects().changes(); }).get() < 10U);
+}
+
+BOOST_AUTO_TEST_CASE(a_sum_of_increments_does_not_wrap_around) {
+    node_thread one(options_of(1), quiet());
+    constexpr std::int64_t most = std::numeric_limits<std::int64_t>::max();
+    {
+        const blockade busy(one);
+        BOOST_TEST((one.increment("hits", most) && one.increment("hits", 5)));
+    }
+    BOOST_TEST((one.flush() && one.increment("hits", -most) && one.flush()));
+    BOOST_TEST(count_at(one, "hits") == 5);
+}
+
+BOOST_AUTO_TEST_CASE(only_the_first_increment_sets_the_deadline) {
+    node_thread one(options_of(1), quiet());
+    const auto deadline = [](node& self) {
+        return self.open<counter>("hits").deadline().value_or(0);
+    };
+    BOOST_TEST((one.increment("hits", 1, 1h) && one.flush()));
+    const std::uint64_t first = one.call(deadline).get();
+    BOOST_TEST((one.increment("hits", 1, 2h) && one.flush()));
+    BOOST_TEST((first != 0 && one.call(deadline).get() == first));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing

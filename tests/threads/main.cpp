@@ -1,0 +1,14 @@
+#include <boost/test/unit_test.hpp>
+
+namespace {
+
+bool name_the_module() {
+    boost::unit_test::framework::master_test_suite().p_name.value = "phoenix.threads";
+    return true;
+}
+
+} // namespace
+
+int main(int argc, char** argv) {
+    return boost::unit_test::unit_test_main(name_the_module, argc, argv);
+}
