@@ -17,6 +17,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/error.hpp>
+#include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 
@@ -24,9 +25,9 @@
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 #include <limits>
 #include <map>
-#include <ranges>
 #include <utility>
 
 namespace phoenix::crdt {
@@ -35,6 +36,8 @@ template <std::copyable Entry>
     requires byte_value<Entry>
 class append_log {
 public:
+    static constexpr bool keeps_values = true;
+
     using value_type = Entry;
 
     class editor : public detail::state_editor<append_log> {
@@ -76,9 +79,9 @@ public:
     [[nodiscard]] bool empty() const noexcept { return entries_.empty(); }
 
     /// Iterates from the oldest entry to the newest. Valid until the log changes.
-    [[nodiscard]] auto begin() const { return std::views::values(entries_).begin(); }
+    [[nodiscard]] auto begin() const { return iterator(entries_.begin()); }
 
-    [[nodiscard]] auto end() const { return std::views::values(entries_).end(); }
+    [[nodiscard]] auto end() const { return iterator(entries_.end()); }
 
     // --- The requirements of delta_crdt (lattice.hpp).
 
@@ -115,7 +118,7 @@ public:
         append_log made;
         made.trimmed_ = read_value<version_vector>(in);
         const std::size_t at = in.position();
-        made.entries_ = read_value<std::map<position, Entry>>(in);
+        made.entries_ = read_value<std::map<position, value_slot<Entry>>>(in);
         if (std::ranges::any_of(made.entries_,
                                 [&](const auto& each) { return made.is_trimmed(each.first); })) {
             byte_reader::fail_at(at, "entries that are later than the trimmed ones");
@@ -124,15 +127,47 @@ public:
     }
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     /// The Lamport time of an entry, from 1 on, and its writer.
     using position = std::pair<std::uint64_t, replica_id>;
+
+    class iterator {
+    public:
+        using value_type = Entry;
+        using difference_type = std::ptrdiff_t;
+        using iterator_category = std::bidirectional_iterator_tag;
+        using base = typename std::map<position, value_slot<Entry>>::const_iterator;
+
+        iterator() = default;
+
+        explicit iterator(base at) noexcept : at_(at) {}
+
+        [[nodiscard]] const Entry& operator*() const noexcept { return at_->second; }
+
+        [[nodiscard]] const Entry* operator->() const noexcept { return &**this; }
+
+        iterator& operator++() noexcept { return *this = iterator(std::next(at_)); }
+
+        iterator& operator--() noexcept { return *this = iterator(std::prev(at_)); }
+
+        iterator operator++(int) noexcept { return iterator(at_++); }
+
+        iterator operator--(int) noexcept { return iterator(at_--); }
+
+        friend bool operator==(const iterator&, const iterator&) = default;
+
+    private:
+        base at_;
+    };
 
     [[nodiscard]] bool is_trimmed(const position& where) const noexcept {
         return where.first <= trimmed_.at(where.second);
     }
 
     /// Two different entries have the same position only if a replica id was reused. The greater encoding wins then.
-    [[nodiscard]] bool covers(const position& where, const Entry& entry) const {
+    [[nodiscard]] bool covers(const position& where, const value_slot<Entry>& entry) const {
         const auto found = entries_.find(where);
         if (found == entries_.end()) {
             return is_trimmed(where);
@@ -165,7 +200,7 @@ private:
     /// For each writer, the time up to which its entries are removed.
     version_vector trimmed_;
     /// Contains no trimmed entry.
-    std::map<position, Entry> entries_;
+    std::map<position, value_slot<Entry>> entries_;
 };
 
 } // namespace phoenix::crdt

@@ -116,6 +116,9 @@ public:
     }
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     explicit boxed_store(Store&& store)
         : box_(store.empty() ? nullptr : std::make_unique<Store>(std::move(store))) {}
 

@@ -71,6 +71,22 @@ byte_rope byte_writer::split_off(std::size_t size) {
     return byte_rope(shared_bytes(std::move(base)), std::move(insertions));
 }
 
+void byte_writer::finish_frame(std::size_t start) {
+    const std::size_t end = size_;
+    if (end - start < 0x80) [[likely]] {
+        buffer_[start - 1] = static_cast<std::byte>(end - start);
+        return;
+    }
+    write_long_varint(end - start);
+    std::array<std::byte, varint_bytes_max> prefix;
+    const std::size_t prefix_size = size_ - end;
+    --size_;
+    std::byte* const data = buffer_.data();
+    std::copy_n(data + end, prefix_size, prefix.begin());
+    std::copy_backward(data + start, data + end, data + size_);
+    std::copy_n(prefix.begin(), prefix_size, data + start - 1);
+}
+
 void byte_writer::copy_insertions() {
     const std::size_t flat = insertions_.front().at - 1;
     const byte_rope rest = split_off(flat);
@@ -162,6 +178,16 @@ std::uint64_t byte_reader::read_long_varint() {
         fail("a number of at most 64 bits");
     }
     fail_at(data_.size(), "one more byte, found the end");
+}
+
+void byte_reader::finish_struct(std::size_t known, std::uint64_t found) const {
+    if (found <= known) {
+        expect_end();
+    } else if (unknown_ == unknown_members::refuse) {
+        fail(fmt::format("a struct of at most {} members, found {}: only a value in a built-in CRDT or in "
+                         "crdt::kept can keep unknown members",
+                         known, found));
+    }
 }
 
 void byte_reader::fail_at(std::size_t offset, const std::string& expected) {

@@ -10,7 +10,8 @@
 // repeated keys. expect_end() refuses trailing bytes. Integers are LEB128 varints (zigzag-encoded if signed).
 // Floating-point numbers are their IEEE bits in eight bytes, little-endian; -0.0 is written as 0.0, and all NaNs are
 // written alike. Strings, vectors, sets and maps are written as their size, followed by their elements. Sets and maps
-// are written in sorted order. Your own classes need:
+// are written in sorted order, so even the keys of unordered ones need operator<. See also memberwise.hpp, chrono.hpp
+// and encoded.hpp. Your own classes need:
 //
 //   void write(byte_writer&) const;
 //   static T read(byte_reader&);
@@ -28,6 +29,7 @@
 #include <phoenix/crdt/error.hpp>
 #include <phoenix/crdt/replica.hpp>
 
+#include <algorithm>
 #include <array>
 #include <bit>
 #include <concepts>
@@ -165,6 +167,8 @@ struct value_bytes<T> {
 
 template <>
 struct value_bytes<node_id> {
+    static constexpr bool is_canonical = true;
+
     static void write(byte_writer& out, node_id value) { out.write_varint(value); }
 
     static node_id read(byte_reader& in) { return node_id(in.read_varint()); }
@@ -172,6 +176,8 @@ struct value_bytes<node_id> {
 
 template <>
 struct value_bytes<replica_id> {
+    static constexpr bool is_canonical = true;
+
     static void write(byte_writer& out, const replica_id& value) {
         out.write_varint(value.node);
         out.write_varint(value.incarnation);
@@ -185,6 +191,8 @@ struct value_bytes<replica_id> {
 
 template <>
 struct value_bytes<dot> {
+    static constexpr bool is_canonical = true;
+
     static void write(byte_writer& out, const dot& value) {
         write_value(out, value.replica);
         out.write_varint(value.counter);
@@ -203,6 +211,8 @@ struct value_bytes<dot> {
 
 template <>
 struct value_bytes<std::string> {
+    static constexpr bool is_canonical = true;
+
     static void write(byte_writer& out, const std::string& value) { out.write_string(value); }
 
     static std::string read(byte_reader& in) { return std::string(in.read_string()); }
@@ -269,6 +279,8 @@ struct value_bytes<std::tuple<T...>> {
 
 template <>
 struct value_bytes<std::monostate> {
+    static constexpr bool is_canonical = true;
+
     static void write(byte_writer& /*out*/, const std::monostate& /*value*/) {}
 
     static std::monostate read(byte_reader& /*in*/) { return {}; }
@@ -300,7 +312,47 @@ concept ordered_container = requires { typename T::insert_return_type; } &&
                             std::same_as<typename T::key_compare, std::less<typename T::key_type>> &&
                             byte_value<typename T::key_type> && std::totally_ordered<typename T::key_type>;
 
-/// Reads a std::set or std::map, whose keys must be in ascending order. Refuses NaN, which cannot be ordered.
+/// True for std::unordered_set and std::unordered_map, if their keys can be sorted.
+template <class T>
+concept unordered_container =
+    requires {
+        typename T::insert_return_type;
+        typename T::hasher;
+    } &&
+    (std::same_as<typename T::key_equal, std::equal_to<typename T::key_type>> ||
+     std::same_as<typename T::key_equal, std::equal_to<>>) &&
+    byte_value<typename T::key_type> && std::totally_ordered<typename T::key_type>;
+
+template <class T>
+concept keyed_container = !has_byte_members<T> && (ordered_container<T> || unordered_container<T>);
+
+/// Calls visit(entry) for the entries of a set or map, in the order of their keys.
+template <keyed_container Container, class Visit>
+void for_each_ascending(const Container& entries, Visit visit) {
+    if constexpr (ordered_container<Container>) {
+        for (const auto& each : entries) {
+            visit(each);
+        }
+    } else {
+        std::vector<const typename Container::value_type*> sorted;
+        sorted.reserve(entries.size());
+        for (const auto& each : entries) {
+            sorted.push_back(&each);
+        }
+        std::sort(sorted.begin(), sorted.end(), [](const auto* a, const auto* b) {
+            if constexpr (requires { typename Container::mapped_type; }) {
+                return a->first < b->first;
+            } else {
+                return *a < *b;
+            }
+        });
+        for (const auto* each : sorted) {
+            visit(*each);
+        }
+    }
+}
+
+/// Reads a set or map, whose keys must be in ascending order. Refuses NaN, which cannot be ordered.
 template <class Container, class Key, class ReadEntry>
 [[nodiscard]] Container read_ascending(byte_reader& in, ReadEntry&& read_entry) {
     static_assert(expect_portable_order<Key>());
@@ -319,7 +371,7 @@ template <class Container, class Key, class ReadEntry>
 
 } // namespace detail
 
-template <detail::ordered_container Set>
+template <detail::keyed_container Set>
     requires std::same_as<typename Set::key_type, typename Set::value_type>
 struct value_bytes<Set> {
     using key_type = typename Set::key_type;
@@ -327,9 +379,7 @@ struct value_bytes<Set> {
     static void write(byte_writer& out, const Set& values) {
         static_assert(detail::expect_portable_order<key_type>());
         out.write_varint(values.size());
-        for (const key_type& each : values) {
-            write_value(out, each);
-        }
+        detail::for_each_ascending(values, [&](const key_type& each) { write_value(out, each); });
     }
 
     static Set read(byte_reader& in) {
@@ -339,7 +389,7 @@ struct value_bytes<Set> {
     }
 };
 
-template <detail::ordered_container Map>
+template <detail::keyed_container Map>
     requires byte_value<typename Map::mapped_type>
 struct value_bytes<Map> {
     using key_type = typename Map::key_type;
@@ -347,10 +397,10 @@ struct value_bytes<Map> {
     static void write(byte_writer& out, const Map& values) {
         static_assert(detail::expect_portable_order<key_type>());
         out.write_varint(values.size());
-        for (const auto& [key, value] : values) {
-            write_value(out, key);
-            write_value(out, value);
-        }
+        detail::for_each_ascending(values, [&](const auto& entry) {
+            write_value(out, entry.first);
+            write_value(out, entry.second);
+        });
     }
 
     static Map read(byte_reader& in) {
@@ -386,6 +436,39 @@ private:
     }
 };
 
+namespace detail {
+
+template <class T>
+concept declared_canonical = T::is_canonical;
+
+template <class T>
+concept memberwise_struct = T::is_memberwise && !has_byte_members<T>;
+
+template <class T>
+[[nodiscard]] constexpr bool is_canonical() noexcept {
+    if constexpr (std::is_scalar_v<T> || declared_canonical<T> || declared_canonical<value_bytes<T>>) {
+        return true;
+    } else if constexpr (memberwise_struct<T> || has_byte_members<T>) {
+        return false;
+    } else {
+        return []<class... Parts>(part_list<Parts...> /*parts*/) {
+            return sizeof...(Parts) > 0 && (is_canonical<std::remove_cv_t<Parts>>() && ...);
+        }(compared_parts<T>());
+    }
+}
+
+/// Defined in convert.hpp.
+template <class... Functions>
+class converter;
+
+} // namespace detail
+
+/// A type that writes exactly the bytes that it has read, in all releases: a number, a string, or a container of such
+/// types. A class, or its value_bytes, can promise this with `static constexpr bool is_canonical = true`. CRDTs then
+/// save the work of keeping its writer's bytes (kept.hpp).
+template <class T>
+concept canonical_value = detail::is_canonical<T>();
+
 /// Version of the encoding. encode() writes it as the first byte.
 inline constexpr std::uint8_t bytes_version = 1;
 
@@ -405,8 +488,8 @@ template <byte_value T>
 
 /// Decodes a value from all of `data`. Throws decode_error.
 template <byte_value T>
-[[nodiscard]] T decode(const byte_source& data) {
-    byte_reader in(data);
+[[nodiscard]] T decode(const byte_source& data, unknown_members unknown = unknown_members::refuse) {
+    byte_reader in(data, unknown);
     const std::uint8_t version = in.read_byte();
     if (version != bytes_version) {
         byte_reader::refuse_version(version);

@@ -167,6 +167,9 @@ protected:
     }
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     void write_live(byte_writer& out) const {
         const causal_context standing = live();
         standing.write(out);

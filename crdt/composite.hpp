@@ -101,6 +101,9 @@ public:
     }
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     friend detail::store_members<composite_store>;
 
     template <class Store>

@@ -222,6 +222,9 @@ public:
     }
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     void start_anew(const replica_id& here, expiring& delta);
 
     T value_;

@@ -78,7 +78,11 @@ namespace detail {
 /// Returns a value as readable text. Anything but numbers, bools and valid UTF-8 strings becomes hexadecimal bytes.
 template <byte_value T>
 [[nodiscard]] std::string value_text(const T& value) {
-    if constexpr (std::is_same_v<T, bool>) {
+    if constexpr (requires {
+                      requires std::is_convertible_v<const typename T::kept_type&, std::string_view>;
+                  }) {
+        return value_text(*value);
+    } else if constexpr (std::is_same_v<T, bool>) {
         return value ? "true" : "false";
     } else if constexpr (std::is_floating_point_v<T>) {
         return real_text(value);

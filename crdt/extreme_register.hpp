@@ -103,6 +103,9 @@ public:
     }
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     std::optional<Value> value_;
 };
 

@@ -127,6 +127,9 @@ public:
     }
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     table elements_;
 };
 

@@ -31,6 +31,8 @@
 namespace phoenix::crdt {
 
 struct timestamp {
+    static constexpr bool is_canonical = true;
+
     std::uint64_t wall_us = 0;
     std::uint32_t logical = 0;
 

@@ -87,6 +87,32 @@ void write_content(byte_writer& out, const T& value) {
     }
 }
 
+/// A type that can hold fields which only a later release knows, and can join (record.hpp).
+template <class T>
+concept has_extensible_fields = requires(T& mine, const T& part) {
+    { part.unknown_fields() } -> std::same_as<T>;
+    mine.drop_unknown_fields(part);
+};
+
+/// Returns the part of the state that lies in unknown fields; bottom if there is none. write_content() omits it.
+template <lattice T>
+[[nodiscard]] T unknown_fields(const T& state) {
+    if constexpr (has_extensible_fields<T>) {
+        return state.unknown_fields();
+    } else {
+        return T();
+    }
+}
+
+/// Frees `part`, an earlier result of unknown_fields(). The caller must then join the state of a replica that knows the
+/// fields and has joined `part`. That one state replaces the many deltas in `part`.
+template <lattice T>
+void drop_unknown_fields(T& state, const T& part) {
+    if constexpr (has_extensible_fields<T>) {
+        state.drop_unknown_fields(part);
+    }
+}
+
 /// Calls edit(editor) and joins all changes into `delta`. The editor offers the type's mutators, but they take no
 /// `here` argument: `edit(hits, here, delta, [](auto counter) { counter.increment(3); })`.
 template <lattice T, class Edit>

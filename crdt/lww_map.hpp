@@ -28,6 +28,7 @@
 #include <phoenix/crdt/core/write_stamp.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/gc.hpp>
+#include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/crdt/lww_register.hpp>
 
@@ -48,7 +49,7 @@ class lww_map {
         Key key;
         write_stamp stamp;
         /// Empty for a removal.
-        std::optional<Value> value;
+        std::optional<value_slot<Value>> value;
     };
 
     struct key_of {
@@ -58,6 +59,8 @@ class lww_map {
     using table = detail::key_table<Key, entry, key_of>;
 
 public:
+    static constexpr bool keeps_values = true;
+
     class editor;
 
     using digest_type = lww_map_digest<Key, Bias>;
@@ -70,6 +73,9 @@ public:
     };
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     struct shape {
         [[nodiscard]] static bool wanted(const entry& each) noexcept { return each.value.has_value(); }
 
@@ -83,7 +89,7 @@ public:
     struct operations {
         struct put {
             Key key;
-            Value value;
+            value_slot<Value> value;
             timestamp time;
 
             friend bool operator==(const put&, const put&) = default;
@@ -96,7 +102,7 @@ public:
 
             [[nodiscard]] static put read(byte_reader& in) {
                 Key key = read_value<Key>(in);
-                Value value = read_value<Value>(in);
+                auto value = read_value<value_slot<Value>>(in);
                 return {std::move(key), std::move(value), timestamp::read(in)};
             }
         };
@@ -126,6 +132,17 @@ public:
         return take_new({key, {time, here}, value});
     }
 
+    /// Like put(), with the result of edit(Value&) on the key's value, or on Value() if the key is absent. Unknown
+    /// members stay: see kept::update().
+    template <std::invocable<Value&> Edit>
+    lww_map update(const replica_id& here, const Key& key, Edit&& edit, const timestamp& time) {
+        detail::expect_ordered("update", key);
+        const entry* const found = entries_.find(key);
+        value_slot<Value> next = found != nullptr && found->value ? *found->value : value_slot<Value>();
+        update_slot<Value>(next, std::forward<Edit>(edit));
+        return take_new({key, {time, here}, std::move(next)});
+    }
+
     /// Removes the key. The removal wins over all puts with an earlier timestamp, even those that arrive later.
     lww_map remove(const replica_id& here, const Key& key, const timestamp& time) {
         detail::expect_ordered("remove", key);
@@ -135,7 +152,7 @@ public:
     /// Returns null if the key is absent. Valid until the map changes.
     [[nodiscard]] const Value* find(detail::sought<Key> key) const {
         const entry* const found = entries_.find(key);
-        return found != nullptr && found->value ? &*found->value : nullptr;
+        return found != nullptr && found->value ? &slot_value<Value>(*found->value) : nullptr;
     }
 
     [[nodiscard]] bool contains(detail::sought<Key> key) const { return find(key) != nullptr; }
@@ -256,7 +273,8 @@ public:
         return std::visit(
             [&]<class What>(const What& each) {
                 if constexpr (std::is_same_v<What, typename operations::put>) {
-                    return put(here, each.key, each.value, each.time);
+                    detail::expect_ordered("put", each.key);
+                    return take_new({each.key, {each.time, here}, each.value});
                 } else {
                     return remove(here, each.key, each.time);
                 }
@@ -298,7 +316,7 @@ public:
         for (std::size_t left = in.read_count(5, "keys"); left > 0; --left) {
             entry found{keys.next(in), {}, {}};
             found.stamp = write_stamp::read(in);
-            found.value = read_value<std::optional<Value>>(in);
+            found.value = read_value<std::optional<value_slot<Value>>>(in);
             made.take(found);
         }
         return made;
@@ -344,7 +362,7 @@ private:
                 return false;
             }
             // Copy first, so that an exception changes nothing.
-            std::optional<Value> value = write.value;
+            std::optional<value_slot<Value>> value = write.value;
             live_ -= mine.value ? 1 : 0;
             mine.stamp = write.stamp;
             mine.value = std::move(value);
@@ -374,6 +392,11 @@ public:
 
     void put(const Key& key, const Value& value, const timestamp& time) {
         this->call(&lww_map::put, key, value, time);
+    }
+
+    template <std::invocable<Value&> Edit>
+    void update(const Key& key, Edit&& edit, const timestamp& time) {
+        this->delta().join(this->state().update(this->here(), key, std::forward<Edit>(edit), time));
     }
 
     void remove(const Key& key, const timestamp& time) { this->call(&lww_map::remove, key, time); }

@@ -25,6 +25,7 @@
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/core/write_stamp.hpp>
 #include <phoenix/crdt/explain.hpp>
+#include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
 #include <concepts>
@@ -71,6 +72,8 @@ struct lww_register_digest {
 template <register_value Value>
 class lww_register {
 public:
+    static constexpr bool keeps_values = true;
+
     class editor;
 
     using value_type = Value;
@@ -82,6 +85,17 @@ public:
     lww_register set(const replica_id& here, const Value& value, const timestamp& time) {
         lww_register written;
         written.value_ = value;
+        written.stamp_ = {time, here};
+        return delta_and_merge(written);
+    }
+
+    /// Like set(), with the result of edit(Value&) on the value, or on Value() if there is none. Unknown members stay:
+    /// see kept::update().
+    template <std::invocable<Value&> Edit>
+    lww_register update(const replica_id& here, Edit&& edit, const timestamp& time) {
+        lww_register written = *this;
+        written.bytes_.update(written.value_ ? *written.value_ : written.value_.emplace(),
+                              std::forward<Edit>(edit));
         written.stamp_ = {time, here};
         return delta_and_merge(written);
     }
@@ -112,7 +126,8 @@ public:
         if (stamp_ != theirs.stamp_) {
             return stamp_ < theirs.stamp_;
         }
-        return *value_ == *theirs.value_ || detail::compare_values(*value_, *theirs.value_) <= 0;
+        return (bytes_ == theirs.bytes_ && *value_ == *theirs.value_) ||
+               detail::compare_values(slot(), theirs.slot()) <= 0;
     }
 
     [[nodiscard]] bool is_bottom() const noexcept { return !value_; }
@@ -129,17 +144,20 @@ public:
 
     lww_register apply(const replica_id& here, const operation& what) {
         const auto& write = std::get<typename operations::set>(what);
-        return set(here, write.value, write.time);
+        lww_register written;
+        written.assign(write.value);
+        written.stamp_ = {write.time, here};
+        return delta_and_merge(written);
     }
 
     void explain(explanation& facts) const {
         if (value_) {
-            facts.add(explanation::verdict::stands, value_text(*value_), "last set " + to_string(stamp_));
+            facts.add(explanation::verdict::stands, value_text(slot()), "last set " + to_string(stamp_));
         }
     }
 
     friend bool operator==(const lww_register& a, const lww_register& b) {
-        return a.value_.has_value() == b.value_.has_value() && a.stamp_ == b.stamp_ &&
+        return a.value_.has_value() == b.value_.has_value() && a.stamp_ == b.stamp_ && a.bytes_ == b.bytes_ &&
                (!a.value_ || detail::same_value(*a.value_, *b.value_));
     }
 
@@ -147,7 +165,7 @@ public:
         write_value(out, value_.has_value());
         if (value_) {
             stamp_.write(out);
-            write_value(out, *value_);
+            bytes_.write(out, *value_);
         }
     }
 
@@ -155,15 +173,27 @@ public:
         lww_register made;
         if (read_value<bool>(in)) {
             made.stamp_ = write_stamp::read(in);
-            made.value_ = read_value<Value>(in);
+            made.value_ = made.bytes_.read(in);
         }
         return made;
     }
 
 private:
-    [[nodiscard]] lww_register_digest::write_mark mark() const { return {stamp_, bytes_hash(*value_)}; }
+    template <class...>
+    friend class detail::converter;
+
+    [[nodiscard]] lww_register_digest::write_mark mark() const { return {stamp_, bytes_hash(slot())}; }
+
+    /// Precondition: there is a value.
+    [[nodiscard]] decltype(auto) slot() const { return bytes_.slot(*value_); }
+
+    void assign(const value_slot<Value>& written) {
+        value_ = slot_value<Value>(written);
+        bytes_ = detail::writer_bytes<Value>::of(written);
+    }
 
     std::optional<Value> value_;
+    [[no_unique_address]] detail::writer_bytes<Value> bytes_;
     write_stamp stamp_;
 };
 
@@ -173,6 +203,11 @@ public:
     using detail::state_editor<lww_register>::state_editor;
 
     void set(const Value& value, const timestamp& time) { this->call(&lww_register::set, value, time); }
+
+    template <std::invocable<Value&> Edit>
+    void update(Edit&& edit, const timestamp& time) {
+        this->delta().join(this->state().update(this->here(), std::forward<Edit>(edit), time));
+    }
 };
 
 } // namespace phoenix::crdt

@@ -17,6 +17,7 @@
 #include <phoenix/crdt/core/register_operations.hpp>
 #include <phoenix/crdt/core/siblings.hpp>
 #include <phoenix/crdt/core/wrapped_store.hpp>
+#include <phoenix/crdt/kept.hpp>
 
 #include <concepts>
 #include <cstddef>
@@ -30,8 +31,11 @@ namespace phoenix::crdt {
 /// An mv_register for use inside an or_map or a composite.
 template <std::regular Value>
     requires byte_value<Value>
-class mv_register_store : public detail::wrapped_store<mv_register_store<Value>, detail::dot_fun<Value>> {
+class mv_register_store
+    : public detail::wrapped_store<mv_register_store<Value>, detail::dot_fun<value_slot<Value>>> {
 public:
+    static constexpr bool keeps_values = true;
+
     class editor;
 
     /// One of the current values.
@@ -49,7 +53,7 @@ public:
     template <class Visit>
     void for_each_value(Visit&& visit) const {
         for (const auto& each : this->inner_) {
-            visit(each.value);
+            visit(slot_value<Value>(each.value));
         }
     }
 
@@ -97,14 +101,17 @@ public:
     editor(mv_register_store& mine, mv_register_store& delta, detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 
-    void set(Value value) {
-        Value copy = value;
-        const detail::compact_dot minted = edit_.mint();
-        clear();
-        mine_.inner_.insert(minted, std::move(copy));
-        edit_.mine.added.push_back(minted);
-        delta_.inner_.insert(edit_.in_delta(minted), std::move(value));
-        edit_.delta.added.push_back(edit_.in_delta(minted));
+    void set(Value value) { put(std::move(value)); }
+
+    /// Like set(), with the result of edit(Value&) on the last of values(), or on Value() if there is none. Unknown
+    /// members stay: see kept::update().
+    template <std::invocable<Value&> Edit>
+    void update(Edit&& edit) {
+        value_slot<Value> next = mine_.empty()
+                                     ? value_slot<Value>()
+                                     : detail::siblings_by_dot(mine_.inner_, edit_.context()).back()->value;
+        update_slot<Value>(next, std::forward<Edit>(edit));
+        put(std::move(next));
     }
 
     void clear() {
@@ -115,13 +122,23 @@ public:
 
     void apply(const operation& what) {
         if (const auto* const found = std::get_if<typename operations::set>(&what)) {
-            set(found->value);
+            put(value_slot<Value>(found->value));
         } else {
             clear();
         }
     }
 
 private:
+    void put(value_slot<Value>&& value) {
+        value_slot<Value> copy = value;
+        const detail::compact_dot minted = edit_.mint();
+        clear();
+        mine_.inner_.insert(minted, std::move(copy));
+        edit_.mine.added.push_back(minted);
+        delta_.inner_.insert(edit_.in_delta(minted), std::move(value));
+        edit_.delta.added.push_back(edit_.in_delta(minted));
+    }
+
     mv_register_store& mine_;
     mv_register_store& delta_;
     detail::causal_edit& edit_;
@@ -131,6 +148,8 @@ template <std::regular Value>
     requires byte_value<Value>
 class mv_register : public causal<mv_register<Value>, mv_register_store<Value>> {
 public:
+    static constexpr bool keeps_values = true;
+
     using value_type = Value;
     using operations = typename mv_register_store<Value>::operations;
     using sibling = typename mv_register_store<Value>::sibling;

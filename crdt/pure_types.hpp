@@ -71,6 +71,8 @@ struct pure_set_policy {
 template <class Value>
     requires std::regular<Value> && byte_value<Value>
 struct pure_register_policy {
+    static constexpr bool keeps_values = true;
+
     using operations = register_operations<Value>;
     using operation = std::variant<typename operations::set>;
 

@@ -17,17 +17,23 @@
 // The fields are independent and behave as they do outside a record. They must be `decomposable` and `operable`
 // (lattice.hpp). If all fields are causal types (causal.hpp), composite.hpp is an alternative: a composite can also be
 // the value of an or_map, and removing that key resets all fields. Fields are serialized in the order of fields().
+//
+// A later release may append fields. An older one cannot join them, so it collects their deltas and passes them on. Its
+// memory grows with each such delta until drop_unknown_fields() (lattice.hpp).
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/core/field.hpp>
+#include <phoenix/crdt/core/opaque_fields.hpp>
 #include <phoenix/crdt/core/state_editor.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/lattice.hpp>
 
+#include <algorithm>
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <tuple>
 #include <utility>
 #include <variant>
@@ -36,6 +42,33 @@
 namespace phoenix::crdt {
 
 namespace detail {
+
+/// The digests of the fields that both the writer and the reader know. The others, at the end, are empty.
+template <class... Digest>
+struct record_digest {
+    std::tuple<std::optional<Digest>...> fields;
+
+    friend bool operator==(const record_digest&, const record_digest&) = default;
+
+    void write(byte_writer& out) const {
+        std::apply(
+            [&](const auto&... each) {
+                out.write_varint((0U + ... + (each ? 1U : 0U)));
+                out.write_frame([&] { (..., (each ? write_value(out, *each) : void())); });
+            },
+            fields);
+    }
+
+    [[nodiscard]] static record_digest read(byte_reader& in) {
+        const std::uint64_t found = in.read_varint();
+        byte_reader frame = in.read_frame();
+        std::uint64_t index = 0;
+        record_digest made{
+            {(index++ < found ? std::optional<Digest>(read_value<Digest>(frame)) : std::nullopt)...}};
+        frame.skipping_unknown_members().finish_struct(sizeof...(Digest), found);
+        return made;
+    }
+};
 
 template <class Fields>
 struct record_types;
@@ -46,7 +79,7 @@ struct record_types<std::tuple<Field...>> {
                    ...),
                   "the fields of a record must be decomposable and operable: see lattice.hpp");
 
-    using digest = std::tuple<typename Field::member_type::digest_type...>;
+    using digest = record_digest<typename Field::member_type::digest_type...>;
     using operation = std::variant<typename Field::member_type::operation...>;
     static constexpr std::size_t size = sizeof...(Field);
 };
@@ -89,6 +122,7 @@ public:
 
     void join(const record& theirs) {
         over([&](auto... field) { (..., (fields_.*field.member).join(theirs.fields_.*field.member)); });
+        unknown_.join(theirs.unknown_);
     }
 
     [[nodiscard]] record delta_and_merge(const record& theirs) {
@@ -97,6 +131,8 @@ public:
             (..., (fresh.fields_.*field.member =
                        crdt::delta_and_merge(fields_.*field.member, theirs.fields_.*field.member)));
         });
+        fresh.unknown_ = theirs.unknown_.without(unknown_);
+        unknown_.join(fresh.unknown_);
         return fresh;
     }
 
@@ -106,29 +142,62 @@ public:
         });
     }
 
+    /// Omits unknown fields, and fields without content. So releases agree as long as their new fields are unused.
     void write_content(byte_writer& out) const {
-        over([&](auto... field) { (..., crdt::write_content(out, fields_.*field.member)); });
+        over_each([&]<std::size_t Index>(auto field) {
+            byte_writer content;
+            byte_writer bottom;
+            crdt::write_content(content, fields_.*field.member);
+            crdt::write_content(bottom, typename decltype(field)::member_type());
+            if (!std::ranges::equal(content.bytes(), bottom.bytes())) {
+                out.write_varint(Index + 1);
+                out.write_raw(content.bytes());
+            }
+        });
+        out.write_varint(0);
+    }
+
+    [[nodiscard]] record unknown_fields() const {
+        record part;
+        over([&](auto... field) {
+            (..., (part.fields_.*field.member = crdt::unknown_fields(fields_.*field.member)));
+        });
+        part.unknown_ = unknown_;
+        return part;
+    }
+
+    void drop_unknown_fields(const record& part) {
+        over([&](auto... field) {
+            (..., crdt::drop_unknown_fields(fields_.*field.member, part.fields_.*field.member));
+        });
+        unknown_ = unknown_.without(part.unknown_);
     }
 
     [[nodiscard]] bool leq(const record& theirs) const {
-        return over([&](auto... field) {
-            return (... && (fields_.*field.member).leq(theirs.fields_.*field.member));
-        });
+        return unknown_.leq(theirs.unknown_) && over([&](auto... field) {
+                   return (... && (fields_.*field.member).leq(theirs.fields_.*field.member));
+               });
     }
 
     [[nodiscard]] bool is_bottom() const {
-        return over([&](auto... field) { return (... && crdt::is_bottom(fields_.*field.member)); });
+        return unknown_.empty() &&
+               over([&](auto... field) { return (... && crdt::is_bottom(fields_.*field.member)); });
     }
 
     [[nodiscard]] digest_type digest(std::uint64_t seed = 0) const {
-        return over([&](auto... field) { return digest_type(crdt::digest(fields_.*field.member, seed)...); });
+        return over(
+            [&](auto... field) { return digest_type{{crdt::digest(fields_.*field.member, seed)...}}; });
     }
 
+    /// A field that either side does not know is sent whole.
     [[nodiscard]] record delta_since(const digest_type& theirs) const {
         record missing;
         over_each([&]<std::size_t Index>(auto field) {
-            missing.fields_.*field.member = (fields_.*field.member).delta_since(std::get<Index>(theirs));
+            const auto& known = std::get<Index>(theirs.fields);
+            missing.fields_.*field.member =
+                known ? (fields_.*field.member).delta_since(*known) : fields_.*field.member;
         });
+        missing.unknown_ = unknown_;
         return missing;
     }
 
@@ -139,6 +208,9 @@ public:
                 parts.emplace_back().fields_.*field.member = std::move(each);
             }
         });
+        for (detail::opaque_fields& each : unknown_.decompose()) {
+            parts.emplace_back().unknown_ = std::move(each);
+        }
         return parts;
     }
 
@@ -153,23 +225,44 @@ public:
     }
 
     friend bool operator==(const record& a, const record& b) {
-        return over(
-            [&](auto... field) { return (... && (a.fields_.*field.member == b.fields_.*field.member)); });
+        return a.unknown_ == b.unknown_ && over([&](auto... field) {
+                   return (... && (a.fields_.*field.member == b.fields_.*field.member));
+               });
     }
 
     void write(byte_writer& out) const {
-        over([&](auto... field) { (..., write_value(out, fields_.*field.member)); });
+        out.write_varint(over([&](auto... field) {
+            return (unknown_.field_count() + ... + (crdt::is_bottom(fields_.*field.member) ? 0U : 1U));
+        }));
+        over_each([&]<std::size_t Index>(auto field) {
+            if (!crdt::is_bottom(fields_.*field.member)) {
+                out.write_varint(Index);
+                out.write_varint(1); // the number of states
+                out.write_frame([&] { write_value(out, fields_.*field.member); });
+            }
+        });
+        unknown_.write(out);
     }
 
     [[nodiscard]] static record read(byte_reader& in) {
         record made;
-        over_each([&]<std::size_t Index>(auto field) {
-            made.fields_.*field.member = read_value<typename decltype(field)::member_type>(in);
-        });
+        for (detail::encoded_field& each : detail::read_fields(in)) {
+            if (each.position >= types::size) {
+                made.unknown_.add(each.position, detail::unread_text(each.state));
+            }
+            over_each([&]<std::size_t Index>(auto field) {
+                if (each.position == Index) {
+                    join_encoded(made.fields_.*field.member, each.state);
+                }
+            });
+        }
         return made;
     }
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     template <class Visitor>
     static decltype(auto) over(Visitor&& visit) {
         return std::apply(std::forward<Visitor>(visit), Struct::fields());
@@ -183,7 +276,23 @@ private:
         }(std::make_index_sequence<types::size>());
     }
 
+    template <class Member>
+    static void join_encoded(Member& field, byte_reader& in) {
+        auto state = read_value<Member>(in);
+        in.expect_end();
+        if (crdt::is_bottom(state)) {
+            in.fail("a field that is not empty");
+        }
+        if (crdt::is_bottom(field)) {
+            field = std::move(state);
+        } else {
+            field.join(state);
+        }
+    }
+
     Struct fields_;
+    /// Has only positions beyond those of `fields_`.
+    detail::opaque_fields unknown_;
 };
 
 template <std::semiregular Struct>

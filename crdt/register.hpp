@@ -27,6 +27,7 @@
 #include <phoenix/crdt/core/siblings.hpp>
 #include <phoenix/crdt/core/wrapped_store.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/kept.hpp>
 
 #include <concepts>
 #include <cstddef>
@@ -45,7 +46,7 @@ namespace detail {
 template <class Value>
 struct stamped {
     timestamp time;
-    Value value{};
+    value_slot<Value> value{};
 
     friend bool operator==(const stamped&, const stamped&) = default;
 
@@ -56,7 +57,7 @@ struct stamped {
 
     [[nodiscard]] static stamped read(byte_reader& in) {
         const timestamp time = timestamp::read(in);
-        return {time, read_value<Value>(in)};
+        return {time, read_value<value_slot<Value>>(in)};
     }
 };
 
@@ -70,6 +71,8 @@ class causal_register_store
     using entry = typename detail::dot_fun<detail::stamped<Value>>::entry;
 
 public:
+    static constexpr bool keeps_values = true;
+
     class editor;
 
     struct sibling {
@@ -80,7 +83,7 @@ public:
 
     struct operations : timed_register_operations<Value> {
         struct resolve {
-            Value value;
+            value_slot<Value> value;
             timestamp time;
             /// The dots of the siblings on which the decision is based.
             causal_context resolved;
@@ -94,7 +97,7 @@ public:
             }
 
             [[nodiscard]] static resolve read(byte_reader& in) {
-                Value value = read_value<Value>(in);
+                auto value = read_value<value_slot<Value>>(in);
                 const timestamp time = timestamp::read(in);
                 return {std::move(value), time, causal_context::read(in)};
             }
@@ -115,7 +118,7 @@ public:
         /// The visible value; null if the register is empty.
         [[nodiscard]] const Value* value() const {
             const entry* const found = store_->visible(*context_);
-            return found == nullptr ? nullptr : &found->value.value;
+            return found == nullptr ? nullptr : &slot_value<Value>(found->value.value);
         }
 
         [[nodiscard]] std::optional<timestamp> written_at() const {
@@ -192,32 +195,26 @@ public:
     editor(causal_register_store& mine, causal_register_store& delta, detail::causal_edit& edit) noexcept
         : mine_(mine), delta_(delta), edit_(edit) {}
 
-    void set(Value value, const timestamp& time) {
-        put({time, std::move(value)}, [this] { clear(); });
+    void set(Value value, const timestamp& time) { replace_all({time, std::move(value)}); }
+
+    /// Like set(), with the result of edit(Value&) on the visible value, or on Value() if there is none. Unknown members
+    /// stay: see kept::update().
+    template <std::invocable<Value&> Edit>
+    void update(Edit&& edit, const timestamp& time) {
+        const entry* const found = mine_.visible(edit_.context());
+        value_slot<Value> next = found != nullptr ? found->value.value : value_slot<Value>();
+        update_slot<Value>(next, std::forward<Edit>(edit));
+        replace_all({time, std::move(next)});
     }
 
-    void resolve(Value value, const timestamp& time) { set(std::move(value), time); }
+    /// Like set(), but a value that equals a sibling keeps the unknown members of that sibling.
+    void resolve(Value value, const timestamp& time) {
+        replace_all({time, chosen(std::move(value), edit_.context())});
+    }
 
     /// Replaces the siblings whose dots are in `resolved`. Does nothing if none of them is left.
     void resolve(Value value, const timestamp& time, const causal_context& resolved) {
-        detail::short_vector<detail::compact_dot, 4> decided;
-        mine_.for_each_dot([&](detail::compact_dot each) {
-            if (resolved.contains(edit_.context().expand(each))) {
-                decided.push_back(each);
-            }
-        });
-        if (decided.empty()) {
-            return;
-        }
-        put({time, std::move(value)}, [&] {
-            for (const detail::compact_dot each : decided) {
-                edit_.supersede(each);
-                mine_.inner_.erase(each);
-                edit_.mine.removed.push_back(each);
-                delta_.inner_.erase(edit_.in_delta(each));
-                edit_.delta.removed.push_back(edit_.in_delta(each));
-            }
-        });
+        replace(std::move(value), time, resolved);
     }
 
     void clear() {
@@ -230,9 +227,9 @@ public:
         std::visit(
             [this]<class What>(const What& each) {
                 if constexpr (std::is_same_v<What, typename operations::set>) {
-                    set(each.value, each.time);
+                    replace_all({each.time, each.value});
                 } else if constexpr (std::is_same_v<What, typename operations::resolve>) {
-                    resolve(each.value, each.time, each.resolved);
+                    replace(each.value, each.time, each.resolved);
                 } else {
                     clear();
                 }
@@ -241,9 +238,52 @@ public:
     }
 
 private:
+    void replace_all(detail::stamped<Value>&& written) {
+        put(std::move(written), [this] { clear(); });
+    }
+
+    void replace(value_slot<Value> value, const timestamp& time, const causal_context& resolved) {
+        detail::short_vector<detail::compact_dot, 4> decided;
+        mine_.for_each_dot([&](detail::compact_dot each) {
+            if (resolved.contains(edit_.context().expand(each))) {
+                decided.push_back(each);
+            }
+        });
+        if (decided.empty()) {
+            return;
+        }
+        put({time, chosen(std::move(value), resolved)}, [&] {
+            for (const detail::compact_dot each : decided) {
+                edit_.supersede(each);
+                mine_.inner_.erase(each);
+                edit_.mine.removed.push_back(each);
+                delta_.inner_.erase(edit_.in_delta(each));
+                edit_.delta.removed.push_back(edit_.in_delta(each));
+            }
+        });
+    }
+
+    /// Returns the latest sibling in `resolved` whose known members equal `value`; otherwise `value` itself.
+    [[nodiscard]] value_slot<Value> chosen(value_slot<Value> value, const causal_context& resolved) const {
+        if constexpr (!canonical_value<Value>) {
+            const entry* latest = nullptr;
+            for (const entry& each : mine_.inner_) {
+                if (resolved.contains(edit_.context().expand(each.under)) &&
+                    encode(*each.value.value) == encode(value) &&
+                    (latest == nullptr || is_less(*latest, each, edit_.context()))) {
+                    latest = &each;
+                }
+            }
+            if (latest != nullptr) {
+                return latest->value.value;
+            }
+        }
+        return value;
+    }
+
     /// Calls take_away() to remove the values that are being replaced, then stores `written` under a new dot.
     template <class TakeAway>
-    void put(detail::stamped<Value> written, TakeAway&& take_away) {
+    void put(detail::stamped<Value>&& written, TakeAway&& take_away) {
         detail::stamped<Value> copy = written;
         const detail::compact_dot minted = edit_.mint();
         take_away();
@@ -262,6 +302,8 @@ template <std::regular Value>
     requires byte_value<Value>
 class causal_register : public causal<causal_register<Value>, causal_register_store<Value>> {
 public:
+    static constexpr bool keeps_values = true;
+
     using value_type = Value;
     using operations = typename causal_register_store<Value>::operations;
     using sibling = typename causal_register_store<Value>::sibling;

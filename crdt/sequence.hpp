@@ -34,6 +34,7 @@
 
 #include <phoenix/crdt/core/sequence_state.hpp>
 #include <phoenix/crdt/core/state_editor.hpp>
+#include <phoenix/crdt/kept.hpp>
 
 #include <boost/container/vector.hpp>
 
@@ -82,14 +83,17 @@ void append_utf8(std::string& text, char32_t character);
 
 template <class Value>
     requires std::regular<Value> && byte_value<Value>
-class sequence : public detail::sequence_state<sequence<Value>, Value> {
-    using state = detail::sequence_state<sequence<Value>, Value>;
+class sequence : public detail::sequence_state<sequence<Value>, value_slot<Value>> {
+    using state = detail::sequence_state<sequence<Value>, value_slot<Value>>;
+    using stored = value_slot<Value>;
     using state::seen_;
     using state::take;
     using state::tree_;
     using state::values_;
 
 public:
+    static constexpr bool keeps_values = true;
+
     using value_type = Value;
     using position = sequence_position;
     class iterator;
@@ -98,7 +102,7 @@ public:
     struct operations {
         struct insert {
             std::uint64_t index = 0;
-            std::vector<Value> values;
+            std::vector<stored> values;
 
             friend bool operator==(const insert&, const insert&) = default;
 
@@ -109,7 +113,7 @@ public:
 
             [[nodiscard]] static insert read(byte_reader& in) {
                 const std::uint64_t index = in.read_varint();
-                return {index, read_value<std::vector<Value>>(in)};
+                return {index, read_value<std::vector<stored>>(in)};
             }
         };
 
@@ -137,7 +141,8 @@ public:
     /// Throws errc::invalid_operation for an index beyond the end, and errc::limit_exceeded if `here` inserts more than
     /// 2^47 - 1 elements in total.
     sequence insert(const replica_id& here, std::uint64_t index, const Value& value) {
-        return insert_values(here, index, std::span(&value, 1));
+        const stored& element = value;
+        return insert_values(here, index, std::span(&element, 1));
     }
 
     template <std::ranges::input_range Values>
@@ -145,16 +150,20 @@ public:
                  (!std::convertible_to<Values, Value>) &&
                  (!detail::character<Value> || !std::convertible_to<Values, const Value*>)
     sequence insert(const replica_id& here, std::uint64_t index, Values&& values) {
-        boost::container::vector<Value>
+        boost::container::vector<stored>
             copies; // Not std::vector, because std::vector<bool> does not store bools.
         for (auto&& each : values) {
-            copies.push_back(static_cast<Value>(each));
+            if constexpr (std::same_as<std::ranges::range_value_t<Values>, stored>) {
+                copies.push_back(each);
+            } else {
+                copies.push_back(static_cast<Value>(each));
+            }
         }
         return insert_values(here, index, copies);
     }
 
     sequence insert(const replica_id& here, std::uint64_t index, std::initializer_list<Value> values) {
-        return insert_values(here, index, values);
+        return insert(here, index, std::span(values));
     }
 
     /// Inserts a null-terminated text.
@@ -204,7 +213,7 @@ public:
     {
         std::basic_string<Value> made;
         made.reserve(static_cast<std::size_t>(size()));
-        for_each_live([&](const detail::sequence_span&, std::span<const Value> part) {
+        for_each_live([&](const detail::sequence_span&, std::span<const stored> part) {
             made.append(part.data(), part.size());
         });
         return made;
@@ -222,7 +231,7 @@ public:
     void explain(explanation& facts) const;
 
 private:
-    sequence insert_values(const replica_id& here, std::uint64_t index, std::span<const Value> values);
+    sequence insert_values(const replica_id& here, std::uint64_t index, std::span<const stored> values);
     void check_range(std::uint64_t index, std::uint64_t count) const;
 
     /// Calls `visit(span, values)` for each contiguous part of the visible elements, in order.
@@ -232,12 +241,12 @@ private:
             const detail::sequence_span& span = tree_[node];
             if (span.live) {
                 values_.for_each_part(span.slot(), span.counters(),
-                                      [&](std::span<const Value> part) { visit(span, part); });
+                                      [&](std::span<const stored> part) { visit(span, part); });
             }
         }
     }
 
-    friend class detail::sequence_state<sequence, Value>;
+    friend class detail::sequence_state<sequence, stored>;
 };
 
 template <class Value>
@@ -254,7 +263,7 @@ public:
 
     [[nodiscard]] const Value& operator*() const noexcept { return part_.front(); }
 
-    [[nodiscard]] const Value* operator->() const noexcept { return part_.data(); }
+    [[nodiscard]] const Value* operator->() const noexcept { return &**this; }
 
     iterator& operator++() noexcept {
         part_ = part_.subspan(1);
@@ -299,7 +308,7 @@ private:
     const sequence* of_ = nullptr;
     detail::sequence_tree::node_index node_ = detail::sequence_tree::none;
     std::uint64_t offset_ = 0;
-    std::span<const Value> part_;
+    std::span<const stored> part_;
 };
 
 template <class Value>
@@ -316,7 +325,7 @@ void sequence<Value>::check_range(std::uint64_t index, std::uint64_t count) cons
 template <class Value>
     requires std::regular<Value> && byte_value<Value>
 sequence<Value> sequence<Value>::insert_values(const replica_id& here, std::uint64_t index,
-                                               std::span<const Value> values) {
+                                               std::span<const stored> values) {
     check_range(index, 0);
     sequence delta;
     if (values.empty()) {
@@ -333,7 +342,7 @@ sequence<Value> sequence<Value>::insert_values(const replica_id& here, std::uint
     delta.values_.insert(in_delta, values);
     delta.seen_.insert(in_delta.slot(), detail::interval{first, first + values.size() - 1});
     delta.values_.for_each_part(in_delta.slot(), detail::interval{first, first + values.size() - 1},
-                                [&, next = first](std::span<const Value> part) mutable {
+                                [&, next = first](std::span<const stored> part) mutable {
                                     values_.insert(detail::compact_dot(slot, next), part);
                                     next += part.size();
                                 });
@@ -409,8 +418,8 @@ template <class Value>
 void sequence<Value>::explain(explanation& facts) const {
     const auto add = [&](explanation::verdict outcome, const detail::sequence_span& span, std::string why) {
         std::string text;
-        values_.for_each_part(span.slot(), span.counters(), [&](std::span<const Value> values) {
-            for (const Value& each : values) {
+        values_.for_each_part(span.slot(), span.counters(), [&](std::span<const stored> values) {
+            for (const stored& each : values) {
                 if constexpr (state::raw && detail::character<Value>) {
                     text += static_cast<char>(each);
                 } else if constexpr (detail::character<Value>) {

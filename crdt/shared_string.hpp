@@ -20,6 +20,8 @@ namespace phoenix::crdt {
 
 class shared_string {
 public:
+    static constexpr bool is_canonical = true;
+
     shared_string() = default;
 
     /// Copies `text`, unless it is large and `owner` is not null. In that case, `owner` must be the buffer that

@@ -21,6 +21,8 @@ namespace phoenix::crdt {
 
 class short_string {
 public:
+    static constexpr bool is_canonical = true;
+
     short_string() = default;
 
     explicit short_string(std::string_view text) {

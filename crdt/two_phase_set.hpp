@@ -176,6 +176,9 @@ public:
     }
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     [[nodiscard]] bool knows(const Element& element) const {
         return contains(element) || was_removed(element);
     }

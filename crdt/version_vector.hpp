@@ -36,6 +36,8 @@ class version_vector : public detail::totals_lattice<version_vector, 1, 4> {
     friend detail::totals_lattice<version_vector, 1, 4>;
 
 public:
+    static constexpr bool is_canonical = true;
+
     struct entry {
         replica_id replica;
         std::uint64_t counter = 0;

@@ -18,6 +18,7 @@
 
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/folding_counter.hpp>
+#include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/memberwise.hpp>
 #include <phoenix/crdt/or_map.hpp>
 #include <phoenix/crdt/or_set.hpp>
@@ -111,6 +112,7 @@ class value : public crdt::causal<value<Value>, detail::register_store<Value>> {
     using content = detail::register_store<Value>;
 
 public:
+    static constexpr bool keeps_values = true;
     static constexpr bool is_expiring = true;
 
     using operations = typename content::operations;
@@ -121,6 +123,13 @@ public:
             : editor_(editor), time_(time) {}
 
         void set(Value next) { editor_.set(std::move(next), time_); }
+
+        /// Writes the result of edit(Value&) on the value, or on Value() if there is none. Unlike set(), this keeps the
+        /// members that only a later release knows: see crdt::kept::update().
+        template <std::invocable<Value&> Edit>
+        void update(Edit&& edit) {
+            editor_.update(std::forward<Edit>(edit), time_);
+        }
 
         void clear() { editor_.clear(); }
 
@@ -155,6 +164,7 @@ class map : public crdt::causal<map<Key, Value>,
     };
 
 public:
+    static constexpr bool keeps_values = true;
     static constexpr bool is_expiring = true;
 
     using operations = typename content::operations;
@@ -167,6 +177,12 @@ public:
 
         void put(key_view key, Value next) {
             editor_.update(key, [&](auto entry) { entry.set(std::move(next), time_); });
+        }
+
+        /// Edits the key's value in place, like the update() of a `value`. `edit` must not change the map.
+        template <std::invocable<Value&> Edit>
+        void update(key_view key, Edit&& edit) {
+            editor_.update(key, [&](auto entry) { entry.update(std::forward<Edit>(edit), time_); });
         }
 
         /// Does nothing if the key is absent.

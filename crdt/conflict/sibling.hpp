@@ -12,6 +12,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/explain.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/kept.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 
@@ -35,6 +36,8 @@ struct sibling {
     /// The writes that the writer had seen, including this one. If empty, this write is concurrent with all others.
     version_vector clock;
     Value value;
+    /// Keeps the members of `value` that only a later release knows (kept.hpp). Reset it if you change `value`.
+    [[no_unique_address]] crdt::detail::writer_bytes<Value> bytes = {};
 
     /// True if the writer had seen `other` when it wrote this sibling.
     [[nodiscard]] bool saw(const sibling& other) const {
@@ -46,14 +49,16 @@ struct sibling {
         write_value(out, by);
         write_value(out, time);
         write_value(out, clock);
-        write_value(out, value);
+        bytes.write(out, value);
     }
 
     [[nodiscard]] static sibling read(byte_reader& in) {
         const dot by = read_value<dot>(in);
         auto time = read_value<timestamp>(in);
         auto clock = read_value<version_vector>(in);
-        return {by, time, std::move(clock), read_value<Value>(in)};
+        crdt::detail::writer_bytes<Value> bytes;
+        Value value = bytes.read(in);
+        return {by, time, std::move(clock), std::move(value), std::move(bytes)};
     }
 };
 

@@ -31,6 +31,8 @@ namespace phoenix::crdt::conflict {
 
 class value {
 public:
+    static constexpr bool is_canonical = true;
+
     using bytes = std::vector<std::byte>;
     using list = std::vector<value>;
     using set = std::set<value>;

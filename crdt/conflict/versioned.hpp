@@ -39,19 +39,23 @@ namespace phoenix::crdt::conflict {
 
 template <byte_value Value>
 struct versioned {
+    static constexpr bool is_canonical = canonical_value<Value>;
+
     /// Time and clock of a write. Both are empty in an automatic resolution, which is not a new write.
     timestamp time;
     version_vector clock;
     Value value;
     sibling_set<Value> stands_for = {};
     std::optional<Value> ancestor = {};
+    /// Keeps the members of `value` that only a later release knows (kept.hpp). Reset it if you change `value`.
+    [[no_unique_address]] crdt::detail::writer_bytes<Value> bytes = {};
 
     friend bool operator==(const versioned& a, const versioned& b) { return encode(a) == encode(b); }
 
     void write(byte_writer& out) const {
         write_value(out, time);
         write_value(out, clock);
-        write_value(out, value);
+        bytes.write(out, value);
         write_value(out, stands_for);
         write_value(out, ancestor);
     }
@@ -59,10 +63,15 @@ struct versioned {
     [[nodiscard]] static versioned read(byte_reader& in) {
         auto time = read_value<timestamp>(in);
         auto clock = read_value<version_vector>(in);
-        Value value = read_value<Value>(in);
+        crdt::detail::writer_bytes<Value> bytes;
+        Value value = bytes.read(in);
         auto stands_for = sibling_set<Value>::read(in);
-        return {time, std::move(clock), std::move(value), std::move(stands_for),
-                read_value<std::optional<Value>>(in)};
+        return {time,
+                std::move(clock),
+                std::move(value),
+                std::move(stands_for),
+                read_value<std::optional<Value>>(in),
+                std::move(bytes)};
     }
 };
 
@@ -85,7 +94,22 @@ template <byte_value Value>
     if (!written.stands_for.empty()) {
         return written.stands_for;
     }
-    return {{by, written.time, written.clock, written.value}};
+    return {{by, written.time, written.clock, written.value, written.bytes}};
+}
+
+/// Returns the bytes of the latest sibling whose known members equal `value`, if there is one.
+template <byte_value Value>
+[[nodiscard]] crdt::detail::writer_bytes<Value> bytes_of_choice(const sibling_set<Value>& siblings,
+                                                                const Value& value) {
+    const sibling<Value>* found = nullptr;
+    if constexpr (!canonical_value<Value>) {
+        for (const sibling<Value>& each : siblings) {
+            if ((found == nullptr || found->time <= each.time) && encode(each.value) == encode(value)) {
+                found = &each;
+            }
+        }
+    }
+    return found != nullptr ? found->bytes : crdt::detail::writer_bytes<Value>();
 }
 
 [[nodiscard]] inline version_vector next_clock(const causal_context& seen, const replica_id& here) {
@@ -152,17 +176,23 @@ template <versioned_register Register>
 [[nodiscard]] std::optional<Register> apply(Register& stored, const replica_id& here,
                                             const resolution<value_in<Register>>& decided,
                                             const timestamp& time) {
-    if (context_of(stored).replaces != decided.supersedes) {
+    const auto about = context_of(stored);
+    if (about.replaces != decided.supersedes) {
         return std::nullopt;
     }
+    const auto bytes = detail::bytes_of_choice(about.siblings, decided.value);
     if (decided.stands_for.empty()) {
-        return set(stored, here, decided.value, time);
+        return stored.set(here, {.time = time,
+                                 .clock = detail::next_clock(stored.context(), here),
+                                 .value = decided.value,
+                                 .bytes = bytes});
     }
     return stored.set(here, {.time = {},
                              .clock = {},
                              .value = decided.value,
                              .stands_for = decided.stands_for,
-                             .ancestor = decided.ancestor});
+                             .ancestor = decided.ancestor,
+                             .bytes = bytes});
 }
 
 } // namespace phoenix::crdt::conflict

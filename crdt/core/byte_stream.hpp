@@ -25,6 +25,13 @@ enum class large_strings : std::uint8_t {
     shared,
 };
 
+/// Selects what a byte_reader does with members of a struct that only a later release knows (memberwise.hpp).
+enum class unknown_members : std::uint8_t {
+    refuse,
+    /// Only for data that is neither stored nor passed on, such as the arguments of a call.
+    skip,
+};
+
 class byte_writer {
 public:
     byte_writer() = default;
@@ -78,6 +85,28 @@ public:
     /// Writes the same bytes as the overload above. In a byte_rope, only shared_string::read() can read these bytes.
     void write_string(const shared_bytes& text);
 
+    /// Calls write(), and copies all strings that it writes, so that a reader finds its bytes in one piece.
+    template <class Write>
+    void write_flat(Write&& write) {
+        const large_strings before = std::exchange(large_strings_, large_strings::copied);
+        try {
+            std::forward<Write>(write)();
+        } catch (...) {
+            large_strings_ = before;
+            throw;
+        }
+        large_strings_ = before;
+    }
+
+    /// Like write_flat(), but puts the size in front, so that a reader can skip the bytes.
+    template <class Write>
+    void write_frame(Write&& write) {
+        write_byte(0);
+        const std::size_t start = size_;
+        write_flat(std::forward<Write>(write));
+        finish_frame(start);
+    }
+
     [[nodiscard]] std::size_t size() const noexcept { return size_ + inserted_bytes_; }
 
     /// False if the writer refers to large strings.
@@ -127,6 +156,8 @@ private:
     void write_long_varint(std::uint64_t value);
     /// Grows the buffer and writes `data`, which did not fit. Also makes room for later writes.
     void append(std::span<const std::byte> data);
+    /// Replaces the byte before `start` by the number of bytes from `start` on.
+    void finish_frame(std::size_t start);
     void copy_insertions();
     /// Drops the insertions that end after the first `size` bytes.
     void drop_insertions(std::size_t size) noexcept;
@@ -161,7 +192,15 @@ struct byte_source {
 class byte_reader {
 public:
     /// For a rope, positions and sizes do not count the insertions.
-    explicit byte_reader(const byte_source& from) noexcept : data_(from.base), rope_(from.rope) {}
+    explicit byte_reader(const byte_source& from, unknown_members unknown = unknown_members::refuse) noexcept
+        : data_(from.base), rope_(from.rope), unknown_(unknown) {}
+
+    /// Returns a reader at the same position, for bytes from byte_writer::write_flat().
+    [[nodiscard]] byte_reader skipping_unknown_members() const noexcept {
+        byte_reader copy(data_, unknown_members::skip);
+        copy.position_ = position_;
+        return copy;
+    }
 
     /// Null if the reader has plain bytes.
     [[nodiscard]] const byte_rope* rope() const noexcept { return rope_; }
@@ -218,6 +257,18 @@ public:
         return {reinterpret_cast<const char*>(raw.data()), raw.size()};
     }
 
+    /// Skips the bytes from byte_writer::write_frame(), and returns a reader for them.
+    [[nodiscard]] byte_reader read_frame() {
+        const std::size_t size = read_count(1, "bytes");
+        byte_reader frame = *this;
+        position_ += size;
+        frame.data_ = data_.first(position_);
+        return frame;
+    }
+
+    /// Checks the end of a struct's frame, after the known members have been read.
+    void finish_struct(std::size_t known, std::uint64_t found) const;
+
     [[nodiscard]] std::size_t position() const noexcept { return position_; }
 
     [[nodiscard]] std::size_t remaining() const noexcept { return data_.size() - position_; }
@@ -248,6 +299,7 @@ private:
     std::span<const std::byte> data_;
     std::size_t position_ = 0;
     const byte_rope* rope_;
+    unknown_members unknown_;
 };
 
 } // namespace phoenix::crdt

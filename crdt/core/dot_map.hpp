@@ -298,6 +298,9 @@ public:
     }
 
 private:
+    template <class...>
+    friend class converter;
+
     /// Marks the map as busy while one of its stores is being changed. Meanwhile, no other key may be changed.
     class busy_here {
     public:

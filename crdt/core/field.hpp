@@ -3,7 +3,7 @@
 
 namespace phoenix::crdt {
 
-/// For example field("tags", &page::tags). The name appears only in the output of explain().
+/// For example field("tags", &page::tags). The name is not serialized.
 template <class Struct, class Member>
 struct field {
     constexpr field(const char* field_name, Member Struct::* field_member) noexcept

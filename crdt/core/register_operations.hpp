@@ -4,6 +4,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/hybrid_clock.hpp>
+#include <phoenix/crdt/kept.hpp>
 
 #include <utility>
 
@@ -12,13 +13,13 @@ namespace phoenix::crdt {
 template <byte_value Value>
 struct register_operations {
     struct set {
-        Value value;
+        value_slot<Value> value;
 
         friend bool operator==(const set&, const set&) = default;
 
         void write(byte_writer& out) const { write_value(out, value); }
 
-        [[nodiscard]] static set read(byte_reader& in) { return {read_value<Value>(in)}; }
+        [[nodiscard]] static set read(byte_reader& in) { return {read_value<value_slot<Value>>(in)}; }
     };
 
     struct clear {
@@ -33,7 +34,7 @@ struct register_operations {
 template <byte_value Value>
 struct timed_register_operations {
     struct set {
-        Value value;
+        value_slot<Value> value;
         timestamp time;
 
         friend bool operator==(const set&, const set&) = default;
@@ -44,7 +45,7 @@ struct timed_register_operations {
         }
 
         [[nodiscard]] static set read(byte_reader& in) {
-            Value value = read_value<Value>(in);
+            auto value = read_value<value_slot<Value>>(in);
             return {std::move(value), timestamp::read(in)};
         }
     };

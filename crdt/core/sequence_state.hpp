@@ -88,6 +88,9 @@ protected:
     sequence_values<Value> values_;
 
 private:
+    template <class...>
+    friend class converter;
+
     void merge(const Derived& theirs, Derived* fresh);
     [[nodiscard]] bool equals(const sequence_state& other) const;
 };

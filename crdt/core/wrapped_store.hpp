@@ -49,6 +49,9 @@ public:
     }
 
 protected:
+    template <class...>
+    friend class converter;
+
     Inner inner_;
 };
 

@@ -2,7 +2,6 @@
 //
 //   member_name<worker_state, 1>()              // "settings"
 //   type_name<crdt::or_set<std::string>>()      // "or_set<string>"
-//   type_name<settings>()                       // "settings{string,int32}", for a memberwise struct
 //
 // C++20 has no reflection, so the names come from the signatures of function templates. g++ and clang spell those
 // differently. The results therefore contain only unqualified identifiers, on which both agree.
@@ -91,27 +90,29 @@ template <class State, std::size_t Index>
     return name_of<address_of<member>{&boost::pfr::get<Index>(layout<State>.state)}>();
 }
 
-/// A class can choose its name with `static constexpr std::string_view type_name`. `enclosing` has the names of the
-/// structs whose members are being named, each between spaces.
+/// A class can choose its name with `static constexpr std::string_view type_name`.
 template <class T>
-[[nodiscard]] std::string type_name(const std::string& enclosing = {});
+[[nodiscard]] std::string type_name();
 
+/// Spells a class with its template arguments. `names.get<Argument>(index, count)` spells those that are types.
 template <class T>
 struct class_name {
-    [[nodiscard]] static std::string get(const std::string& /*enclosing*/) { return name_of<T>(); }
+    [[nodiscard]] static std::string get(const auto& /*names*/) { return name_of<T>(); }
 };
 
 template <template <class...> class Template, class... Arguments>
 struct class_name<Template<Arguments...>> {
-    [[nodiscard]] static std::string get(const std::string& enclosing) {
-        return with_arguments(name_of<Template<Arguments...>>(), {type_name<Arguments>(enclosing)...});
+    [[nodiscard]] static std::string get(const auto& names) {
+        [[maybe_unused]] std::size_t index = 0;
+        return with_arguments(name_of<Template<Arguments...>>(),
+                              {names.template get<Arguments>(index++, sizeof...(Arguments))...});
     }
 };
 
 /// The form of crdt::bounded_counter.
 template <template <auto, auto> class Template, auto First, auto Second>
 struct class_name<Template<First, Second>> {
-    [[nodiscard]] static std::string get(const std::string& /*enclosing*/) {
+    [[nodiscard]] static std::string get(const auto& /*names*/) {
         return with_arguments(name_of<Template<First, Second>>(), {number_name(First), number_name(Second)});
     }
 };
@@ -119,24 +120,31 @@ struct class_name<Template<First, Second>> {
 /// The form of std::array.
 template <template <class, auto> class Template, class Element, auto Number>
 struct class_name<Template<Element, Number>> {
-    [[nodiscard]] static std::string get(const std::string& enclosing) {
+    [[nodiscard]] static std::string get(const auto& names) {
         return with_arguments(name_of<Template<Element, Number>>(),
-                              {type_name<Element>(enclosing), number_name(Number)});
+                              {names.template get<Element>(0, 1), number_name(Number)});
     }
 };
 
 /// The form of crdt::lww_map.
 template <template <class, class, auto> class Template, class Key, class Value, auto Number>
 struct class_name<Template<Key, Value, Number>> {
-    [[nodiscard]] static std::string get(const std::string& enclosing) {
-        return with_arguments(name_of<Template<Key, Value, Number>>(),
-                              {type_name<Key>(enclosing), type_name<Value>(enclosing), number_name(Number)});
+    [[nodiscard]] static std::string get(const auto& names) {
+        return with_arguments(
+            name_of<Template<Key, Value, Number>>(),
+            {names.template get<Key>(0, 2), names.template get<Value>(1, 2), number_name(Number)});
     }
 };
 
-/// Returns the name of a type, without the members of a struct.
+struct argument_names {
+    template <class Argument>
+    [[nodiscard]] std::string get(std::size_t /*index*/, std::size_t /*count*/) const {
+        return type_name<Argument>();
+    }
+};
+
 template <class T>
-[[nodiscard]] std::string own_name(const std::string& enclosing) {
+std::string type_name() {
     if constexpr (requires { std::string(T::type_name); }) {
         return std::string(T::type_name);
     } else if constexpr (std::same_as<T, std::string>) {
@@ -146,37 +154,21 @@ template <class T>
     } else if constexpr (std::is_arithmetic_v<T>) {
         const char* const kind = std::floating_point<T> ? "float" : std::is_signed_v<T> ? "int" : "uint";
         return kind + std::to_string(sizeof(T) * 8);
-    } else if constexpr (std::is_enum_v<T>) {
-        // An enum cannot declare a type_name, so a struct's name must not depend on it.
-        return enclosing.empty() ? name_of<T>() : "enum";
+    } else if constexpr (requires { typename T::kept_type; }) {
+        return type_name<typename T::kept_type>();
+    } else if constexpr (crdt::detail::unordered_container<T>) {
+        if constexpr (requires { typename T::mapped_type; }) {
+            return with_arguments("std::map",
+                                  {type_name<typename T::key_type>(), type_name<typename T::mapped_type>()});
+        } else {
+            return with_arguments("std::set", {type_name<typename T::key_type>()});
+        }
     } else if constexpr (crdt::detail::ordered_container<T>) {
         // The plain names belong to the CRDTs of types.hpp.
-        return "std::" + class_name<T>::get(enclosing);
+        return "std::" + class_name<T>::get(argument_names());
     } else {
-        return class_name<T>::get(enclosing);
+        return class_name<T>::get(argument_names());
     }
-}
-
-template <class T, std::size_t... Index>
-[[nodiscard]] std::string member_types(const std::string& enclosing,
-                                       std::index_sequence<Index...> /*members*/) {
-    std::string all;
-    (all.append(Index == 0 ? "" : ",").append(type_name<boost::pfr::tuple_element_t<Index, T>>(enclosing)),
-     ...);
-    return '{' + all + '}';
-}
-
-template <class T>
-std::string type_name(const std::string& enclosing) {
-    std::string name = own_name<T>(enclosing);
-    // The encoding of such a struct changes with its members. A struct that contains itself lists them only once.
-    if constexpr (requires { requires T::is_memberwise && !crdt::has_byte_members<T>; }) {
-        if (const std::string entry = ' ' + name + ' '; enclosing.find(entry) == std::string::npos) {
-            name +=
-                member_types<T>(enclosing + entry, std::make_index_sequence<boost::pfr::tuple_size_v<T>>());
-        }
-    }
-    return name;
 }
 
 } // namespace phoenix::replication::detail

@@ -188,6 +188,7 @@ net::task<> use_own_types(node& node) {
     co_await node.caught_up();
     auto office = node.open<value<address>>("office");
     office.update([](auto place) { place.set({"Oslo", 3}); });
+    office.update([](auto place) { place.update([](address& known) { ++known.floor; }); });
 
     auto news = node.open<crdt::record<article>>("news");
     news.update([](auto& state, const crdt::replica_id& writer) {
@@ -195,8 +196,9 @@ net::task<> use_own_types(node& node) {
     });
     co_await settle();
     BOOST_TEST(office->get_or({}).city == "Oslo");
+    BOOST_TEST(office->get_or({}).floor == 4);
     BOOST_TEST(news.read()->likes.value() == 3);
-    BOOST_TEST(default_name<value<address>>() == "value<address{string,int32}>");
+    BOOST_TEST(default_name<value<address>>() == "value<address>");
 }
 
 /// Hands out consecutive numbers. A command is the count to reserve, and its reply is the first number.

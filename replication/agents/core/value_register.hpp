@@ -53,6 +53,8 @@ struct write_history {
 };
 
 struct written_value {
+    static constexpr bool is_canonical = true;
+
     /// A hash of the name of the value's type.
     std::uint64_t type = 0;
     node_id writer = 0;

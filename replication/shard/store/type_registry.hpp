@@ -113,7 +113,7 @@ private:
 
 /// Returns the name of a type that is registered without one, such as "map<string,int64>". It is the same for all
 /// compilers and processors. A class appears with its unqualified name, or its `static constexpr std::string_view
-/// type_name` if it has one. A memberwise struct also lists the types of its members: "value<point{int32,int32}>".
+/// type_name` if it has one.
 template <class T>
 [[nodiscard]] std::string default_name() {
     return detail::shortened_name(detail::type_name<T>());

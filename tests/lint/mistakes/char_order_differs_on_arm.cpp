@@ -53,6 +53,10 @@ void mistakes(byte_reader& in) {
     static_cast<void>(sizeof(max_map<id<6>, 1>));                     // says: use unsigned char
 }
 
+void unportable_time() {
+    send<std::chrono::steady_clock::time_point>(); // says: use system_clock
+}
+
 void portable_types() {
     send<std::set<std::tuple<std::string, signed char, std::array<unsigned char, 2>, std::byte>>>();
     send<std::set<tree<std::string>>>();

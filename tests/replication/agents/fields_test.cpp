@@ -954,8 +954,8 @@ BOOST_AUTO_TEST_CASE(names_do_not_depend_on_the_compiler) {
     BOOST_TEST(detail::type_name<counter>() == "counter");
     BOOST_TEST(detail::type_name<flag>() == "enable_wins_flag");
     BOOST_TEST(detail::type_name<set<std::string>>() == "set<string>");
-    BOOST_TEST(detail::type_name<log<tuning>>() == "append_log<tuning{string,int32}>");
-    BOOST_TEST(detail::type_name<tree>() == "tree{enum,vector<tree>}");
+    BOOST_TEST(detail::type_name<log<tuning>>() == "append_log<tuning>");
+    BOOST_TEST(detail::type_name<tree>() == "tree");
     BOOST_TEST((detail::type_name<crdt::lww_map<std::string, long>>()) == "lww_map<string,int64,0>");
     BOOST_TEST((detail::type_name<std::map<unsigned, std::vector<double>>>()) ==
                "std::map<uint32,vector<float64>>");

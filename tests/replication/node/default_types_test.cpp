@@ -173,7 +173,7 @@ BOOST_AUTO_TEST_CASE(names_are_derived_from_the_types_unless_they_are_given) {
     BOOST_TEST(types.at<stored_type<counter>>().version() == 2U);
     BOOST_TEST(types.at<stored_type<guests>>().name() == "set<string>");
     BOOST_TEST(types.at<stored_type<prices>>().name() == "map<string,int64>");
-    BOOST_TEST(types.at<stored_type<value<point>>>().name() == "value<point{int32,int32}>");
+    BOOST_TEST(types.at<stored_type<value<point>>>().name() == "value<point>");
     BOOST_TEST(default_name<crdt::bounded_counter<-5>>() == "bounded_counter<-5,0>");
 }
 

@@ -1,0 +1,451 @@
+// Two releases of a program share states: appended members and fields, encoded messages, and conversions.
+#include <phoenix/crdt/conflict/in_register.hpp>
+#include <phoenix/crdt/conflict/versioned.hpp>
+#include <phoenix/crdt/conflict/writer_order.hpp>
+#include <phoenix/crdt/convert.hpp>
+#include <phoenix/crdt/encoded.hpp>
+#include <phoenix/crdt/memberwise.hpp>
+#include <phoenix/crdt/or_map.hpp>
+#include <phoenix/crdt/or_set.hpp>
+#include <phoenix/crdt/pn_counter.hpp>
+#include <phoenix/crdt/shared_string.hpp>
+
+#include "laws_hold.hpp"
+#include "refusal.hpp"
+#include "replicas.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <map>
+#include <random>
+#include <set>
+#include <unordered_map>
+#include <unordered_set>
+
+namespace phoenix::crdt {
+
+BOOST_AUTO_TEST_SUITE(evolution_test)
+
+namespace {
+
+using testing::alice;
+using testing::bob;
+using testing::carol;
+using testing::is_refused;
+using testing::refusal_of;
+using testing::says;
+
+struct rule_1 {
+    static constexpr bool is_memberwise = true;
+    int limit = 0;
+
+    bool operator==(const rule_1&) const = default;
+};
+
+struct rule_2 {
+    static constexpr bool is_memberwise = true;
+    int limit = 0;
+    int burst = 100;
+
+    bool operator==(const rule_2&) const = default;
+};
+
+template <class Rule>
+struct plan {
+    static constexpr bool is_memberwise = true;
+    std::optional<Rule> fallback;
+    std::variant<int, Rule> choice;
+    std::unordered_map<std::string, Rule> routes;
+    std::pair<shared_string, Rule> named;
+    std::vector<plan> children = {};
+};
+
+/// Reads a list, and ignores all but its first element.
+struct tolerant {
+    int limit = 0;
+
+    void write(byte_writer& out) const { write_value(out, std::vector{limit}); }
+
+    static tolerant read(byte_reader& in) { return {read_value<std::vector<int>>(in).at(0)}; }
+};
+
+/// Like a protobuf message with a map, it never has the same bytes twice.
+struct message {
+    std::string text;
+
+    bool SerializeToString(std::string* out) const { // NOLINT(readability-identifier-naming)
+        static int calls = 0;
+        *out = text + '#' + std::to_string(++calls);
+        return true;
+    }
+
+    bool ParseFromArray(const void* data, int size) { // NOLINT(readability-identifier-naming)
+        const std::string_view all(static_cast<const char*>(data), static_cast<std::size_t>(size));
+        text = all.substr(0, all.find('#'));
+        return text != all;
+    }
+};
+
+struct post_1 {
+    pn_counter likes;
+
+    static constexpr auto fields() { return std::tuple(field("likes", &post_1::likes)); }
+};
+
+struct post_2 {
+    pn_counter likes;
+    pn_counter views;
+
+    static constexpr auto fields() {
+        return std::tuple(field("likes", &post_2::likes), field("views", &post_2::views));
+    }
+};
+
+struct post_3 {
+    pn_counter views;
+    pn_counter shares;
+
+    static constexpr auto fields() {
+        return std::tuple(field("views", &post_3::views), field("shares", &post_3::shares));
+    }
+};
+
+template <class Tag>
+struct tagged {
+    boxed_store<or_set_store<Tag>> tags;
+
+    static constexpr auto fields() {
+        return std::tuple(field(std::same_as<Tag, int> ? "ids" : "tags", &tagged::tags));
+    }
+};
+
+static_assert(std::same_as<value_slot<std::map<int, std::string>>, std::map<int, std::string>>);
+static_assert(canonical_value<shared_string> && canonical_value<std::chrono::sys_seconds>);
+static_assert(!canonical_value<std::vector<rule_1>> && !canonical_value<tolerant>);
+
+template <class To, class From>
+To received(const From& from) {
+    return decode<To>(encode(from));
+}
+
+/// Returns the older release's copy, and checks that it has the same bytes.
+template <class Old, class New>
+Old same_in(const New& state) {
+    Old old;
+    old.join(received<Old>(state));
+    BOOST_TEST((encode(old) == encode(state)));
+    if constexpr (decomposable<Old>) {
+        BOOST_TEST((encode(old.digest()) == encode(state.digest())));
+    }
+    return old;
+}
+
+void raise_limit(rule_1& rule) {
+    ++rule.limit;
+}
+
+std::string spelled(int number) {
+    return std::to_string(number);
+}
+
+std::vector<std::byte> content_of(const auto& state) {
+    byte_writer out;
+    write_content(out, state);
+    return out.take();
+}
+
+record<post_2> add_view(record<post_2>& post, const replica_id& here) {
+    return post.update(&post_2::views, [&](auto& views) { return views.increment(here, 1); });
+}
+
+/// Runs one random history with numbers and with their texts. Conversions must turn the first into the second.
+template <class Numbers, class Texts>
+void converts_like_a_rewrite(auto change) {
+    const std::uint64_t seed = testing::random_seed();
+    BOOST_TEST_INFO_SCOPE("PHOENIX_TEST_SEED=" << seed);
+    std::mt19937_64 random(seed);
+    std::array<Numbers, 2> numbers;
+    std::array<Texts, 2> texts;
+    Texts joined;
+    for (std::uint64_t step = 1; step <= 40; ++step) {
+        const std::size_t at = random() % 2;
+        const replica_id here = at == 0 ? alice : bob;
+        const auto number = static_cast<int>(random() % 10);
+        const bool removes = random() % 3 == 0;
+        joined.join(convert<Texts>(change(numbers[at], here, number, removes, step), spelled));
+        change(texts[at], here, spelled(number), removes, step);
+        if (random() % 4 == 0) {
+            numbers[at].join(numbers[1 - at]);
+            texts[at].join(texts[1 - at]);
+        }
+        BOOST_REQUIRE(encode(convert<Texts>(numbers[at], spelled)) == encode(texts[at]));
+    }
+    texts[0].join(texts[1]);
+    BOOST_TEST((joined == texts[0]));
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(missing_members_get_defaults_and_unknown_ones_are_never_dropped_silently) {
+    BOOST_TEST((encode(rule_2{1, 2}) == testing::bytes_of({1, 2, 2, 2, 4})));
+    BOOST_TEST((received<rule_2>(rule_1{7}) == rule_2{7, 100}));
+    BOOST_TEST((encode(received<kept<rule_2>>(rule_1{7})) == encode(rule_1{7})));
+    BOOST_TEST(says(refusal_of<rule_1>({1, 2, 2, 2, 4}), "at most 1 members, found 2"));
+    BOOST_TEST(decode<rule_1>(encode(rule_2{1, 2}), unknown_members::skip).limit == 1);
+    BOOST_TEST(says(refusal_of<kept<rule_1>>({1, 1, 2, 2, 4}), "the end"));
+    BOOST_TEST(says(refusal_of<rule_2>({1, 2, 1, 2, 4}), "one more byte"));
+}
+
+BOOST_AUTO_TEST_CASE(structs_of_any_size_are_framed) {
+    for (const std::size_t size : {std::size_t{116}, std::size_t{119}, std::size_t{120}, large_value_bytes}) {
+        const shared_string text(std::string(size - 1, 'x') + 'y');
+        const std::tuple sent(text, plan<rule_2>{{}, 1, {}, {text, {1, 2}}}, text);
+        byte_writer out(large_strings::shared);
+        encode(out, sent);
+        BOOST_TEST((encode(decode<std::tuple<shared_string, kept<plan<rule_1>>, shared_string>>(
+                        out.split_off())) == encode(sent)));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(an_edit_keeps_unknown_members_at_any_depth) {
+    plan<rule_2> wanted{rule_2{1, 2}, rule_2{3, 4}, {{"a", {5, 6}}, {"c", {7, 8}}}, {{}, {9, 10}}};
+    wanted.children = {wanted};
+    auto old = received<kept<plan<rule_1>>>(wanted);
+    const auto change = [](auto& it) {
+        ++it.fallback->limit;
+        ++std::get<1>(it.choice).limit;
+        it.routes.erase("a");
+        ++it.routes["b"].limit;
+        ++it.routes["c"].limit;
+        ++it.named.second.limit;
+        it.children[0].fallback.reset();
+        it.children[0].choice = 5;
+    };
+    old.update(change);
+    change(wanted);
+    BOOST_TEST((encode(received<plan<rule_2>>(old)) == encode(wanted)));
+}
+
+BOOST_AUTO_TEST_CASE(unknown_members_follow_the_elements_of_a_vector) {
+    const auto bursts_after = [](const std::vector<rule_1>& edited) {
+        auto old = received<kept<std::vector<rule_1>>>(std::vector<rule_2>{{1, 1}, {1, 2}, {3, 3}, {4, 4}});
+        old.update([&](auto& rules) { rules = edited; });
+        std::string bursts;
+        for (const rule_2& each : received<std::vector<rule_2>>(old)) {
+            bursts += each.burst == 100 ? "-" : spelled(each.burst);
+        }
+        return bursts;
+    };
+    BOOST_TEST(bursts_after({{9}, {1}, {3}, {9}}) == "1234");
+    BOOST_TEST(bursts_after({{4}, {3}, {1}, {1}}) == "4312");
+    BOOST_TEST(bursts_after({{9}, {1}, {1}, {8}, {4}}) == "-1234");
+    BOOST_TEST(bursts_after({{3}, {9}}) == "34");
+    BOOST_TEST(bursts_after({{1}, {1}, {9}}) == "12-");
+    BOOST_TEST(bursts_after({}) == "");
+}
+
+BOOST_AUTO_TEST_CASE(a_class_that_skips_data_keeps_its_bytes_but_cannot_be_edited) {
+    auto old = received<kept<std::pair<int, tolerant>>>(std::pair(1, std::vector{100, 20}));
+    old.update([](auto& both) { both.first = 2; });
+    BOOST_TEST(
+        is_refused(errc::invalid_operation, [&] { old.update([](auto& both) { both.second.limit = 5; }); }));
+    BOOST_TEST(old->second.limit == 100);
+    BOOST_TEST((encode(old) == encode(std::pair(2, std::vector{100, 20}))));
+}
+
+BOOST_AUTO_TEST_CASE(registers_keep_unknown_members_until_the_value_is_replaced) {
+    const auto check = []<template <class> class Register>(Register<rule_2> newer, auto value, auto... time) {
+        const auto set = received<typename Register<rule_1>::operation>(typename Register<rule_2>::operation(
+            typename Register<rule_2>::operations::set{rule_2{1, 20}, time...}));
+        auto old = same_in<Register<rule_1>>(newer.set(alice, {1, 20}, time...));
+        BOOST_TEST((Register<rule_1>().apply(alice, set) == old));
+        BOOST_TEST((Register<rule_1>().set(alice, {1}, time...) != old));
+        Register<rule_1> delta;
+        edit(old, bob, delta, [&](auto it) { it.update(raise_limit, time...); });
+        newer.join(received<Register<rule_2>>(delta));
+        BOOST_TEST((value(newer) == rule_2{2, 20}));
+        newer.join(received<Register<rule_2>>(old.set(carol, {2}, time...)));
+        BOOST_TEST((value(newer) == rule_2{2, 100}));
+        BOOST_TEST((encode(newer) == encode(old)));
+    };
+    const auto only = [](const auto& it) {
+        return *it.value();
+    };
+    check(causal_register<rule_2>(), only, timestamp{1, 0});
+    check(lww_register<rule_2>(), only, timestamp{1, 0});
+    check(mv_register<rule_2>(), [](const auto& it) { return it.values().front(); });
+}
+
+BOOST_AUTO_TEST_CASE(both_releases_break_a_tie_alike) {
+    for (const int burst : {1, 2}) {
+        lww_register<rule_2> newer;
+        auto old = received<lww_register<rule_1>>(newer.set(alice, {1, burst}, {1, 0}));
+        const auto rival = lww_register<rule_2>().set(alice, {1, 3 - burst}, {1, 0});
+        newer.join(rival);
+        old.join(received<lww_register<rule_1>>(rival));
+        BOOST_TEST((encode(old) == encode(newer)));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(maps_logs_and_sequences_keep_unknown_members) {
+    auto map = same_in<lww_map<int, rule_1>>(lww_map<int, rule_2>().put(alice, 7, {1, 20}, {1, 0}));
+    lww_map<int, rule_1> delta;
+    edit(map, bob, delta, [](auto it) {
+        it.update(7, raise_limit, {2, 0});
+        it.update(8, raise_limit, {2, 0});
+    });
+    const auto newer = same_in<lww_map<int, rule_2>>(delta);
+    BOOST_TEST((*newer.find(7) == rule_2{2, 20} && *newer.find(8) == rule_2{1, 100}));
+
+    BOOST_TEST(same_in<append_log<rule_1>>(append_log<rule_2>().append(alice, {1, 20})).begin()->limit == 1);
+
+    const auto list = same_in<sequence<rule_1>>(sequence<rule_2>().insert(alice, 0, rule_2{1, 20}));
+    BOOST_TEST((list.begin()->limit == 1 && list[0].limit == 1));
+    const sequence<rule_2>::operation insert = sequence<rule_2>::operations::insert{0, {rule_2{1, 20}}};
+    BOOST_TEST((sequence<rule_1>().apply(alice, received<sequence<rule_1>::operation>(insert)) == list));
+}
+
+BOOST_AUTO_TEST_CASE(the_winner_of_a_conflict_keeps_its_unknown_members) {
+    const auto settle = [](auto state) {
+        const auto found = conflict::resolve(conflict::context_of(state), conflict::last_writer<rule_1>());
+        static_cast<void>(conflict::apply(state, carol, found.result(), {3, 0}));
+        BOOST_TEST(state.size() == 1U);
+        return state;
+    };
+    auto plain = causal_register<rule_2>().set(alice, {1, 10}, {1, 0});
+    plain.join(causal_register<rule_2>().set(bob, {2, 20}, {2, 0}));
+    BOOST_TEST(
+        received<causal_register<rule_2>>(settle(received<causal_register<rule_1>>(plain))).value()->burst ==
+        20);
+
+    using versions = mv_register<conflict::versioned<rule_2>>;
+    versions mine;
+    versions theirs;
+    conflict::set(mine, alice, {1, 10}, {1, 0});
+    mine.join(conflict::set(theirs, bob, {2, 20}, {2, 0}));
+    const auto settled = received<versions>(settle(received<mv_register<conflict::versioned<rule_1>>>(mine)));
+    BOOST_TEST((conflict::value_of(settled) == rule_2{2, 20}));
+    BOOST_TEST((conflict::context_of(settled).siblings == conflict::context_of(mine).siblings));
+}
+
+BOOST_AUTO_TEST_CASE(a_record_passes_on_fields_that_it_does_not_know) {
+    record<post_1> old;
+    auto newer = received<record<post_2>>(
+        old.update(&post_1::likes, [](auto& likes) { return likes.increment(bob, 1); }));
+    BOOST_TEST((encode(old) == encode(newer) && content_of(old) == content_of(newer)));
+    const auto content = content_of(old);
+    for (const replica_id& writer : {alice, carol, alice}) {
+        const auto delta = received<record<post_1>>(add_view(newer, writer));
+        BOOST_TEST(!delta.leq(old));
+        BOOST_TEST((old.delta_and_merge(delta) == delta));
+        BOOST_TEST(old.delta_and_merge(delta).is_bottom());
+    }
+    BOOST_TEST(old.decompose().size() == 4U);
+    BOOST_TEST((content_of(old) == content));
+    BOOST_TEST((received<record<post_2>>(received<record<post_1>>(old)) == newer));
+
+    const auto to_newer = old.delta_since(received<record<post_1>::digest_type>(record<post_2>().digest()));
+    BOOST_TEST((received<record<post_2>>(to_newer) == newer));
+    const auto to_old = newer.delta_since(received<record<post_2>::digest_type>(old.digest()));
+    BOOST_TEST((to_old->likes.is_bottom() && to_old->views.value() == 3));
+}
+
+BOOST_AUTO_TEST_CASE(a_joined_state_replaces_the_deltas_of_an_unknown_field) {
+    record<post_1> old;
+    record<post_2> newer;
+    for (int count = 0; count < 10; ++count) {
+        old.join(received<record<post_1>>(add_view(newer, alice)));
+    }
+    const auto part = unknown_fields(old);
+    old.join(received<record<post_1>>(add_view(newer, bob)));
+    drop_unknown_fields(old, part);
+    old.join(received<record<post_1>>(received<record<post_2>>(part)));
+    BOOST_TEST(old.decompose().size() == 2U);
+    BOOST_TEST(received<record<post_2>>(old)->views.value() == 11);
+}
+
+BOOST_AUTO_TEST_CASE(a_message_is_encoded_once_and_verified_when_it_is_read) {
+    const encoded sent(message{"tea"});
+    const auto copy = received<encoded<message>>(sent);
+    BOOST_TEST(copy->text == "tea");
+    BOOST_TEST((copy == sent && bytes_hash(copy) == bytes_hash(sent) && copy != encoded(*copy)));
+    BOOST_TEST(received<encoded<message>>(encoded<message>())->text.empty());
+    BOOST_TEST(says(refusal_of<encoded<message>>({1, 1, 'x'}), "a valid message"));
+}
+
+BOOST_AUTO_TEST_CASE(times_and_unordered_containers_are_serializable) {
+    using namespace std::chrono_literals;
+    auto times = std::tuple(-5ms, std::chrono::sys_seconds(17s), 2024y / 2 / 29);
+    BOOST_TEST((received<decltype(times)>(times) == times));
+    const std::unordered_set<int> numbers{5, 900, -3, 17};
+    BOOST_TEST((encode(numbers) == encode(std::set<int>{-3, 5, 17, 900})));
+    BOOST_TEST((received<std::unordered_set<int>>(numbers) == numbers));
+    BOOST_TEST(says(refusal_of<std::unordered_set<int>>({1, 2, 4, 2}), "ascending"));
+}
+
+BOOST_AUTO_TEST_CASE(conversions_preserve_joins) {
+    const auto change_set = [](auto& set, auto here, auto value, bool removes, auto) {
+        return removes && set.contains(value) ? set.remove(here, value) : set.add(here, value);
+    };
+    const auto change_register = [](auto& it, auto here, auto value, bool, auto time) {
+        return it.set(here, value, {time, 0});
+    };
+    converts_like_a_rewrite<two_phase_set<int>, two_phase_set<std::string>>(change_set);
+    converts_like_a_rewrite<causal_register<int>, causal_register<std::string>>(change_register);
+    converts_like_a_rewrite<lww_register<int>, lww_register<std::string>>(change_register);
+    converts_like_a_rewrite<expiring<or_set<int>>, expiring<or_set<std::string>>>(
+        [&](auto& it, auto here, auto... rest) {
+            return it.change(here, 0, [&](auto& set) { return change_set(set, here, rest...); });
+        });
+    converts_like_a_rewrite<lww_map<int, int>, lww_map<std::string, std::string>>(
+        [](auto& map, auto here, auto value, bool removes, auto time) {
+            return removes ? map.remove(here, value, {time, 0}) : map.put(here, value, value, {time, 0});
+        });
+    converts_like_a_rewrite<sequence<int>, sequence<std::string>>(
+        [](auto& list, auto here, auto value, bool removes, auto) {
+            return removes && !list.empty() ? list.erase(here, 0) : list.insert(here, list.size() / 2, value);
+        });
+    converts_like_a_rewrite<append_log<int>, append_log<std::string>>(
+        [](auto& log, auto here, auto value, bool removes, auto) {
+            return removes ? log.trim(3) : log.append(here, value);
+        });
+    converts_like_a_rewrite<or_map<int, composite_store<tagged<int>>>,
+                            or_map<std::string, composite_store<tagged<std::string>>>>(
+        []<class Tag>(auto& map, auto here, Tag tag, bool removes, auto) {
+            return removes ? map.remove(here, tag)
+                           : map.update(here, tag, [&](auto it) { it.at(&tagged<Tag>::tags).add(tag); });
+        });
+    BOOST_TEST(convert<grow_set<std::string>>(grow_set<int>().add(alice, 4), spelled).contains("4"));
+    BOOST_TEST(
+        (convert<max_register<std::string>>(max_register<int>().set(alice, 4), spelled).value() == "4"));
+}
+
+BOOST_AUTO_TEST_CASE(a_conversion_matches_fields_by_name) {
+    record<post_2> post;
+    const auto moved = convert<record<post_3>>(add_view(post, alice));
+    BOOST_TEST((moved->views.value() == 1 && moved->shares.value() == 0));
+    BOOST_TEST(is_refused(errc::invalid_operation,
+                          [&] { return convert<record<post_2>>(received<record<post_1>>(post)); }));
+}
+
+BOOST_AUTO_TEST_CASE(a_conversion_refuses_to_merge_keys_or_to_lose_unknown_members) {
+    or_set<int> set;
+    set.add(alice, 1);
+    set.add(alice, 2);
+    BOOST_TEST(is_refused(errc::invalid_operation, [&] {
+        return convert<or_set<std::string>>(set, [](int) { return std::string(); });
+    }));
+
+    const auto upgraded = [](const lww_map<int, rule_1>& old) {
+        return convert<lww_map<int, rule_2>>(old, spelled,
+                                             [](const rule_1& rule) { return rule_2{0, rule.limit}; });
+    };
+    const auto newer = upgraded(lww_map<int, rule_1>().put(alice, 7, {5}, {1, 0}));
+    BOOST_TEST(newer.find(7)->burst == 5);
+    BOOST_TEST(
+        is_refused(errc::invalid_operation, [&] { return upgraded(received<lww_map<int, rule_1>>(newer)); }));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::crdt
