@@ -143,6 +143,9 @@ public:
     }
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     table elements_;
 };
 

@@ -195,6 +195,9 @@ public:
     }
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     [[nodiscard]] bool knows(const Element& element) const {
         return contains(element) || was_removed(element);
     }

@@ -56,6 +56,9 @@ public:
     }
 
 protected:
+    template <class...>
+    friend class converter;
+
     Inner inner_;
 };
 
