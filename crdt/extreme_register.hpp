@@ -106,6 +106,9 @@ public:
     }
 
 private:
+    template <class...>
+    friend class detail::converter;
+
     std::optional<Value> value_;
 };
 

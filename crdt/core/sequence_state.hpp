@@ -93,6 +93,9 @@ protected:
     sequence_values<Value> values_;
 
 private:
+    template <class...>
+    friend class converter;
+
     void merge(const Derived& theirs, Derived* fresh) {
         merge(theirs, fresh, [](const sequence_span&) {});
     }

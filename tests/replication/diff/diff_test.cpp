@@ -162,6 +162,25 @@ struct observed_scores : high_scores {
     [[nodiscard]] std::map<std::string, int> observe() const { return best; }
 };
 
+struct short_note {
+    static constexpr bool is_memberwise = true;
+    int id = 0;
+
+    bool operator==(const short_note&) const = default;
+};
+
+struct long_note {
+    static constexpr bool is_memberwise = true;
+    int id = 0;
+    int rank = 0;
+};
+
+struct old_post {
+    crdt::pn_counter likes;
+
+    static constexpr auto fields() { return std::tuple(crdt::field("likes", &old_post::likes)); }
+};
+
 struct extended_set : crdt::or_set<std::string> {};
 
 struct store_without_hooks : crdt::detail::wrapped_store<store_without_hooks, crdt::detail::dot_set> {
@@ -267,6 +286,21 @@ BOOST_AUTO_TEST_CASE(a_deadline_is_joined_but_not_reported) {
     BOOST_TEST(crdt::join_and_diff(shadow, hits.expire_at(ann, 5)).empty());
     BOOST_TEST(shadow.deadline() == 5U);
     BOOST_TEST(shadow.value().value() == 3);
+}
+
+BOOST_AUTO_TEST_CASE(unknown_members_and_fields_are_joined_but_not_reported) {
+    using old_log = crdt::append_log<short_note>;
+    const auto bytes = crdt::encode(crdt::append_log<long_note>().append(ann, {7, 1}));
+    old_log log;
+    BOOST_TEST(crdt::join_and_diff(log, crdt::decode<old_log>(bytes)).splices.at(0).inserted.at(0).id == 7);
+    BOOST_CHECK(crdt::encode(log) == bytes);
+    BOOST_TEST(crdt::diff_between(log, old_log().append(ann, {7})).empty());
+
+    crdt::record<post> newer;
+    newer.update(&post::text, [](auto& text) { return text.insert(ann, 0, 'x'); });
+    crdt::record<old_post> older;
+    BOOST_TEST(crdt::join_and_diff(older, crdt::decode<decltype(older)>(crdt::encode(newer))).empty());
+    BOOST_CHECK(crdt::encode(older) == crdt::encode(newer));
 }
 
 BOOST_AUTO_TEST_CASE(a_type_without_hooks_reports_both_states) {
