@@ -212,7 +212,7 @@ struct barrier {
     /// The number of times that the node `about` has folded counters, that is, merged the shares of its former
     /// incarnations into one. When this number rises, receivers look for shares that they can collect.
     std::uint64_t folds = 0;
-    /// The number of the agreed member list that the node `about` used when it answered; 0 if it had none.
+    /// The number of the Raft-managed member list that the node `about` used when it answered; 0 if it had none.
     std::uint64_t list = 0;
     /// Ids of the members to which the node `about` had no link when it answered, ascending.
     std::vector<std::uint64_t> unlinked = {};

@@ -82,7 +82,7 @@ namespace feature {
 
 /// The sender traces writes, and wants frames of kind `batch_trace`.
 inline constexpr std::uint64_t tracing = 128;
-/// The messages in list_messages.hpp. Only nodes that use an agreed member list announce this bit.
+/// The messages in list_messages.hpp. Only nodes that use a Raft-managed member list announce this bit.
 inline constexpr std::uint64_t raft_member_list = 1024;
 /// The sender has a Raft service, which answers each `raft_survey` once it has started.
 inline constexpr std::uint64_t raft_survey = 1048576;

@@ -4,6 +4,7 @@
 // Each process adds one visit per second to a shared counter, and writes the new count into a shared map. When the peer
 // changes these objects, the process prints them. After Ctrl-C, it waits up to 8 s until the peer has all changes.
 #include <phoenix/net/asio/asio_driver.hpp>
+#include <phoenix/net/asio/bridge.hpp>
 #include <phoenix/net/parse_number.hpp>
 #include <phoenix/replication/node.hpp>
 
@@ -84,9 +85,15 @@ int main(int argc, char** argv) try {
         std::cout << std::endl;
     });
 
-    loop.spawn(node.run());
+    bool is_ending = false;
+    net::co_spawn(loop, node.run(), [&](const std::exception_ptr& failure) {
+        if (failure && !is_ending) {
+            std::rethrow_exception(failure); // leaves host.run()
+        }
+    });
     asio::signal_set signals(host, SIGINT, SIGTERM);
     const auto end = [&] {
+        is_ending = true;
         visits.stop();
         signals.cancel();
         loop.stop();

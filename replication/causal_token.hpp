@@ -3,7 +3,7 @@
 //   hits.update([](auto counter) { counter.increment(); });
 //   const std::string cookie = self.token().to_string();             // after each request of the client
 //
-//   co_await other.reach(causal_token::parse(cookie), 50ms);       // before its next request, on any node
+//   co_await or_throw(other.reach(causal_token::parse(cookie), 50ms));       // before its next request, on any node
 //
 // A token is a version vector. Each start of a node adds an entry to that vector. To keep tokens short, one hash
 // replaces the entries of a node's former incarnations, once all members agree on these entries

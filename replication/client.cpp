@@ -27,7 +27,7 @@ void client_options::validate() const {
     }
     expect(repair_interval >= net::nanoseconds(0), "repair_interval", "0 or more");
     session.validate();
-    detail::handshake_of(*this, type_registry()).validate();
+    detail::handshake_of(*this, type_registry()).validate("client_options");
 }
 
 client::client(net::loop& owner, type_registry types, const client_options& options) {

@@ -24,6 +24,8 @@ namespace phoenix::replication {
 struct write_mark {
     crdt::replica_id origin;
     std::uint64_t number = 0;
+    /// The id of the type whose writes are awaited; 0 for all types.
+    std::uint64_t type = 0;
 };
 
 /// The members that have acknowledged a write or a read.

@@ -8,6 +8,7 @@
 #include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/core/change_signal.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/detail/list_keeper.hpp>
 #include <phoenix/replication/raft/log/record_file.hpp>
@@ -166,19 +167,15 @@ net::task<> member_service::parts::save_lists() {
             continue;
         }
         const codec::raft_member_list list = exchange.latest();
-        try {
-            co_await write_list_file(path(), codec::encode(list));
+        const std::string failure = co_await failure_of(write_list_file(path(), codec::encode(list)));
+        if (failure.empty()) {
             saved = list.number;
             exchange.use(list);
             continue;
-        } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
-            loop.log(net::log_level::error, detail::node_component, "member_list_unsaved",
-                     std::string("this node cannot use the new member list until it is saved: ") + e.what(),
-                     {{"node", exchange.self()}, {"reason", e.what()}});
         }
+        loop.log(net::log_level::error, detail::node_component, "member_list_unsaved",
+                 "this node cannot use the new member list until it is saved: " + failure,
+                 {{"node", exchange.self()}, {"reason", failure}});
         co_await net::sleep_for(list_exchange::retry_interval);
         saving_due_.set();
     }
@@ -274,9 +271,7 @@ net::task<result<std::uint64_t>> member_service::parts::establish(bool recovers,
     try {
         made = co_await std::move(work);
     } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        rethrow_if_canceled(e);
         made = result<>::rejected(e.code(), e.what());
     }
     const condition is_adopted = [&] {

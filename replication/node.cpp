@@ -40,16 +40,22 @@ handshake_options handshake_of(const node_options& options, const type_registry&
     return made;
 }
 
-net::task<result<acknowledgements>> acknowledge_writes(node* owner, bool has_own_delta,
+net::task<result<acknowledgements>> acknowledge_writes(node* owner, std::uint64_t type, bool has_own_delta,
                                                        const consistency_level& wanted,
                                                        net::nanoseconds timeout) {
     PHOENIX_ASSERT(owner != nullptr, "a write with a level needs a handle from node::open()");
+    write_mark mark = owner->mark();
+    mark.type = type;
     // A write without a delta relies on an earlier write with the same effect, and any node may have made that one.
-    return has_own_delta ? owner->until_acknowledged(owner->mark(), wanted, timeout)
-                         : owner->write_barrier(wanted, timeout);
+    return has_own_delta ? owner->until_acknowledged(mark, wanted, timeout)
+                         : owner->impl_->data().writes().write_barrier(mark, wanted, timeout);
 }
 
 } // namespace detail
+
+net::endpoint listen_addresses::parse(std::string_view address) {
+    return naming_option("node_options::listen", [&] { return net::endpoint::parse(address); });
+}
 
 void node_options::validate() const {
     constexpr options_check expect("node_options");
@@ -66,7 +72,7 @@ void node_options::validate() const {
            "at most the number of `members`");
     expect(bootstrap_delay >= net::nanoseconds(0), "bootstrap_delay", "no less than zero");
     const handshake_options greeting = detail::handshake_of(*this, type_registry(), {id, 1});
-    greeting.validate();
+    greeting.validate("node_options");
     static_cast<void>(credentials_of(greeting));
     session.validate();
     delta.validate();
@@ -237,11 +243,11 @@ bool node::has_reached(const causal_token& token) const {
     return impl_->data().tokens().has_reached(token);
 }
 
-net::task<> node::reach(const causal_token& token, net::nanoseconds timeout) {
+net::task<result<>> node::reach(const causal_token& token, net::nanoseconds timeout) {
     return impl_->data().tokens().reach(token, timeout);
 }
 
-net::task<> node::until_durable() {
+net::task<result<>> node::until_durable() {
     return impl_->data().until_durable();
 }
 

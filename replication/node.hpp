@@ -111,9 +111,12 @@ public:
     listen_addresses(const net::endpoint& only) : vector{only} {}
 
     template <std::convertible_to<std::string_view>... Text>
-    listen_addresses(const Text&... addresses) : vector{net::endpoint::parse(addresses)...} {}
+    listen_addresses(const Text&... addresses) : vector{parse(addresses)...} {}
 
     listen_addresses(std::vector<net::endpoint> all) noexcept : vector(std::move(all)) {}
+
+private:
+    [[nodiscard]] static net::endpoint parse(std::string_view address);
 };
 
 struct node_options {
@@ -350,8 +353,8 @@ public:
 
     /// Calls change(), which may change any number of objects. Other nodes see either all of these changes or none:
     /// `node.batch([&] { from.update(...); to.update(...); })`. However, a partial result can be visible if
-    /// the changes together exceed delta_options::group_bytes_max or a member's size limit for objects, or if they
-    /// arrive in a state transfer.
+    /// the changes together exceed delta_options::atomic_batch_bytes_max or a member's size limit for objects, or if
+    /// they arrive in a state transfer.
     template <class Change>
     void batch(Change&& change) {
         struct keeper {
@@ -426,15 +429,15 @@ public:
     /// True if this node has everything that `token` names. Throws errc::invalid_token if it is from another cluster.
     [[nodiscard]] bool has_reached(const causal_token& token) const;
 
-    /// Waits until has_reached() is true, and throws the same errors. Throws net::errc::timed_out after `timeout`, with
-    /// the name of a node whose writes are missing. These writes may be on their way, or lost for good.
-    [[nodiscard]] net::task<> reach(const causal_token& token, net::nanoseconds timeout);
+    /// Waits until has_reached() is true. Otherwise, the result is `rejected`: with errc::invalid_token, or with
+    /// net::errc::timed_out and a node whose writes are missing. These writes may be on their way, or lost for good.
+    [[nodiscard]] net::task<result<>> reach(const causal_token& token, net::nanoseconds timeout);
 
     /// Waits until all changes made here so far would survive a crash of this process and a loss of power. Concurrent
-    /// callers share one disk sync. Throws errc::not_durable if the disk is full or fails, and errc::invalid_options if
-    /// node_options::directory is empty. In both cases, the changes stay in memory and are sent to the peers.
-    /// Also throws errc::not_durable while a change is withheld (docs/reference/guarantees.md, "Withheld changes").
-    [[nodiscard]] net::task<> until_durable();
+    /// callers share one disk sync. The result is `unconfirmed` with errc::not_durable if the disk is full or fails, or
+    /// while a change is withheld (docs/reference/guarantees.md, "Withheld changes"). The changes then stay in memory.
+    /// Throws errc::invalid_options if node_options::directory is empty.
+    [[nodiscard]] net::task<result<>> until_durable();
 
     /// True while changes are made faster than the disk can write them. Await until_durable() before making more. Once
     /// the backlog exceeds journal_options::backlog_bytes_max, all changes are refused until the next snapshot.
@@ -458,7 +461,7 @@ public:
     /// Removes a node from the members after it has left the cluster, so that the others no longer wait for it. If the
     /// node returns, it becomes a member again, and may have to reload its data. Returns false if the node is linked to
     /// this node or to a peer, if it is unknown, if it was already removed with the same `options`, or if
-    /// node_options::members is set or the list is agreed (member_service.hpp).
+    /// node_options::members is set or the list is Raft-managed (member_service.hpp).
     bool remove_member(node_id node, departure kind = departure::for_now);
 
     /// True if the heartbeats of a node are overdue (cluster/failure_detector.hpp). False if it was never linked.
@@ -500,6 +503,9 @@ public:
     [[nodiscard]] telemetry::registry& metrics() noexcept;
 
 private:
+    friend net::task<result<acknowledgements>>
+    detail::acknowledge_writes(node*, std::uint64_t, bool, const consistency_level&, net::nanoseconds);
+
     void trace(const trace_context& context, const std::function<void()>& change);
 
     /// Declared first, because `impl_` refers to the services until it is destroyed.

@@ -41,8 +41,9 @@ class node;
 namespace detail {
 
 /// Marks the writes that `owner` has made so far, and returns a task that waits for their acknowledgements.
-/// `has_own_delta` is false if the last write may have changed nothing.
-[[nodiscard]] net::task<result<acknowledgements>> acknowledge_writes(node* owner, bool has_own_delta,
+/// `type` is write_mark::type. `has_own_delta` is false if the last write may have changed nothing.
+[[nodiscard]] net::task<result<acknowledgements>> acknowledge_writes(node* owner, std::uint64_t type,
+                                                                     bool has_own_delta,
                                                                      const consistency_level& wanted,
                                                                      net::nanoseconds timeout);
 
@@ -115,7 +116,7 @@ public:
         }
         const bool had_delta = has_delta();
         update(std::forward<Change>(change));
-        return detail::acknowledge_writes(owner_, !had_delta && has_delta(), wanted, timeout);
+        return detail::acknowledge_writes(owner_, type_->id(), !had_delta && has_delta(), wanted, timeout);
     }
 
     /// Removes the object's content, as far as this node has received it. Concurrent changes on other nodes survive.

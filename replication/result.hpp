@@ -11,6 +11,7 @@
 // and mistakes of the program, such as a type that is not registered, are thrown instead.
 #pragma once
 
+#include <phoenix/net/task.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <cstdint>
@@ -86,6 +87,12 @@ struct [[nodiscard("the operation can fail: check its result")]] result : result
     /// Each operation documents what the value holds after a failure.
     T value = T();
 };
+
+/// Awaits an operation, and calls throw_if_failed() on its result: `co_await or_throw(node.until_durable());`.
+[[nodiscard]] inline net::task<> or_throw(net::task<result<>> operation) {
+    const result<> status = co_await std::move(operation);
+    status.throw_if_failed();
+}
 
 [[nodiscard]] constexpr std::string_view to_string(outcome kind) noexcept {
     constexpr std::string_view names[] = {"ok", "unconfirmed", "rejected", "unknown"};

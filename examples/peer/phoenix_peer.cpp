@@ -46,8 +46,8 @@ using namespace resp;
 
 class node_cluster final : public cluster {
 public:
-    node_cluster(net::loop& here, replication::node& node, const raft_frontend& agreed)
-        : loop_(here), node_(node), agreed_(agreed), heap_(here, node.buffers()), started_(here.now()) {
+    node_cluster(net::loop& here, replication::node& node, const raft_frontend& consensus)
+        : loop_(here), node_(node), consensus_(consensus), heap_(here, node.buffers()), started_(here.now()) {
         node_.set_memory_gauge([this] { return heap_.used(); });
     }
 
@@ -95,7 +95,7 @@ public:
     [[nodiscard]] bool is_loading() const noexcept override { return !has_rejoined_ || node_.is_loading(); }
 
     [[nodiscard]] std::string describe_loading() const override {
-        return agreed_.is_outside_list()
+        return consensus_.is_outside_list()
                    ? "this peer is not in the member list: it has left, or has not joined yet"
                    : cluster::describe_loading();
     }
@@ -106,7 +106,7 @@ public:
 
     [[nodiscard]] std::shared_ptr<replication::presence_registry> rooms() override { return node_.rooms(); }
 
-    [[nodiscard]] std::string describe_group() const override { return agreed_.describe(); }
+    [[nodiscard]] std::string describe_group() const override { return consensus_.describe(); }
 
     /// Keeps this peer loading until it has its votes. Operators replace the next peer once this one answers PING.
     [[nodiscard]] net::task<> rejoin() {
@@ -125,7 +125,7 @@ public:
 private:
     net::loop& loop_;
     replication::node& node_;
-    const raft_frontend& agreed_;
+    const raft_frontend& consensus_;
     heap_gauge heap_;
     net::monotonic_time started_;
     bool has_rejoined_ = false;
@@ -165,7 +165,7 @@ net::task<> sweep_expired(keyspace* keys) {
 
 /// Serves clients until the task is stopped. Then closes the listeners, so that new clients go to another peer.
 net::task<> serve_until_stopped(client_ports* doors, executor* run, replication::node* node,
-                                raft_frontend* agreed, server_options clients) {
+                                raft_frontend* consensus, server_options clients) {
     struct closed_at_end {
         client_ports& doors;
 
@@ -174,17 +174,17 @@ net::task<> serve_until_stopped(client_ports* doors, executor* run, replication:
 
     const closed_at_end closing{*doors};
     const tls_doors secure = doors->secure();
-    co_await serve_clients(doors->plain(), *run, *node, clients, agreed, secure);
+    co_await serve_clients(doors->plain(), *run, *node, clients, consensus, secure);
 }
 
 net::task<> run_all(net::scope& children, replication::node* node, client_ports* doors, executor* run,
-                    net::loop* here, raft_frontend* agreed, node_cluster* around, server_options clients) {
+                    net::loop* here, raft_frontend* consensus, node_cluster* around, server_options clients) {
     children.spawn(node->run());
     children.spawn(around->rejoin());
     children.spawn(release_free_memory(here, &node->objects(), &node->buffers()));
     children.spawn(sweep_expired(&run->keys()));
     children.spawn(doors->watch_certificates());
-    children.spawn(serve_until_stopped(doors, run, node, agreed, clients));
+    children.spawn(serve_until_stopped(doors, run, node, consensus, clients));
     co_await children.join();
 }
 
@@ -234,8 +234,8 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     if (options.bootstrap_expect == 0) {
         group.follow_members(0); // the operator chooses the members, with PHOENIX.RAFT
     }
-    raft_frontend agreed(node, group, *raft_values, options.data, node.members());
-    node_cluster around(here, node, agreed);
+    raft_frontend consensus(node, group, *raft_values, options.data, node.members());
+    node_cluster around(here, node, consensus);
     const node_clock clock(here, node);
     keyspace keys(node.objects(), clock);
     executor run(keys, around, {.strict_nx = options.strict_nx, .memory_max = options.memory_max});
@@ -260,7 +260,7 @@ net::task<> peer(net::loop& here, peer_options options, net::cpu_set cpus) {
     const replication::telemetry::registration own_metrics = add_program_metrics(node.metrics(), run);
     std::optional<metrics_server> metrics;
     co_await serve_metrics(&here, &node, &options, cpus, &metrics);
-    co_await net::with_scope(&run_all, &node, &doors, &run, &here, &agreed, &around, options.clients);
+    co_await net::with_scope(&run_all, &node, &doors, &run, &here, &consensus, &around, options.clients);
 }
 
 int run_program(peer_options options) {

@@ -42,7 +42,7 @@ public:
     who.compressions = 0;
     who.software = "phoenix admin client";
     who.security = options.security;
-    who.validate();
+    who.validate("admin_options");
     return who;
 }
 

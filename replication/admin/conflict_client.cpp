@@ -2,7 +2,6 @@
 
 #include <phoenix/codec/rpc_messages.hpp>
 #include <phoenix/codec/state_messages.hpp>
-#include <phoenix/net/error.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <fmt/format.h>
@@ -55,9 +54,7 @@ net::task<result<>> conflict_client::resolve(std::string field, std::string agen
     try {
         answer = co_await admin_.call(agents::conflicts_method, request);
     } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        rethrow_if_canceled(e);
         co_return result<>::unknown(e.code(), std::string("the node did not answer: ") + e.what());
     }
     expect_fields(answer, admin_.node().node);

@@ -53,7 +53,7 @@ private:
     net::task<result<acknowledgements>> acknowledge_writes(bool has_own_delta,
                                                            const consistency_level& wanted,
                                                            net::nanoseconds timeout) override {
-        return detail::acknowledge_writes(&node_, has_own_delta, wanted, timeout);
+        return detail::acknowledge_writes(&node_, 0, has_own_delta, wanted, timeout);
     }
 
     node& node_;

@@ -302,10 +302,12 @@ void list_exchange::serve(link_id id, link_state& link, protocol_output& out) {
 }
 
 void list_exchange::write_metrics(telemetry::metric_writer& out) const {
-    out.gauge("phoenix_member_list_number", "The number of the agreed member list; 0 before the bootstrap.")
+    out.gauge("phoenix_member_list_number",
+              "The number of the Raft-managed member list; 0 before the bootstrap.")
         .add(current_.number);
-    out.gauge("phoenix_member_list_members", "Members in the agreed list.").add(count_members(current_));
-    out.gauge("phoenix_member_list_contains_self", "1 if the agreed list contains this node.")
+    out.gauge("phoenix_member_list_members", "Members in the Raft-managed list.")
+        .add(count_members(current_));
+    out.gauge("phoenix_member_list_contains_self", "1 if the Raft-managed list contains this node.")
         .add(has_member(current_, self_) ? 1 : 0);
 }
 

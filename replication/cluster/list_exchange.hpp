@@ -1,4 +1,4 @@
-// Spreads an agreed member list, opens links between its members, and carries requests for changes to the voters.
+// Spreads a Raft-managed member list, opens links between its members, and carries requests for changes to the voters.
 //
 //   list_exchange exchange(address, can_vote, 0, [] { ... });
 //   self.add(exchange);

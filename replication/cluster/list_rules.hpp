@@ -1,4 +1,4 @@
-// The rules for reading and changing an agreed member list.
+// The rules for reading and changing a Raft-managed member list.
 //
 //   const codec::list_row wanted = joining_row(list, {.node = 7, .address = "10.0.0.7:7001"});
 //   if (is_applicable(list, wanted)) { put_row(list, wanted); }

@@ -286,8 +286,8 @@ bool member_list::has_all_for(node_id from, node_id to) const noexcept {
 void member_list::check() const noexcept {
     const auto own = rows_.find(self_);
     PHOENIX_ASSERT(number_ != 0 || own == rows_.end() || !is_removed_row(own->second),
-                   "only an agreed list can lack the local node", self_, own->second.listing);
-    PHOENIX_ASSERT(number_ == 0 || !configured_.empty(), "an agreed list has a member", number_);
+                   "only a Raft-managed list can lack the local node", self_, own->second.listing);
+    PHOENIX_ASSERT(number_ == 0 || !configured_.empty(), "a Raft-managed list has a member", number_);
 }
 
 } // namespace phoenix::replication

@@ -8,8 +8,8 @@
 // whose types are unknown is assumed to support all types, and the same holds for limits.
 //
 // Each row describes one node. Rows form a lattice: nodes that have received the same rows, in any order, have
-// equal lists. A long absence alone never removes a node. Once an agreed list (list_exchange.hpp) is adopted, it alone
-// decides who is a member. Not thread-safe.
+// equal lists. A long absence alone never removes a node. Once a Raft-managed list (list_exchange.hpp) is adopted, it
+// alone decides who is a member. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
@@ -37,8 +37,8 @@ public:
     /// Records that changes from the batches of `origin` up to `number` may have arrived without these batches.
     void add_uncovered(const crdt::replica_id& origin, std::uint64_t number);
 
-    /// Removes a node from the list until it returns. Returns false if the members are configured or agreed, or if the
-    /// node is the local one, is unknown, or was already removed with the same `is_for_good`.
+    /// Removes a node from the list until it returns. Returns false if the members are configured or Raft-managed, or
+    /// if the node is the local one, is unknown, or was already removed with the same `is_for_good`.
     bool remove_member(node_id node, bool is_for_good = false);
 
     /// Lets expiry and garbage collection go on without a member (shard/gc/absence_monitor.hpp).
@@ -47,10 +47,10 @@ public:
     /// Undoes remove_member() and exclude().
     void restore(node_id node);
 
-    /// Replaces the members by those of an agreed list, which need not contain the local node.
+    /// Replaces the members by those of a Raft-managed list, which need not contain the local node.
     void adopt(const codec::raft_member_list& list);
 
-    /// The number of the agreed list; 0 if none was adopted.
+    /// The number of the Raft-managed list; 0 if none was adopted.
     [[nodiscard]] std::uint64_t number() const noexcept { return number_; }
 
     /// The id of the local node.
@@ -64,15 +64,15 @@ public:
     /// True if expiry and garbage collection wait for this node: it is listed, and not excluded.
     [[nodiscard]] bool is_awaited(node_id node) const;
 
-    /// The ids of the members that count when majorities are computed, ascending. Configured and agreed members all
-    /// count. Otherwise, a node that no other node has dialled may only have passed through. Such nodes count only if
-    /// fewer than three nodes were dialled, since they are then needed to tell a majority from a minority.
+    /// The ids of the members that count when majorities are computed, ascending. Configured and Raft-managed members
+    /// all count. Otherwise, a node that no other node has dialled may only have passed through. Such nodes count only
+    /// if fewer than three nodes were dialled, since they are then needed to tell a majority from a minority.
     [[nodiscard]] const std::vector<node_id>& electorate() const { return derived().electorate; }
 
     /// True if a majority remains without the excluded members and those in `absent`.
     [[nodiscard]] bool is_majority_without(std::vector<node_id> absent) const;
 
-    /// The ids of all members if they are configured or agreed, ascending; otherwise empty.
+    /// The ids of all members if they are configured or Raft-managed, ascending; otherwise empty.
     [[nodiscard]] const std::vector<node_id>& configured() const noexcept { return configured_; }
 
     /// Returns a listed node that does not know a type; 0 if there is none.

@@ -31,8 +31,8 @@ public:
     /// The members, and what each of them supports.
     [[nodiscard]] virtual const member_list& members() const noexcept = 0;
 
-    /// False while there may be members of which this node has not heard. Unless the members are configured or agreed,
-    /// this is so while the node is loading, and while it dials other nodes but has never met one.
+    /// False while there may be members of which this node has not heard. Unless the members are configured or
+    /// Raft-managed, this is so while the node is loading, and while it dials other nodes but has never met one.
     [[nodiscard]] virtual bool knows_members() const = 0;
 
     /// True once this node has finished loading. Stays false if the node stops while it is loading.

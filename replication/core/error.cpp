@@ -1,5 +1,7 @@
 #include <phoenix/replication/core/error.hpp>
 
+#include <phoenix/net/error.hpp>
+
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -77,6 +79,12 @@ public:
 const std::error_category& category() noexcept {
     static const replication_category instance;
     return instance;
+}
+
+void rethrow_if_canceled(const std::system_error& caught) {
+    if (net::is_canceled(caught.code())) {
+        throw;
+    }
 }
 
 void throw_error(errc code, const std::string& what) {

@@ -58,6 +58,9 @@ enum class errc : int {
 /// Throws std::system_error. `what` should name the failed operation, the expected value and the value found.
 [[noreturn]] void throw_error(errc code, const std::string& what);
 
+/// Lets a cancellation pass through the `catch` block that has caught it. Call it only in such a block.
+void rethrow_if_canceled(const std::system_error& caught);
+
 } // namespace phoenix::replication
 
 template <>

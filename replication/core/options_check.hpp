@@ -26,4 +26,17 @@ private:
     const char* owner_;
 };
 
+/// Returns `use()`. If that throws std::system_error, puts the name of the option before its message.
+template <class Use>
+auto naming_option(const char* option, Use use) {
+    try {
+        return use();
+    } catch (const std::system_error& e) {
+        // The new exception appends the text of the code again.
+        const std::string what = e.what();
+        throw std::system_error(e.code(),
+                                option + (": " + what.substr(0, what.rfind(": " + e.code().message()))));
+    }
+}
+
 } // namespace phoenix::replication

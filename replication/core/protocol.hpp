@@ -56,7 +56,7 @@ struct link_peer {
     [[nodiscard]] bool is_client() const noexcept { return replica.node == codec::client_node; }
 };
 
-/// The progress of a node that leaves an agreed member list (member_service::leave).
+/// The progress of a node that leaves a Raft-managed member list (member_service::leave).
 enum class leaving_step : std::uint8_t {
     none,         ///< the node is not leaving, or has given up leaving
     handing_over, ///< the node waits until no protocol has an obstacle
@@ -165,7 +165,8 @@ public:
     /// inspects a node's objects without joining the cluster. Clients (client.hpp) are admin clients, too.
     [[nodiscard]] virtual bool serves_admin_clients() const noexcept { return false; }
 
-    /// True if this protocol also gets links to nodes that an agreed member list (member_service.hpp) does not contain.
+    /// True if this protocol also gets links to nodes that a Raft-managed member list (member_service.hpp) does not
+    /// contain.
     [[nodiscard]] virtual bool serves_non_members() const noexcept { return false; }
 
     /// True while this protocol still needs its links to finish its work. A stopping node waits up to a second for the

@@ -1,8 +1,8 @@
 #include <phoenix/replication/detail/list_keeper.hpp>
 
-#include <phoenix/net/error.hpp>
 #include <phoenix/replication/cluster/list_rules.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/group/member_plan.hpp>
 #include <phoenix/replication/transport/protocol_host.hpp>
@@ -117,7 +117,7 @@ net::task<result<std::uint64_t>> list_keeper::bootstrap(net::nanoseconds timeout
             // All peers and members have said that they have no list. They may have the remains of a lost group.
             co_await group_.force_bootstrap();
         }
-        co_await group_.catch_up(timeout);
+        co_await or_throw(group_.catch_up(timeout));
         obstacle = exchange_.bootstrap_obstacle();
     }
     if (!obstacle.empty()) {
@@ -127,7 +127,7 @@ net::task<result<std::uint64_t>> list_keeper::bootstrap(net::nanoseconds timeout
 }
 
 net::task<> list_keeper::finish_bootstrap() {
-    const bool is_up_to_date = co_await attempt(group_.catch_up(keeper_timeout));
+    const bool is_up_to_date = co_await attempt(or_throw(group_.catch_up(keeper_timeout)));
     if (is_up_to_date && exchange_.latest().number == 0) {
         const result<std::uint64_t> made = co_await commit_first(keeper_timeout);
         if (!made.is_ok()) {
@@ -162,7 +162,7 @@ net::task<> list_keeper::discard_lost_group(net::nanoseconds timeout) {
         co_return;
     }
     // All members are linked. So if the group still has a majority, it answers, and supplies its list.
-    const bool is_alive = co_await attempt(group_.catch_up(2 * keeper_timeout));
+    const bool is_alive = co_await attempt(or_throw(group_.catch_up(2 * keeper_timeout)));
     if (!is_alive && exchange_.bootstrap_obstacle().empty()) {
         co_await group_.discard(timeout);
     }
@@ -179,7 +179,7 @@ net::task<result<std::uint64_t>> list_keeper::recover(net::nanoseconds timeout) 
         group_.recover();
         group_.prefer_cluster_id(0);
     }
-    co_await group_.catch_up(timeout);
+    co_await or_throw(group_.catch_up(timeout));
     codec::raft_member_list next = exchange_.latest();
     next.group = status().members.cluster_id;
     // The random cluster id keeps two survivors that both recover from choosing the same number.
@@ -234,7 +234,7 @@ net::task<> list_keeper::serve() {
     if (!leads() || (wanted.empty() && find_misplaced() == 0)) {
         co_return;
     }
-    const bool is_up_to_date = co_await attempt(group_.catch_up(keeper_timeout));
+    const bool is_up_to_date = co_await attempt(or_throw(group_.catch_up(keeper_timeout)));
     if (!is_up_to_date || !leads()) {
         co_return;
     }
@@ -305,16 +305,11 @@ net::task<bool> list_keeper::dismiss_voter(node_id node) {
 }
 
 net::task<bool> list_keeper::attempt(net::task<> request, net::log_level level) {
-    try {
-        co_await std::move(request);
-        co_return true;
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
-        log_delay(e.what(), level);
+    const std::string failure = co_await failure_of(std::move(request));
+    if (!failure.empty()) {
+        log_delay(failure, level);
     }
-    co_return false;
+    co_return failure.empty();
 }
 
 void list_keeper::log_delay(const std::string& why, net::log_level level) const {

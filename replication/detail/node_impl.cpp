@@ -10,6 +10,7 @@
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/number_max.hpp>
+#include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/detail/node_metrics.hpp>
 #include <phoenix/replication/transport/mac.hpp>
 #include <phoenix/replication/transport/rpc_service.hpp>
@@ -113,7 +114,7 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
             recorder_.emplace(owner, options.recording, recording_start_of(options.id, types_)));
     }
     for (const std::string& each : options.peers) {
-        mesh_.dial(each);
+        naming_option("node_options::peers", [&] { mesh_.dial(each); });
     }
     for (const net::endpoint& each : options.listen) {
         mesh_.listen(each);

@@ -180,7 +180,7 @@ private:
 
     void set_source(member_source& source) override;
     [[nodiscard]] bool is_held_back(node_id node) const noexcept;
-    /// True if this node seems to be outside a cluster with an agreed list, and so must not finish loading alone.
+    /// True if this node seems to be outside a cluster with a Raft-managed list, and so must not finish loading alone.
     [[nodiscard]] bool needs_open_peer() const;
 
     // --- client_host
@@ -242,7 +242,7 @@ private:
     const bool admits_restrictive_nodes_;
     /// True if the disk had members or changes of an earlier process.
     bool has_past_ = false;
-    /// Null unless the member list is agreed.
+    /// Null unless the member list is Raft-managed.
     member_source* source_ = nullptr;
     /// The links that `source_` has not opened yet.
     std::set<link_id> held_back_;

@@ -211,7 +211,7 @@ void write_link(metric_writer& out, const link_status& link) {
         .add(labels, totals.raw_bytes);
     out.counter("phoenix_link_compression_output_bytes_total",
                 "Bytes that compression produced for the peer.")
-        .add(labels, totals.packed_bytes);
+        .add(labels, totals.compressed_bytes);
     out.counter("phoenix_link_compression_seconds_total", "Time spent compressing data for the peer.")
         .add(labels, totals.compression_time);
     write_transfer(out, peer, "out", link.outgoing_transfer);

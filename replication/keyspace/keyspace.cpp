@@ -102,8 +102,8 @@ const type_registry& keyspace::types() const {
     return space_.shared().node.types;
 }
 
-const object_store* keyspace::find_store(std::uint32_t group) const {
-    const detail::group_domain* const domain = space_.group(group).domain();
+const object_store* keyspace::find_store(std::uint32_t shard) const {
+    const detail::group_domain* const domain = space_.shard(shard).domain();
     return domain != nullptr ? &domain->objects() : nullptr;
 }
 
@@ -111,16 +111,16 @@ const space_options& keyspace::options() const noexcept {
     return space_.options();
 }
 
-std::uint32_t keyspace::group_of(std::string_view key) const noexcept {
-    return placement::group_of(key, options().groups);
+std::uint32_t keyspace::shard_of(std::string_view key) const noexcept {
+    return placement::shard_of(key, options().shards);
 }
 
 space_status keyspace::status() const {
     return space_.status();
 }
 
-group_status keyspace::status(std::uint32_t group) const {
-    return space_.group(group).status();
+shard_status keyspace::status(std::uint32_t shard) const {
+    return space_.shard(shard).status();
 }
 
 std::uint64_t keyspace::add_operation(const std::string& name, operation_body body) {

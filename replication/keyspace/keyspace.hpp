@@ -1,15 +1,15 @@
 // A set of objects that are spread over the nodes by their keys. Any node can read and write any key.
 //
 //   using cart = crdt::or_set<std::string>;         // registered with the node, like any other type
-//   placement::keyspace& carts = node.open_keyspace({.name = "carts", .groups = 64, .factor = 3});
+//   placement::keyspace& carts = node.open_keyspace({.name = "carts", .shards = 64, .factor = 3});
 //   const auto add = carts.define<cart, std::string>("add", [](auto set, const auto& item) { set.add(item); });
 //   const auto written = co_await carts.update(add, "cart:17", "tea", consistency_level::majority, 1s);
 //   const result<cart> found = co_await carts.read<cart>("cart:17", consistency_level::majority, 1s);
 //   if (found) { std::cout << found.value.contains("tea"); }
 //
 // A write may be carried out by another node, so it consists of a named operation and an argument.
-// A request is carried out by this node if it holds the key's group, and otherwise by a linked replica. Levels count
-// the replicas of that group: docs/guides/keyspaces.md. Use a keyspace only on the loop's thread, and end all of its
+// A request is carried out by this node if it holds the key's shard, and otherwise by a linked replica. Levels count
+// the replicas of that shard: docs/guides/keyspaces.md. Use a keyspace only on the loop's thread, and end all of its
 // tasks before its node is destroyed.
 #pragma once
 
@@ -122,22 +122,22 @@ public:
         co_return result<T>(std::move(found), std::move(value));
     }
 
-    /// Returns the object in this node's copy of its group, which may be incomplete (see status()). Returns null if
+    /// Returns the object in this node's copy of its shard, which may be incomplete (see status()). Returns null if
     /// there is no such copy or object. The result is valid until the caller is suspended. Throws errc::unknown_type.
     template <crdt::delta_crdt T>
     [[nodiscard]] const T* find_here(std::string_view key) const {
-        const object_store* const objects = find_store(group_of(key));
+        const object_store* const objects = find_store(shard_of(key));
         return objects != nullptr ? objects->find<T>(key) : nullptr;
     }
 
     [[nodiscard]] const space_options& options() const noexcept;
 
-    [[nodiscard]] std::uint32_t group_of(std::string_view key) const noexcept;
+    [[nodiscard]] std::uint32_t shard_of(std::string_view key) const noexcept;
 
     [[nodiscard]] space_status status() const;
 
-    /// Throws std::out_of_range unless `group` is below space_options::groups.
-    [[nodiscard]] group_status status(std::uint32_t group) const;
+    /// Throws std::out_of_range unless `shard` is below space_options::shards.
+    [[nodiscard]] shard_status status(std::uint32_t shard) const;
 
 private:
     /// Calls `function`, with a timestamp as its last argument if it needs one.
@@ -175,7 +175,7 @@ private:
     using bytes = std::vector<std::byte>;
 
     [[nodiscard]] const type_registry& types() const;
-    [[nodiscard]] const object_store* find_store(std::uint32_t group) const;
+    [[nodiscard]] const object_store* find_store(std::uint32_t shard) const;
     [[nodiscard]] net::task<result<acknowledgements>> operate(std::uint64_t id, std::string key,
                                                               bytes argument, consistency_level wanted,
                                                               net::nanoseconds timeout);

@@ -10,13 +10,13 @@
 
 namespace phoenix::replication::placement {
 
-/// All fields must be equal on all nodes. To change `groups` or `factor`, add a keyspace with a new name.
+/// All fields must be equal on all nodes. To change `shards` or `factor`, add a keyspace with a new name.
 struct space_options {
     /// 1 to 200 bytes.
     std::string name = {};
-    /// The number of shards, 1 to 4096. With about ten groups for each node, the nodes get similar amounts of data.
-    std::uint32_t groups = 64;
-    /// The replication factor: the number of nodes that hold each group, 1 to 64.
+    /// The number of shards, 1 to 4096. With about ten shards for each node, the nodes get similar amounts of data.
+    std::uint32_t shards = 64;
+    /// The replication factor: the number of nodes that hold each shard, 1 to 64.
     std::uint32_t factor = 3;
 
     /// Throws errc::invalid_options with the name of the invalid field.
@@ -28,10 +28,10 @@ struct placement_options {
     /// have a different member list.
     net::nanoseconds load_timeout = std::chrono::seconds(3);
 
-    /// Maximum number of groups of one keyspace that this node receives at the same time.
+    /// Maximum number of shards of one keyspace that this node receives at the same time.
     std::size_t moves_max = 4;
 
-    /// Maximum size of each group's log of batches (delta_options::buffer_bytes_max). It is raised to the size of a
+    /// Maximum size of each shard's log of batches (delta_options::buffer_bytes_max). It is raised to the size of a
     /// frame.
     std::size_t log_bytes_max = 1024UL * 1024;
 

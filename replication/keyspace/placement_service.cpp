@@ -173,7 +173,7 @@ void placement_service::tick(net::monotonic_time now, protocol_output& out) {
     for (auto& [id, space] : parts_->spaces) {
         space.machine.tick(now, out);
     }
-    // The announcements are in `out` already. They must precede the groups' frames: a peer interprets each report by
+    // The announcements are in `out` already. They must precede the shards' frames: a peer interprets each report by
     // the role that this node has announced last.
     std::ranges::move(shared.out.frames, std::back_inserter(out.frames));
     std::ranges::move(shared.out.failed, std::back_inserter(out.failed));
@@ -198,7 +198,7 @@ std::uint64_t placement_service::bulk_window() const noexcept {
         std::min<std::uint64_t>(shared.options.requests_max, std::uint64_t{1} << 32);
     std::uint64_t bytes = 2 * requests * shared.node.delta.frames.frame_bytes_max;
     for (const auto& [id, space] : parts_->spaces) {
-        bytes += space.machine.options().groups * channel;
+        bytes += space.machine.options().shards * channel;
     }
     return bytes;
 }
@@ -222,7 +222,7 @@ std::string placement_service::leaving_obstacle() const {
 }
 
 void placement_service::write_metrics(telemetry::metric_writer& out) const {
-    auto groups = out.gauge("phoenix_placement_groups", "Shards, by the role of this node.");
+    auto shards = out.gauge("phoenix_placement_shards", "Shards, by the role of this node.");
     auto objects = out.gauge("phoenix_placement_objects", "Objects in the copies of this node.");
     auto awaited = out.gauge("phoenix_placement_awaited_members",
                              "Members that are unreachable, or that have a different member list.");
@@ -238,9 +238,9 @@ void placement_service::write_metrics(telemetry::metric_writer& out) const {
                              std::uint64_t number) {
             to.add({{label, value}, space}, number);
         };
-        add(groups, "role", "loading", now.loading);
-        add(groups, "role", "holding", now.holding);
-        add(groups, "role", "leaving", now.leaving);
+        add(shards, "role", "loading", now.loading);
+        add(shards, "role", "holding", now.holding);
+        add(shards, "role", "leaving", now.leaving);
         objects.add({space}, now.objects);
         awaited.add({space}, now.awaited.size());
         add(writes, "outcome", "applied", now.counters.writes_applied);
@@ -258,7 +258,7 @@ void placement_service::write_metrics(telemetry::metric_writer& out) const {
 void space_options::validate() const {
     constexpr options_check expect("space_options");
     expect(!name.empty() && name.size() <= 200, "name", "1 to 200 bytes long");
-    expect(groups >= 1 && groups <= 4096, "groups", "from 1 to 4096");
+    expect(shards >= 1 && shards <= 4096, "shards", "from 1 to 4096");
     expect(factor >= 1 && factor <= 64, "factor", "from 1 to 64");
 }
 

@@ -45,7 +45,7 @@ private:
     [[nodiscard]] std::string leaving_obstacle() const override;
     void write_metrics(telemetry::metric_writer& out) const override;
 
-    /// Copies the node's identity, phase and members, and reassigns the groups if these have changed.
+    /// Copies the node's identity, phase and members, and reassigns the shards if these have changed.
     void observe_node(net::monotonic_time now);
 
     const std::unique_ptr<parts> parts_;

@@ -14,15 +14,15 @@
 namespace phoenix::replication::placement {
 
 /// A node's relation to a shard.
-enum class group_role : std::uint8_t {
+enum class shard_role : std::uint8_t {
     none,    ///< the node is not a replica, and has no copy
     loading, ///< the node is a replica, but has not caught up yet
     holding, ///< the node is a replica, and has caught up
     leaving, ///< the node is no longer a replica, and keeps its copy until the replicas have acknowledged it
 };
 
-struct group_status {
-    group_role role = group_role::none;
+struct shard_status {
+    shard_role role = shard_role::none;
     /// The ids of the replicas according to this node's member list, ascending.
     std::vector<node_id> replicas;
     /// The number of objects in this node's copy, including removed ones.
@@ -50,7 +50,7 @@ struct space_status {
     std::string name;
     /// False until the node has caught up with its peers, and thus knows the members.
     bool has_started = false;
-    /// The number of groups in each role.
+    /// The number of shards in each role.
     std::size_t loading = 0;
     std::size_t holding = 0;
     std::size_t leaving = 0;
@@ -60,7 +60,7 @@ struct space_status {
     std::vector<node_id> awaited;
     space_counters counters;
 
-    /// True if this node has exactly the groups that it should have, and all members agree on the member list.
+    /// True if this node has exactly the shards that it should have, and all members agree on the member list.
     [[nodiscard]] bool is_settled() const noexcept {
         return has_started && loading == 0 && leaving == 0 && awaited.empty();
     }

@@ -1,10 +1,10 @@
 // Assigns keys to shards, and shards to nodes.
 //
-//   const std::uint32_t group = group_of("cart:17", 64);
-//   const std::vector<node_id> nodes = replicas_of(space_id("carts"), group, members, 3);
+//   const std::uint32_t shard = shard_of("cart:17", 64);
+//   const std::vector<node_id> nodes = replicas_of(space_id("carts"), shard, members, 3);
 //
-// Each node has a pseudo-random score for each group, and the nodes with the highest scores hold the group. So a new
-// member only takes groups over, and a departing member only gives groups away: no group moves between two other nodes.
+// Each node has a pseudo-random score for each shard, and the nodes with the highest scores hold the shard. So a new
+// member only takes shards over, and a departing member only gives shards away: no shard moves between two other nodes.
 // All releases and machines calculate the same results (docs/reference/wire.md). Source: D. Thaler, C. Ravishankar,
 // Using Name-Based Mappings to Increase Hit Rates (1998).
 #pragma once
@@ -23,13 +23,13 @@ namespace phoenix::replication::placement {
 /// Returns the number that identifies a keyspace on the wire.
 [[nodiscard]] std::uint64_t space_id(const std::string& name);
 
-/// Returns a number below `groups`, which must not be 0.
-[[nodiscard]] std::uint32_t group_of(std::string_view key, std::uint32_t groups) noexcept;
+/// Returns a number below `shards`, which must not be 0.
+[[nodiscard]] std::uint32_t shard_of(std::string_view key, std::uint32_t shards) noexcept;
 
-[[nodiscard]] std::uint64_t score_of(std::uint64_t space, std::uint32_t group, node_id node) noexcept;
+[[nodiscard]] std::uint64_t score_of(std::uint64_t space, std::uint32_t shard, node_id node) noexcept;
 
 /// Returns the `factor` members with the highest scores, or all members if there are fewer. The ids ascend.
-[[nodiscard]] std::vector<node_id> replicas_of(std::uint64_t space, std::uint32_t group,
+[[nodiscard]] std::vector<node_id> replicas_of(std::uint64_t space, std::uint32_t shard,
                                                std::span<const node_id> members, std::size_t factor);
 
 } // namespace phoenix::replication::placement

@@ -55,15 +55,8 @@ struct kv_write {
 /// Returns `read()` once this node has applied all writes that were committed before the call.
 template <class Read, class Value = std::invoke_result_t<Read>>
 [[nodiscard]] net::task<result<Value>> read_kv(group from, net::nanoseconds timeout, Read read) {
-    try {
-        co_await from.catch_up(timeout);
-    } catch (const std::system_error& failure) {
-        if (failure.code() != errc::unavailable) {
-            throw;
-        }
-        co_return result<>::rejected(failure.code(), failure.what());
-    }
-    co_return result<Value>::ok(read());
+    const result<> current = co_await from.catch_up(timeout);
+    co_return current ? result<Value>::ok(read()) : result<Value>(current);
 }
 
 } // namespace

@@ -440,12 +440,12 @@ causal_token shard::token() {
     return tokens_.issue();
 }
 
-net::task<> shard::until_durable() {
+net::task<result<>> shard::until_durable() {
     if (!disk_) {
         throw_error(errc::invalid_options,
                     "waiting until changes are durable: expected node_options::directory to be set");
     }
-    co_await disk_->until_durable();
+    co_return co_await disk_->until_durable();
 }
 
 std::function<std::optional<acknowledgements>()> shard::watch_level(const object_type& type,
@@ -456,7 +456,8 @@ std::function<std::optional<acknowledgements>()> shard::watch_level(const object
     if (wanted.is_local() && !needs_disk) {
         return {};
     }
-    const write_mark written = mark();
+    write_mark written = mark();
+    written.type = type.id();
     writes_.request_sync(written, wanted);
     if (needs_disk) {
         writes_.request_sync(written, consistency_level::local.durable());

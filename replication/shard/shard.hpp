@@ -163,7 +163,7 @@ public:
 
     [[nodiscard]] write_mark mark();
     [[nodiscard]] causal_token token();
-    [[nodiscard]] net::task<> until_durable();
+    [[nodiscard]] net::task<result<>> until_durable();
 
     [[nodiscard]] bool is_disk_behind() const noexcept { return disk_ && disk_->is_behind(); }
 

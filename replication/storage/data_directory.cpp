@@ -1,6 +1,5 @@
 #include <phoenix/replication/storage/data_directory.hpp>
 
-#include <phoenix/net/error.hpp>
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/shielded.hpp>
@@ -78,9 +77,7 @@ namespace {
     try {
         co_await file.preallocate(0, bytes);
     } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        rethrow_if_canceled(e);
         failure = e.what();
         is_supported = e.code() != std::errc::operation_not_supported;
     }
@@ -95,9 +92,7 @@ namespace {
             co_await file.write_at(at, zeros);
         }
     } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        rethrow_if_canceled(e);
         co_return e.what();
     }
     co_return std::string();
@@ -135,9 +130,7 @@ net::task<std::string> reserve_snapshot(std::string path, std::uint64_t usual, s
             co_await reserve_less(next, present, usual, wanted);
         }
     } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        rethrow_if_canceled(e);
         failure = e.what();
     }
     co_return failure;

@@ -1,6 +1,5 @@
 #include <phoenix/replication/storage/file_io.hpp>
 
-#include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 
 #include <algorithm>
@@ -50,18 +49,6 @@ net::task<std::size_t> read_with_retry(const net::file& from, std::uint64_t at, 
         }
     }
     co_return present;
-}
-
-net::task<std::string> io_failure_of(net::task<> work) {
-    try {
-        co_await std::move(work);
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
-        co_return e.what();
-    }
-    co_return std::string();
 }
 
 } // namespace phoenix::replication

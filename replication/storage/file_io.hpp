@@ -7,7 +7,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
-#include <string>
 
 namespace phoenix::replication {
 
@@ -17,9 +16,6 @@ inline constexpr net::file_options write_or_create{.access = net::file_access::r
                                                    .creation = net::file_creation::if_missing};
 inline constexpr net::file_options write_truncated{
     .access = net::file_access::read_write, .creation = net::file_creation::if_missing, .truncate = true};
-
-/// Runs `work`. Returns the message of its std::system_error, or an empty string if it succeeds. Rethrows cancellation.
-[[nodiscard]] net::task<std::string> io_failure_of(net::task<> work);
 
 /// Reads like net::file::read_at(), but retries after an I/O error. If the disk still cannot read some blocks, returns
 /// zeros in their place. The caller needs checksums to detect this. `from` and `to` must exist until the task ends.

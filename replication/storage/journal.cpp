@@ -2,17 +2,16 @@
 
 #include <phoenix/codec/crc32c.hpp>
 #include <phoenix/config.hpp>
-#include <phoenix/net/error.hpp>
 #include <phoenix/net/turn_budget.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
-#include <system_error>
 #include <utility>
 
 namespace phoenix::replication {
@@ -203,15 +202,7 @@ net::task<> journal::write() {
         if (needs_mark() && net::later(synchronized_, options_.sync_interval) <= loop_.now()) {
             append_mark();
         }
-        std::string failure;
-        try {
-            co_await write_queue();
-        } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
-            failure = e.what();
-        }
+        const std::string failure = co_await failure_of(write_queue());
         if (!failure.empty()) {
             give_up_segment(failure);
         }

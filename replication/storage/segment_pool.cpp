@@ -1,8 +1,9 @@
 #include <phoenix/replication/storage/segment_pool.hpp>
 
-#include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/storage/file_io.hpp>
 
 #include <fmt/format.h>
@@ -109,7 +110,7 @@ std::uint64_t segment_pool::bytes() const noexcept {
 
 net::task<> segment_pool::free_duplicates() {
     const journal_file last = repeated_.back();
-    const std::string failure = co_await io_failure_of(rewrite(last.path));
+    const std::string failure = co_await failure_of(rewrite(last.path));
     if (!failure.empty()) {
         loop_.log(net::log_level::warning, segments_component, "journal_rewrite_failed", failure,
                   {{"directory", folder_}, {"reason", failure}});
@@ -198,9 +199,7 @@ net::task<> segment_pool::keep_spares() {
             free_.push_back(std::move(made));
             has_spare_.set();
         } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
+            rethrow_if_canceled(e);
             failure = e.what();
         }
         if (!failure.empty()) {
@@ -218,7 +217,7 @@ net::task<> segment_pool::keep_spares() {
 
 net::task<> segment_pool::delete_unwanted() {
     for (const std::string& each : std::exchange(unwanted_, {})) {
-        const std::string failure = co_await io_failure_of(net::remove_file(each));
+        const std::string failure = co_await failure_of(net::remove_file(each));
         if (!failure.empty()) {
             loop_.log(net::log_level::warning, segments_component, "journal_remove_failed", failure,
                       {{"directory", folder_}, {"reason", failure}});

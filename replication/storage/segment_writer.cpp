@@ -1,6 +1,6 @@
 #include <phoenix/replication/storage/segment_writer.hpp>
 
-#include <phoenix/net/error.hpp>
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/storage/file_io.hpp>
 
 #include <algorithm>
@@ -23,9 +23,7 @@ net::task<segment_writer> segment_writer::open(std::string path, std::uint64_t c
         made.buffer_ = std::make_unique_for_overwrite<blocks>();
     } catch (const std::system_error& e) {
         // Only cancellation is an error here: without `direct_`, all writes use the page cache.
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        rethrow_if_canceled(e);
     }
     co_return made;
 }

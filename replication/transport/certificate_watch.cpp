@@ -1,6 +1,5 @@
 #include <phoenix/replication/transport/certificate_watch.hpp>
 
-#include <phoenix/net/error.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
@@ -73,9 +72,7 @@ net::task<> certificate_watch::watch_files() {
             replace(found);
             last_error.clear();
         } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
+            rethrow_if_canceled(e);
             if (last_error != e.what()) {
                 last_error = e.what();
                 state_.loop.log(net::log_level::error, session_component, "credentials_invalid",

@@ -31,7 +31,7 @@ enum class close_reason : std::uint16_t {
     replaced = 9,       ///< another connection to the same peer is used instead
     too_slow,           ///< the peer missed a deadline, or left too many frames unread
     cut,                ///< an operator has cut the link to this peer
-    not_member,         ///< an agreed member list does not contain one of the two nodes
+    not_member,         ///< a Raft-managed member list does not contain one of the two nodes
     unprotected, ///< one side requires TLS, a secret or authenticated frames, and the other side does not use that
     tls_failed,             ///< the TLS handshake has failed, or a certificate is no longer accepted
     wrong_certificate,      ///< a certificate is not for the cluster and the node id that its holder claims

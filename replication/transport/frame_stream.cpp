@@ -35,7 +35,7 @@ std::optional<codec::received_frame> frame_stream::next_decompressed() {
             return received;
         }
         decompressor_->unpack(*received);
-        unpacked_bytes_ += received->header().raw_length;
+        decompressed_bytes_ += received->header().raw_length;
     }
 }
 

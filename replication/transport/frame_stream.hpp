@@ -56,7 +56,7 @@ public:
     }
 
     /// The total uncompressed size of the packed frames received so far, in bytes.
-    [[nodiscard]] std::uint64_t unpacked_bytes() const noexcept { return unpacked_bytes_; }
+    [[nodiscard]] std::uint64_t decompressed_bytes() const noexcept { return decompressed_bytes_; }
 
     [[nodiscard]] const codec::limits& limits() const noexcept { return bounds_; }
 
@@ -107,7 +107,7 @@ private:
     std::span<const std::byte> arrived_;
     /// Null until accept_compressed().
     std::unique_ptr<codec::frame_decompressor> decompressor_;
-    std::uint64_t unpacked_bytes_ = 0;
+    std::uint64_t decompressed_bytes_ = 0;
 };
 
 } // namespace phoenix::replication

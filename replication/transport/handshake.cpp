@@ -24,8 +24,8 @@ constexpr std::size_t secret_bytes_min = 16;
 
 } // namespace
 
-void handshake_options::validate() const {
-    constexpr options_check expect("handshake_options");
+void handshake_options::validate(const char* owner) const {
+    const options_check expect(owner);
     frames.validate();
     expect(self.node != 0, "self.node", "at least 1");
     expect(self.incarnation != 0, "self.incarnation", "at least 1");

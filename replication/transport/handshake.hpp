@@ -68,8 +68,8 @@ struct handshake_options {
     std::uint64_t added_features = 0;
     security_options security;
 
-    /// Throws errc::invalid_options with the name of the invalid field.
-    void validate() const;
+    /// Throws errc::invalid_options with the name of the invalid field, as a field of `owner`.
+    void validate(const char* owner = "handshake_options") const;
 };
 
 /// The other side of a session, as it describes itself.

@@ -32,7 +32,7 @@ struct compression_figures {
     /// The current method; at first `none`.
     codec::compression method{};
     std::uint64_t raw_bytes = 0;
-    std::uint64_t packed_bytes = 0;
+    std::uint64_t compressed_bytes = 0;
     /// The time spent on compression.
     net::nanoseconds time{0};
 };

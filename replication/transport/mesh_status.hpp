@@ -56,7 +56,7 @@ struct link_totals {
     std::uint64_t sent_bytes = 0;
     /// For the frames that this node has compressed: their size before and after, and the time spent compressing.
     std::uint64_t raw_bytes = 0;
-    std::uint64_t packed_bytes = 0;
+    std::uint64_t compressed_bytes = 0;
     net::nanoseconds compression_time{0};
 };
 

@@ -224,21 +224,28 @@ void rpc_protocol::send_reply(call_id id, const result<>& status, const encoder&
     }
 }
 
-bool rpc_protocol::on_cancel(call_id id, std::function<void()> release) {
+void rpc_protocol::on_cancel(call_id id, std::function<void()> release, bool replies_later) {
     const auto link = links_.find(id.link);
-    if (link == links_.end() || !link->second.received.calls.contains(id.number)) {
-        return false;
+    if (link != links_.end() && link->second.received.calls.contains(id.number)) {
+        auto& call = link->second.received.calls.at(id.number);
+        call.callback = std::move(release);
+        call.replies_later = replies_later;
     }
-    link->second.received.calls.at(id.number).callback = std::move(release);
-    return true;
 }
 
 void rpc_protocol::receive_cancel(call_id id) {
     auto& calls = links_.at(id.link).received.calls;
-    if (const auto call = calls.find(id.number); call != calls.end() && call->second.callback) {
+    const auto call = calls.find(id.number);
+    if (call == calls.end()) {
+        return;
+    }
+    const bool replies_later = call->second.replies_later;
+    if (call->second.callback) {
         std::exchange(call->second.callback, nullptr)();
     }
-    fail(id, result<>::unknown(net::errc::canceled, "cancelled"));
+    if (!replies_later) {
+        fail(id, result<>::unknown(net::errc::canceled, "cancelled"));
+    }
 }
 
 // --- Links.

@@ -122,8 +122,9 @@ public:
     void fail(call_id id, const result<>& status) { send_reply(id, status, nullptr); }
 
     /// Sets the function that frees a call's resources if the call is cancelled or its link closes. The function must
-    /// not throw, and is dropped with the reply. Returns false if the call has ended already.
-    bool on_cancel(call_id id, std::function<void()> release);
+    /// not throw, and is dropped with the reply. If `replies_later`, a cancelled call stays open until the handler
+    /// answers it. So it keeps its id, and counts towards wire_method::calls_max. Does nothing if the call has ended.
+    void on_cancel(call_id id, std::function<void()> release, bool replies_later = false);
 
     // --- protocol
 
@@ -157,6 +158,7 @@ private:
             std::string method;
             codec::lane lane;
             Callback callback;
+            bool replies_later = false;
         };
 
         void add(std::uint64_t number, entry call);

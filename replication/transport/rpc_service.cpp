@@ -2,6 +2,7 @@
 
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/net/when_any.hpp>
 #include <phoenix/net/with_scope.hpp>
 
 #include <fmt/format.h>
@@ -60,21 +61,19 @@ void rpc_service::spawn(const rpc_call& served, net::task<> handler) {
     if (handlers_ == nullptr) {
         return fail(served.id, not_running());
     }
-    handlers_->spawn(supervise(served, std::move(handler)));
+    const auto cancelled = std::make_shared<net::event>();
+    on_cancel(served.id, [cancelled] { cancelled->set(); }, true);
+    handlers_->spawn(supervise(served, std::move(handler), cancelled));
 }
 
-net::task<> rpc_service::supervise(rpc_call served, net::task<> handler) {
-    net::scope own(loop_);
-    const scope_exit leave([&] { on_cancel(served.id, nullptr); });
-    if (on_cancel(served.id, [&own] { own.cancel(); })) {
-        own.spawn(report_failure(served, std::move(handler)));
-        co_await own.drain();
-    }
-}
-
-net::task<> rpc_service::report_failure(rpc_call served, net::task<> handler) {
+net::task<> rpc_service::supervise(rpc_call served, net::task<> handler,
+                                   std::shared_ptr<net::event> cancelled) {
     try {
-        co_await net::with_deadline(std::move(handler), served.timeout);
+        const auto first =
+            co_await net::when_any(cancelled->wait(), net::with_deadline(std::move(handler), served.timeout));
+        if (first.index() == 0) {
+            fail(served.id, result<>::unknown(net::errc::canceled, "cancelled"));
+        }
     } catch (const std::system_error& e) {
         fail(served.id, result<>::unknown(has_stopped_ ? errc::stopping : e.code(), e.what()));
     } catch (const std::exception& e) {

@@ -51,15 +51,15 @@ public:
     }
 
     /// Starts a task that replies to a call. The task is cancelled with the call, after its timeout, or when the node
-    /// stops. If the task throws, the outcome is `unknown`.
+    /// stops. If the task throws, the outcome is `unknown`. A cancelled call stays open until its task has ended.
     void spawn(const rpc_call& served, net::task<> handler);
 
     void link_up(net::monotonic_time now, link_id link, const link_peer& peer) override;
 
 private:
     [[nodiscard]] static net::task<> host_handlers(net::scope& children, rpc_service* self);
-    [[nodiscard]] net::task<> supervise(rpc_call served, net::task<> handler);
-    [[nodiscard]] net::task<> report_failure(rpc_call served, net::task<> handler);
+    [[nodiscard]] net::task<> supervise(rpc_call served, net::task<> handler,
+                                        std::shared_ptr<net::event> cancelled);
     [[nodiscard]] result<> timeout_at(link_id link) const;
     [[nodiscard]] result<> not_running() const;
 

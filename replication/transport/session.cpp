@@ -184,9 +184,9 @@ net::task<> session::read(session_receiver& receiver) {
         }
         if (is_object_part(received->kind()) && budget.spend(received->header().length)) [[unlikely]] {
             co_await net::next_turn();
-        } else if (frames_.unpacked_bytes() - yielded_at_ >= long_block_bytes) {
+        } else if (frames_.decompressed_bytes() - yielded_at_ >= long_block_bytes) {
             // A few compressed bytes can expand into many frames, so yield to other tasks after each large block.
-            yielded_at_ = frames_.unpacked_bytes();
+            yielded_at_ = frames_.decompressed_bytes();
             co_await net::yield();
         }
     }
@@ -285,7 +285,7 @@ codec::frame session::compress_block(codec::compression method) {
     codec::frame packed = compressor_.pack(method);
     compression_.time += loop_.backend().now() - begun;
     compression_.raw_bytes += packed.header().raw_length;
-    compression_.packed_bytes += packed.bytes().size();
+    compression_.compressed_bytes += packed.bytes().size();
     return packed;
 }
 

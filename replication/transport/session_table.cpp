@@ -25,7 +25,7 @@ void add_session(link_totals& totals, const session& added) noexcept {
     totals.received_bytes += added.connection().received_bytes();
     totals.sent_bytes += added.connection().sent_bytes();
     totals.raw_bytes += packing.raw_bytes;
-    totals.packed_bytes += packing.packed_bytes;
+    totals.compressed_bytes += packing.compressed_bytes;
     totals.compression_time += packing.time;
 }
 

@@ -122,7 +122,7 @@ net::task<> use_levels(node& node) {
     co_await node.caught_up();
     auto hits = node.open<counter>("hits");
     hits.update([](auto count) { count.increment(); });
-    co_await node.until_durable();
+    co_await or_throw(node.until_durable());
 
     const auto increment = [](auto count) {
         count.increment();
@@ -144,7 +144,7 @@ net::task<> use_levels(node& node) {
     const std::string cookie = node.token().to_string(); // after a user's request
 
     const causal_token token = causal_token::parse(cookie); // before the next one, on any node
-    co_await node.reach(token, 1s);
+    co_await or_throw(node.reach(token, 1s));
     BOOST_TEST(node.has_reached(token));
 }
 
@@ -227,14 +227,14 @@ net::task<> use_state_machine(node& node) {
     const result<raft::receipt> reserved = co_await tickets.propose(crdt::encode(count));
     const auto first = crdt::decode<std::uint64_t>(reserved.value_or_throw().reply);
 
-    co_await tickets.catch_up(); // then read the machine before the next co_await
+    co_await or_throw(tickets.catch_up()); // then read the machine before the next co_await
     const std::uint64_t sold = machine->next;
     BOOST_TEST(first % count == 0U);
     BOOST_TEST(sold >= first + count);
 }
 
 net::task<> use_keyspace(node& node) {
-    placement::keyspace& carts = node.open_keyspace({.name = "carts", .groups = 8, .factor = 3});
+    placement::keyspace& carts = node.open_keyspace({.name = "carts", .shards = 8, .factor = 3});
     const auto put = [](auto items, const std::string& item) {
         items.add(item);
     };

@@ -38,6 +38,8 @@ def check(given, _):
         for command in ((admin,), *subcommands):
             run("phoenix-admin ", *command, "--version")
         run("subcommand is required", admin)
+        for _, name in subcommands:
+            run(name, admin, "bogus")
         for command in ((given.program,), (top,), (bench,), *subcommands):
             if lax := re.findall(r"(--[\w-]+) +(?:U?INT|FLOAT)\b", output_of(*command, "--help")):
                 wrong.append(f"{command}: expected bind_number() for {lax}")

@@ -1,4 +1,5 @@
-// Tests users, their rules and their enforcement, without sockets. tests/peers/access.py compares the replies with Redis's.
+// Tests users, their rules and their enforcement, without sockets. tests/peers/access.py compares the replies with
+// Redis's.
 #include "command_bench.hpp"
 #include <peer/commands/acl_file.hpp>
 #include <peer/commands/command.hpp>
@@ -194,7 +195,7 @@ BOOST_AUTO_TEST_CASE(a_block_is_checked_when_it_is_queued_and_when_it_runs) {
     BOOST_TEST(at.admin("EXISTS b") == ":0\r\n");
 }
 
-BOOST_AUTO_TEST_CASE(a_block_of_agreed_keys_is_not_proposed_after_a_permission_was_lost) {
+BOOST_AUTO_TEST_CASE(a_block_of_consensus_keys_is_not_proposed_after_a_permission_was_lost) {
     office at("+@all ~*");
     BOOST_TEST(at.ann("MULTI") == ok);
     BOOST_TEST(at.ann("SET raft:a 1") == "+QUEUED\r\n");

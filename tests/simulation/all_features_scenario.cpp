@@ -3,8 +3,8 @@
 // drift, and one machine's wall clock is wrong by up to an hour. A quarter of the clusters have a memory limit, so that
 // a few megabytes of expired data lead to an exclusion.
 //
-// The oracle knows each acknowledged write, and each deadline in the world's true time. No session may be removed before
-// its last acknowledged deadline, unless that renewal was made on a node that the remover had excluded.
+// The oracle knows each acknowledged write, and each deadline in the world's true time. No session may be removed
+// before its last acknowledged deadline, unless that renewal was made on a node that the remover had excluded.
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/net/file_system.hpp>
@@ -228,7 +228,7 @@ private:
             page.update([](auto set) { set.add(std::string(100'000, 'x')); });
             page.expire_after(1s);
             if (random_.below(16) == 0) {
-                co_await peer.until_durable();
+                co_await replication::or_throw(peer.until_durable());
             }
         }
         own.machine->note(ledger_.write(peer));
@@ -252,7 +252,7 @@ private:
             own.machine->note("sets the deadline of " + key + " to " + std::to_string(deadline / 1s) + " s");
         }
         const replication::write_mark mark = peer.mark();
-        co_await peer.until_durable();
+        co_await replication::or_throw(peer.until_durable());
         durable_.advance(mark.origin, mark.number);
         if (is_written) {
             record.acknowledged.push_back({own.id, deadline});

@@ -41,7 +41,7 @@ buggy_process::buggy_process(net::loop& loop, const replication::node_options& o
     : loop_(loop), id_(options.id), ledger_(ledger),
       own_(ledger.sound.contains(id_) ? ledger.sound.at(id_) : unchecked_),
       node_(loop, options, buggy_schema()), operations_(node_.open_causal<counter_store>()),
-      space_(node_.open_keyspace({.name = "placed", .groups = 2})),
+      space_(node_.open_keyspace({.name = "placed", .shards = 2})),
       add_(space_.define<text_set, std::string>(
           "add", [](auto set, const std::string& element) { set.add(element); })) {}
 

@@ -250,7 +250,7 @@ net::task<> cluster::write_durably(member& own) {
         own.peer->objects().edit<redis_value>(durable_key, [&](auto& value) { value.add_member(element); });
         remember(*own.peer, std::string(durable_key));
         try {
-            co_await own.peer->until_durable();
+            co_await replication::or_throw(own.peer->until_durable());
             ++commits_;
             if (own.index > 0 || !shape_.has_damaged_disk) {
                 durable_writes_.push_back(element);

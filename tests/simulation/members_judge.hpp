@@ -1,4 +1,4 @@
-// Checks the contracts of an agreed member list while a simulated cluster runs.
+// Checks the contracts of a Raft-managed member list while a simulated cluster runs.
 //
 // 1. A number never stands for two different lists.
 // 2. A node exchanges data only with the members of its list.

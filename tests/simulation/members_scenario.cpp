@@ -1,7 +1,7 @@
-// Nodes join an agreed member list, leave, are removed, return and change their addresses. Meanwhile, clients create and
-// delete keys, and networks, disks, processes and clocks fail. members_judge.hpp checks the contracts of the list all
-// the time. In the end, all nodes must have the same list and the same content, no write may be lost unless all its
-// holders were, no deleted data may have returned, and all deletions must be forgotten.
+// Nodes join a Raft-managed member list, leave, are removed, return and change their addresses. Meanwhile, clients
+// create and delete keys, and networks, disks, processes and clocks fail. members_judge.hpp checks the contracts of the
+// list all the time. In the end, all nodes must have the same list and the same content, no write may be lost unless
+// all its holders were, no deleted data may have returned, and all deletions must be forgotten.
 //
 // Machine 1 founds the list. It keeps its address, so that nodes can find each other even if all others have moved.
 //
@@ -274,7 +274,7 @@ private:
     [[nodiscard]] net::task<> make_durable(replication::node& peer) {
         const replication::write_mark mark = peer.mark();
         try {
-            co_await peer.until_durable();
+            co_await replication::or_throw(peer.until_durable());
             durable_.advance(mark.origin, mark.number);
         } catch (const std::system_error& e) {
             if (e.code() != replication::errc::not_durable) {
@@ -391,7 +391,8 @@ private:
         });
     }
 
-    /// Changes the list while a node cannot save it. Unless that node keeps its data on disk, it still answers barriers.
+    /// Changes the list while a node cannot save it. Unless that node keeps its data on disk, it still answers
+    /// barriers.
     void delay_list(const member_machine& late) {
         world_.stall_disk(*late.runs_on, 2500ms);
         member_machine& other = machines_[(late.id + random_.below(machines_.size() - 1)) % machines_.size()];
@@ -554,8 +555,8 @@ private:
         return ledger_.judge(first, joined, is_exact);
     }
 
-    /// True if a stale node had to send or accept whole objects. Removed data may then reappear, and nodes may differ until
-    /// they compare their objects (docs/reference/guarantees.md).
+    /// True if a stale node had to send or accept whole objects. Removed data may then reappear, and nodes may differ
+    /// until they compare their objects (docs/reference/guarantees.md).
     [[nodiscard]] bool has_stale_handover() const {
         return stale_handovers_ > 0 || std::ranges::any_of(machines_, [](const member_machine& each) {
                    return each.running != nullptr && each.running->peer.status().delta.stale_handovers > 0;

@@ -33,7 +33,8 @@ int main(int count, char** arguments) {
           "nodes restart, leave and return while keys are deleted: none comes back, and all are forgotten",
           &run_gc},
          {"members",
-          "3 to 9 nodes join an agreed list, leave, are removed, return and move: no write is lost or comes "
+          "3 to 9 nodes join a Raft-managed list, leave, are removed, return and move: no write is lost or "
+          "comes "
           "back",
           &run_members},
          {"sessions",

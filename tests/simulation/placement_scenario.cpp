@@ -77,7 +77,7 @@ public:
         converge();
         net::sim::outcome found = net::sim::conclude(world_, violation_);
         found.about = std::to_string(initial_members_) + " to " + std::to_string(size_) + " nodes, " +
-                      std::to_string(layout_.groups) + " groups with factor " +
+                      std::to_string(layout_.shards) + " shards with factor " +
                       std::to_string(layout_.factor) + (keeps_members_ ? ", no crashes" : "");
         found.operations = acknowledged_;
         return found;
@@ -182,8 +182,8 @@ private:
         writes_[key][digit].is_acknowledged = static_cast<bool>(result);
         acknowledged_ += result ? 1 : 0;
         if (result && world_.keeps_journal()) {
-            world_.note(describe_write(key, digit) + " in group " +
-                        std::to_string(on->space.group_of(placed_key(key))) + ": " + to_string(result.value));
+            world_.note(describe_write(key, digit) + " in shard " +
+                        std::to_string(on->space.shard_of(placed_key(key))) + ": " + to_string(result.value));
         } else if (!result && must_succeed) {
             blame("a write fails after all faults have ended: " + result.reason);
         }
@@ -209,8 +209,8 @@ private:
         return found != nullptr ? found->value() : 0;
     }
 
-    [[nodiscard]] static placement::group_status status_at(const placed_machine& each, std::size_t key) {
-        return each.placed->space.status(each.placed->space.group_of(placed_key(key)));
+    [[nodiscard]] static placement::shard_status status_at(const placed_machine& each, std::size_t key) {
+        return each.placed->space.status(each.placed->space.shard_of(placed_key(key)));
     }
 
     void count_crash(const placed_machine& ended) {
@@ -228,7 +228,7 @@ private:
             std::array<std::size_t, digits_per_key> held{};
             for (const placed_machine& each : machines_) {
                 const std::int64_t value = value_at(each, key);
-                const bool holds = value != 0 && status_at(each, key).role == placement::group_role::holding;
+                const bool holds = value != 0 && status_at(each, key).role == placement::shard_role::holding;
                 for (std::size_t digit = 0; value != 0 && digit < digits_per_key; ++digit) {
                     if (digit_of(value, digit) > 1) {
                         blame(describe_write(key, digit) + " was applied twice");
@@ -296,7 +296,7 @@ private:
             for (const placed_machine* const each : members) {
                 const std::string node = "node " + std::to_string(each->options.id);
                 if (!std::ranges::binary_search(replicas, each->options.id)) {
-                    if (status_at(*each, key).role != placement::group_role::none ||
+                    if (status_at(*each, key).role != placement::shard_role::none ||
                         value_at(*each, key) != 0) {
                         return node + " has not freed its copy of " + placed_key(key);
                     }
@@ -310,7 +310,8 @@ private:
 
     net::sim::random_source random_;
     const std::size_t initial_members_;
-    /// If true, no process ends, no member is removed, and nothing loads after a timeout. Majority reads are judged then.
+    /// If true, no process ends, no member is removed, and nothing loads after a timeout. Majority reads are judged
+    /// then.
     const bool keeps_members_;
     const std::size_t size_;
     const placement::space_options layout_;

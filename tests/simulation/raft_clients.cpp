@@ -51,7 +51,7 @@ net::task<> raft_clients::use(raft::group group, const register_file* state) {
 net::task<> raft_clients::read(raft::group group, const register_file* state, std::size_t index) {
     const std::uint64_t begin = now();
     try {
-        co_await group.catch_up(1s);
+        co_await replication::or_throw(group.catch_up(1s));
         histories_[index].push_back({begin, now(), operation_kind::read, state->values[index]});
         ++operations_;
     } catch (const std::system_error& e) {

@@ -1,8 +1,8 @@
 // Five nodes hold a key space with factor 3, and a sixth joins while all five write. A single seed prints the figures.
 //
-// The *bytes that had to move* are the keys and encoded states of the objects that existed when the node started, in the
-// groups that it holds afterwards. The *traffic* is every byte on every connection from that start until shortly after
-// all nodes have settled, minus the bytes of a control run: the same seed, load and time, but no new node. So
+// The *bytes that had to move* are the keys and encoded states of the objects that existed when the node started, in
+// the shards that it holds afterwards. The *traffic* is every byte on every connection from that start until shortly
+// after all nodes have settled, minus the bytes of a control run: the same seed, load and time, but no new node. So
 // handshakes, announcements, frame headers, duplicates and the additional forwarding of the load all count as traffic.
 // Links are not compressed.
 #include <phoenix/net/sim/random.hpp>
@@ -126,7 +126,7 @@ private:
         const placement::keyspace& space = machines_.front().placed->space;
         while (started_ < preloaded_keys) {
             std::string key = next_key();
-            placed_machine& holder = machines_[space.status(space.group_of(key)).replicas[started_ % 3] - 1];
+            placed_machine& holder = machines_[space.status(space.shard_of(key)).replicas[started_ % 3] - 1];
             holder.node->here().spawn(write(&*holder.placed, std::move(key)));
         }
         while (acknowledged_.size() + failures_ < preloaded_keys) {
@@ -179,7 +179,7 @@ net::sim::outcome run_rebalance(const net::sim::run_options& options) {
         (static_cast<double>(total) - static_cast<double>(control)) / static_cast<double>(moved);
 
     std::ostringstream figures;
-    figures << existing << " objects on 5 nodes; a sixth has its groups after " << took / 1ms << " ms\n"
+    figures << existing << " objects on 5 nodes; a sixth has its shards after " << took / 1ms << " ms\n"
             << "writes meanwhile: " << written << "; failed: " << cluster.failures()
             << "; acknowledged, but not on exactly 3 nodes: " << misplaced << '\n'
             << "bytes that had to move: " << moved << "; on the wire: " << total

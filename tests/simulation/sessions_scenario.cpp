@@ -137,7 +137,7 @@ private:
         };
         const replication::scope_exit at_end(release);
         try {
-            co_await self.reach(causal_token::parse(client.token), patience);
+            co_await replication::or_throw(self.reach(causal_token::parse(client.token), patience));
         } catch (const std::system_error& e) {
             if (e.code() != net::errc::timed_out) {
                 throw;

@@ -111,7 +111,7 @@ void write(reply_writer& reply, const replication::link_status& link) {
         .add("window_bytes", link.window_bytes)
         .add("compression", phoenix::codec::to_string(link.packing.method))
         .add("compressed_from_bytes", link.packing.raw_bytes)
-        .add("compressed_to_bytes", link.packing.packed_bytes)
+        .add("compressed_to_bytes", link.packing.compressed_bytes)
         .add("compression_us", static_cast<std::uint64_t>(link.packing.time.count() / 1000));
     write(out.name("lag"), link.lag);
     if (link.outgoing_transfer) {

@@ -262,28 +262,28 @@ std::int64_t integer_argument(std::string_view text) {
 
 namespace {
 
-/// Returns the kind of keys that a request uses. Refuses the request if it mixes agreed keys (those that begin with
-/// "raft:") and ordinary keys, or if its command is not supported for agreed keys.
+/// Returns the kind of keys that a request uses. Refuses the request if it mixes consensus keys (those that begin with
+/// "raft:") and ordinary keys, or if its command is not supported for consensus keys.
 [[nodiscard]] key_kind kind_of_keys(const command& what, std::span<const std::string_view> request) {
     if (what.first_key == 0) {
         if (is_revision_request(request)) {
-            return key_kind::agreed;
+            return key_kind::consensus;
         }
         return what.raft_handler != nullptr ? key_kind::none : key_kind::ordinary;
     }
     const auto first = static_cast<std::size_t>(what.first_key);
     const auto step = static_cast<std::size_t>(what.key_step);
     const std::size_t end = what.last_key < 0 ? request.size() : static_cast<std::size_t>(what.last_key) + 1;
-    const bool is_agreed = request[first].starts_with(raft_prefix);
+    const bool is_consensus = request[first].starts_with(raft_prefix);
     for (std::size_t at = first + step; at < end; at += step) {
-        if (request[at].starts_with(raft_prefix) != is_agreed) {
+        if (request[at].starts_with(raft_prefix) != is_consensus) {
             refuse("ERR a command can use either keys that begin with raft: or other keys");
         }
     }
-    if (is_agreed && what.name != "watch" && what.raft_handler == nullptr) {
+    if (is_consensus && what.name != "watch" && what.raft_handler == nullptr) {
         refuse(fmt::format("ERR '{}' is not supported for keys that begin with raft:", what.name));
     }
-    return is_agreed ? key_kind::agreed : key_kind::ordinary;
+    return is_consensus ? key_kind::consensus : key_kind::ordinary;
 }
 
 /// Refuses SELECT of another database than 0, and the commands on keys that follow it. SELECT is refused before it is
@@ -453,8 +453,8 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         }
         check_database(client, *found, request);
         keys = kind_of_keys(*found, request);
-        // Agreed keys are served even during loading, since the Raft group brings this peer up to date first.
-        if (keys != key_kind::agreed) {
+        // Consensus keys are served even during loading, since the Raft group brings this peer up to date first.
+        if (keys != key_kind::consensus) {
             refuse_if_loading(*found);
         }
         refuse_if_full(*found);
@@ -473,7 +473,7 @@ outcome executor::execute(client_state& client, std::span<const std::string_view
         reply.simple("QUEUED");
         return {};
     }
-    if (keys == key_kind::agreed && client.block == nullptr) {
+    if (keys == key_kind::consensus && client.block == nullptr) {
         ++executed_;
         client.last = found;
         return {.what = outcome::kind::agree};
@@ -582,7 +582,7 @@ void executor::run_trusted(std::span<const std::string_view> request, reply_writ
     client_state caller;
     try {
         const command& what = find(caller, request);
-        if (kind_of_keys(what, request) == key_kind::agreed) {
+        if (kind_of_keys(what, request) == key_kind::consensus) {
             refuse("ERR keys that begin with raft: can be used only by Redis clients");
         }
         refuse_if_full(what);

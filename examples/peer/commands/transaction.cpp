@@ -73,9 +73,9 @@ void run_exec(call& c) {
         refuse("ERR EXEC without MULTI");
     }
     const bool has_watched = !c.client.watched.empty();
-    const bool is_agreed =
-        block->keys() == key_kind::agreed || (has_watched && block->keys() == key_kind::none);
-    if (is_agreed && !block->has_failed() && !block->is_too_large()) {
+    const bool is_consensus =
+        block->keys() == key_kind::consensus || (has_watched && block->keys() == key_kind::none);
+    if (is_consensus && !block->has_failed() && !block->is_too_large()) {
         authorize_raft_block(c, *block);
         c.client.raft_block = std::move(block);
         c.then.what = outcome::kind::agree;

@@ -17,9 +17,9 @@
 namespace resp {
 
 enum class key_kind : std::uint8_t {
-    none,     ///< a command such as PING, which is allowed in any block
-    ordinary, ///< a command on ordinary keys, or a keyless command that is not `none` or `agreed`
-    agreed,   ///< a command on keys that begin with "raft:", or PHOENIX.RAFT REVISION
+    none,      ///< a command such as PING, which is allowed in any block
+    ordinary,  ///< a command on ordinary keys, or a keyless command that is not `none` or `consensus`
+    consensus, ///< a command on keys that begin with "raft:", or PHOENIX.RAFT REVISION
 };
 
 class transaction {

@@ -241,9 +241,9 @@ parsed_options parse_options(int argc, char** argv) {
         "--admit-restrictive-nodes", made.admits_restrictive_nodes,
         "Admit new nodes that lack a type or have lower limits, although they restrict the writes of "
         "all peers");
-    bool is_agreed = false;
+    bool is_raft_managed = false;
     phoenix::replication::member_options listed;
-    app.add_flag("--agreed-members", is_agreed,
+    app.add_flag("--agreed-members", is_raft_managed,
                  "Take part in a member list on which the peers agree. PHOENIX.MEMBERS FOUND creates "
                  "the list; later peers need only one --peer");
     bind_number(app, "--bootstrap-expect", made.bootstrap_expect,
@@ -388,7 +388,7 @@ parsed_options parse_options(int argc, char** argv) {
         for (const std::string& each : made.peers) {
             check_peer(each);
         }
-        if (is_agreed || made.bootstrap_expect != 0) {
+        if (is_raft_managed || made.bootstrap_expect != 0) {
             made.raft_members = complete_member_options(std::move(listed), made);
         } else if (const CLI::Option* const given = voters->empty() ? advertise : voters; !given->empty()) {
             throw std::invalid_argument(given->get_name() +

@@ -148,7 +148,7 @@ net::task<> raft_frontend::read(std::span<const std::string_view> request, bool 
     if (may_be_stale) {
         co_await group_.allow_stale_read();
     } else {
-        co_await group_.catch_up();
+        co_await replication::or_throw(group_.catch_up());
     }
     raft_request wanted = new_request(reply);
     // A local read uses the time of the last log entry, which can be a second old. TTL and PTTL would then overstate
@@ -185,7 +185,7 @@ net::task<> raft_frontend::watch(client_state& client, std::span<const std::stri
     for (const std::string_view key : request.subspan(1)) {
         client.watched.try_emplace(std::string(key), unknown_version);
     }
-    co_await group_.catch_up();
+    co_await replication::or_throw(group_.catch_up());
     for (const std::string_view key : request.subspan(1)) {
         key_version& seen = client.watched.find(key)->second;
         seen = seen == unknown_version ? keys_.version(key) : seen;

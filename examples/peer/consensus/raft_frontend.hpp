@@ -23,9 +23,9 @@ class raft_frontend {
 public:
     /// `backups` is the directory for backups, or empty if there is none. `members` may be null. All other arguments
     /// must outlive this object.
-    raft_frontend(const replication::node& node, raft::group agreed, raft_keys& keys, std::string backups,
+    raft_frontend(const replication::node& node, raft::group group, raft_keys& keys, std::string backups,
                   replication::member_service* members)
-        : node_(node), group_(agreed), keys_(keys), backups_(std::move(backups)), members_(members) {}
+        : node_(node), group_(group), keys_(keys), backups_(std::move(backups)), members_(members) {}
 
     /// Writes the reply. `request` must stay valid until the task ends.
     [[nodiscard]] net::task<> answer(client_state& client, std::span<const std::string_view> request,
@@ -34,7 +34,7 @@ public:
     /// Returns the lines of INFO about the group.
     [[nodiscard]] std::string describe() const;
 
-    /// True if this peer has an agreed member list that does not contain it.
+    /// True if this peer has a Raft-managed member list that does not contain it.
     [[nodiscard]] bool is_outside_list() const;
 
 private:

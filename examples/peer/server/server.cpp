@@ -85,7 +85,7 @@ struct service {
     executor& run;
     replication::node& node;
     /// Null if this server does not support keys that begin with "raft:".
-    raft_frontend* agreed;
+    raft_frontend* consensus;
     const server_options& options;
     /// Until this time, a request that arrives during loading waits, instead of being refused.
     net::monotonic_time opening_until;
@@ -151,15 +151,8 @@ net::task<bool> count_reachable(const replication::node& node, std::size_t wante
 
 net::task<bool> is_reached_within(replication::node& node, const replication::causal_token& token,
                                   net::nanoseconds timeout) {
-    try {
-        co_await node.reach(token, timeout);
-        co_return true;
-    } catch (const std::system_error& e) {
-        if (e.code() != net::errc::timed_out) {
-            throw;
-        }
-    }
-    co_return false;
+    const replication::result<> reached = co_await node.reach(token, timeout);
+    co_return reached.is_ok();
 }
 
 class connection final : private reply_backlog {
@@ -468,10 +461,10 @@ bool connection::count_request() {
 }
 
 net::task<> connection::agree() {
-    if (all_.agreed == nullptr) {
+    if (all_.consensus == nullptr) {
         reply_.error("ERR this server has no keys that begin with raft:");
     } else {
-        co_await watching_presence(all_.agreed->answer(state_, requests_.arguments(), reply_));
+        co_await watching_presence(all_.consensus->answer(state_, requests_.arguments(), reply_));
     }
 }
 
@@ -576,7 +569,7 @@ net::task<bool> connection::reach(net::nanoseconds at_most) {
                 co_return false;
             }
             // After a timeout, this throws an error that names the missing writes.
-            co_await all_.node.reach(token, 0ns);
+            co_await replication::or_throw(all_.node.reach(token, 0ns));
         }
         reply_.ok();
     } catch (const std::system_error& e) {
@@ -609,7 +602,8 @@ net::task<bool> connection::wait_while_connected(const timed_wait& wait, net::mo
 
 net::task<std::int64_t> connection::commit_within(net::nanoseconds at_most) {
     try {
-        co_await net::with_deadline(watching_presence(all_.node.until_durable()), at_most);
+        co_await net::with_deadline(watching_presence(replication::or_throw(all_.node.until_durable())),
+                                    at_most);
         co_return 1;
     } catch (const std::system_error& e) {
         if (e.code() != net::errc::timed_out && e.code() != replication::errc::not_durable) {
@@ -623,7 +617,7 @@ net::task<bool> connection::commit() {
     state_.needs_commit = false;
     std::string failure;
     try {
-        co_await watching_presence(all_.node.until_durable());
+        co_await watching_presence(replication::or_throw(all_.node.until_durable()));
     } catch (const std::system_error& e) {
         if (e.code() != replication::errc::not_durable) {
             throw;
@@ -833,11 +827,11 @@ net::listener_options client_listener_options(std::chrono::seconds keepalive) {
 }
 
 net::task<> serve_clients(std::span<net::listener> doors, executor& run, replication::node& node,
-                          server_options options, raft_frontend* agreed, tls_doors secure) {
+                          server_options options, raft_frontend* consensus, tls_doors secure) {
     net::loop& here = co_await net::this_loop();
     service all{run,
                 node,
-                agreed,
+                consensus,
                 options,
                 here.now() + options.opening_max,
                 net::turn_budget(here, long_request_bytes_a_turn)};

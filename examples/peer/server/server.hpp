@@ -64,10 +64,10 @@ struct tls_doors {
 /// disconnected. 0 disables both checks.
 [[nodiscard]] net::listener_options client_listener_options(std::chrono::seconds keepalive);
 
-/// Serves clients until the task is stopped or all `doors` are closed. All arguments must outlive the task. If `agreed`
-/// is null, requests on keys that begin with "raft:" are refused.
+/// Serves clients until the task is stopped or all `doors` are closed. All arguments must outlive the task. If
+/// `consensus` is null, requests on keys that begin with "raft:" are refused.
 [[nodiscard]] net::task<> serve_clients(std::span<net::listener> doors, executor& run,
                                         replication::node& node, server_options options,
-                                        raft_frontend* agreed = nullptr, tls_doors secure = {});
+                                        raft_frontend* consensus = nullptr, tls_doors secure = {});
 
 } // namespace resp

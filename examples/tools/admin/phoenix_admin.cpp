@@ -28,6 +28,9 @@ int main(int argc, char** argv) {
     try {
         resp::parse_command_line(app, argc, argv);
     } catch (const CLI::ParseError& error) {
+        if (app.get_subcommands().empty()) {
+            app.failure_message(CLI::FailureMessage::help); // lists the subcommands
+        }
         return app.exit(error) == 0 ? succeeded : failed;
     }
     const std::string chosen = app.get_subcommands().front()->get_name();

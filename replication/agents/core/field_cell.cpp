@@ -2,6 +2,7 @@
 
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
+#include <phoenix/replication/core/error.hpp>
 
 namespace phoenix::replication::agents::detail {
 
@@ -48,9 +49,7 @@ net::task<> field_cell::until_loaded(net::monotonic_time deadline) {
     try {
         co_await net::with_deadline(context_.host.caught_up(), deadline);
     } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        rethrow_if_canceled(e);
         if (e.code() != net::errc::timed_out) {
             throw refusal(e.code(), e.what());
         }

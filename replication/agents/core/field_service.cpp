@@ -2,10 +2,10 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/net/deadline.hpp>
-#include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/agents/core/value_register.hpp>
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <fmt/format.h>
@@ -162,9 +162,7 @@ net::task<bool> field_service::hand_over_stranded_changes() {
                 held.throw_if_failed();
             }
         } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
+            rethrow_if_canceled(e);
             moved_slots_.insert(key);
             are_handed_over = false;
         }
@@ -205,9 +203,7 @@ net::task<bool> field_service::confirm_move(std::string key) {
     try {
         co_return co_await slot->confirm_epoch(upkeep_timeout);
     } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        rethrow_if_canceled(e);
         context_.loop.log(net::log_level::error, fields_component, "field_move_failed",
                           fmt::format("this node cannot follow the move of {}: {}", key, e.what()),
                           {{"field", key}, {"reason", e.what()}});

@@ -3,6 +3,7 @@
 #include <phoenix/net/deadline.hpp>
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <fmt/format.h>
@@ -38,9 +39,7 @@ constexpr std::chrono::milliseconds turn_poll(1);
     try {
         co_await std::move(work);
     } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        rethrow_if_canceled(e);
         throw refusal(e.code(), e.what());
     }
 }
@@ -124,7 +123,7 @@ net::task<> raft_backend::catch_up(net::monotonic_time deadline) {
     if (!has_enough_voters()) {
         co_await until_enough_voters(deadline);
     }
-    co_await or_refuse(context_.group.catch_up(context_.time_left(deadline)));
+    co_await or_refuse(or_throw(context_.group.catch_up(context_.time_left(deadline))));
     if (may_lack_cell()) {
         co_await cell_.until_loaded(deadline);
     }

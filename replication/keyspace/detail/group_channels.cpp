@@ -6,9 +6,9 @@
 
 namespace phoenix::replication::placement::detail {
 
-void update_channel(net::monotonic_time now, space_state& space, group_domain& domain, group_peers& peers,
+void update_channel(net::monotonic_time now, space_state& space, group_domain& domain, shard_peers& peers,
                     link_id link) {
-    group_peer& peer = peers.at(link);
+    shard_peer& peer = peers.at(link);
     const codec::channel_address address{space.id, peer.theirs.group, peer.offer, peer.theirs.offer};
     if (peer.channel == address) {
         return;
@@ -39,7 +39,7 @@ void update_channel(net::monotonic_time now, space_state& space, group_domain& d
     }
 }
 
-void send_in_envelopes(const service_state& shared, const group_peers& peers, const protocol_output& produced,
+void send_in_envelopes(const service_state& shared, const shard_peers& peers, const protocol_output& produced,
                        protocol_output& out) {
     std::vector<codec::frame> frames;
     for (const auto& [link, peer] : peers) {
@@ -73,7 +73,7 @@ void send_in_envelopes(const service_state& shared, const group_peers& peers, co
     }
 }
 
-const crdt::version_vector* vector_probe::find(group_domain& domain, link_id link, const group_peer& peer) {
+const crdt::version_vector* vector_probe::find(group_domain& domain, link_id link, const shard_peer& peer) {
     if (!peer.channel) {
         return nullptr;
     }

@@ -15,7 +15,7 @@
 
 namespace phoenix::replication::placement::detail {
 
-struct group_peer {
+struct shard_peer {
     node_id node = 0;
     /// The last announcement in each direction.
     codec::placement_copy theirs = {};
@@ -33,14 +33,14 @@ struct group_peer {
 };
 
 /// An entry for each link.
-using group_peers = std::map<link_id, group_peer>;
+using shard_peers = std::map<link_id, shard_peer>;
 
 /// Opens or closes the channel on `link`, according to both offers.
-void update_channel(net::monotonic_time now, space_state& space, group_domain& domain, group_peers& peers,
+void update_channel(net::monotonic_time now, space_state& space, group_domain& domain, shard_peers& peers,
                     link_id link);
 
 /// Wraps the frames that a domain has produced in envelopes, and appends these to `out`.
-void send_in_envelopes(const service_state& shared, const group_peers& peers, const protocol_output& produced,
+void send_in_envelopes(const service_state& shared, const shard_peers& peers, const protocol_output& produced,
                        protocol_output& out);
 
 /// Asks peers for their present version vectors, which may be ahead of their last reports.
@@ -49,10 +49,10 @@ public:
     /// Returns a vector that the peer had at some moment after the first call of find() for this channel. Returns null
     /// until the peer has answered, or if there is no channel. The domain needs a tick after each call.
     [[nodiscard]] const crdt::version_vector* find(group_domain& domain, link_id link,
-                                                   const group_peer& peer);
+                                                   const shard_peer& peer);
 
     /// True if find() returns a vector, and this copy has joined all of its batches.
-    [[nodiscard]] bool has_caught_up(group_domain& domain, link_id link, const group_peer& peer) {
+    [[nodiscard]] bool has_caught_up(group_domain& domain, link_id link, const shard_peer& peer) {
         const crdt::version_vector* const theirs = find(domain, link, peer);
         return theirs != nullptr && theirs->leq(domain.delta().joined());
     }

@@ -10,7 +10,7 @@ namespace {
 
 /// A new replica should get each object once, rather than the history of its changes. So the log keeps only enough
 /// acknowledged batches for a peer that was a moment behind when its channel opened.
-constexpr std::size_t group_log_bytes_kept = 8UL * 1024;
+constexpr std::size_t shard_log_bytes_kept = 8UL * 1024;
 
 /// Returns the size limit for the frames inside an envelope.
 [[nodiscard]] std::uint32_t inner_frame_bytes(std::uint32_t outer) noexcept {
@@ -26,7 +26,7 @@ constexpr std::size_t group_log_bytes_kept = 8UL * 1024;
 delta_options group_domain::options_for(delta_options node, const placement_options& options) noexcept {
     node.frames.frame_bytes_max = inner_frame_bytes(node.frames.frame_bytes_max);
     node.buffer_bytes_max = std::max<std::size_t>(options.log_bytes_max, node.frames.frame_bytes_max);
-    node.buffer_bytes_kept = group_log_bytes_kept;
+    node.buffer_bytes_kept = shard_log_bytes_kept;
     return node;
 }
 
@@ -57,7 +57,7 @@ void group_domain::link_up(net::monotonic_time now, link_id link, link_peer proc
                            std::uint64_t incarnation) {
     process.replica.incarnation = incarnation;
     process.capabilities.frame_bytes_max = inner_frame_bytes(process.capabilities.frame_bytes_max);
-    // Types that the peer has skipped in its node's own domain say nothing about this group.
+    // Types that the peer has skipped in its node's own domain say nothing about this shard.
     process.capabilities.skipped.clear();
     members_.merge(process.capabilities);
     delta_.marks().link_up(now, link, process);

@@ -1,6 +1,6 @@
 // One node's copy of a shard: a replication domain with its own store, replicator and anti-entropy.
 //
-// The domain's links are channels to other copies of the group. A channel has the id of the link that carries it.
+// The domain's links are channels to other copies of the shard. A channel has the id of the link that carries it.
 // Not thread-safe.
 #pragma once
 
@@ -16,10 +16,10 @@ namespace phoenix::replication::placement::detail {
 
 class group_domain {
 public:
-    /// `shared` must outlive the domain. No other copy of the group may ever have had the identity `self`.
+    /// `shared` must outlive the domain. No other copy of the shard may ever have had the identity `self`.
     group_domain(const service_state& shared, const crdt::replica_id& self);
 
-    /// Returns the options of a group's replicator, given those of the node.
+    /// Returns the options of a shard's replicator, given those of the node.
     [[nodiscard]] static delta_options options_for(delta_options node,
                                                    const placement_options& options) noexcept;
 

@@ -32,13 +32,13 @@ request_client::call(space_machine& space, codec::placement_request& request, ne
     space.expect_node();
     net::loop& owner = *shared_.node.loop;
     const net::monotonic_time deadline = net::later(owner.now(), timeout);
-    const std::uint32_t group = group_of(request.key, space.options().groups);
+    const std::uint32_t shard = shard_of(request.key, space.options().shards);
     const bool is_read = request.action == codec::placement_action::read;
     net::nanoseconds patience = is_read ? shared_.options.read_retry_interval : timeout;
     net::nanoseconds pause = retry_pause_min;
     std::optional<codec::placement_reply> last;
     for (std::size_t attempts = 0; owner.now() < deadline; pause = std::min(2 * pause, retry_pause_max)) {
-        if (const std::optional<link_id> link = choose(space, group, attempts)) {
+        if (const std::optional<link_id> link = choose(space, shard, attempts)) {
             const net::monotonic_time until = std::min(deadline, net::later(owner.now(), patience));
             codec::placement_reply reply = co_await attempt(space, *link, request, until);
             const bool is_met = reply.status == reply_status::done && reply.nodes.size() >= request.copies;
@@ -56,24 +56,24 @@ request_client::call(space_machine& space, codec::placement_request& request, ne
         co_await net::sleep_until(std::min(deadline, net::later(owner.now(), pause)));
     }
     if (!last) {
-        last = own_reply(reply_status::elsewhere, space.describe_unserved(group));
+        last = own_reply(reply_status::elsewhere, space.describe_unserved(shard));
     }
     co_return *std::move(last);
 }
 
-std::optional<link_id> request_client::choose(const space_machine& space, std::uint32_t group,
+std::optional<link_id> request_client::choose(const space_machine& space, std::uint32_t shard,
                                               std::size_t attempts) const {
     // All nodes prefer the same replica, so that successive writes of a key usually see each other.
     std::vector<std::tuple<bool, bool, std::uint64_t, link_id>> ranked;
-    for (const auto& [link, peer] : space.group(group).peers()) {
+    for (const auto& [link, peer] : space.shard(shard).peers()) {
         if (peer.theirs.serves && shared_.calls->has_room(link, shared_.method())) {
             const bool is_responsive = !shared_.calls->is_overdue(link) &&
                                        !shared_.detector->is_suspected(shared_.node.loop->now(), peer.node);
-            ranked.emplace_back(is_responsive, peer.theirs.is_holder, score_of(space.id(), group, peer.node),
+            ranked.emplace_back(is_responsive, peer.theirs.is_holder, score_of(space.id(), shard, peer.node),
                                 link);
         }
     }
-    if (space.group(group).serves()) {
+    if (space.shard(shard).serves()) {
         ranked.emplace_back(true, true, ~std::uint64_t{0}, own_link);
     }
     if (ranked.empty()) {

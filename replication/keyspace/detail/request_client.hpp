@@ -1,4 +1,4 @@
-// Sends each read or write of this node to a node that serves its group, and waits for the reply.
+// Sends each read or write of this node to a node that serves its shard, and waits for the reply.
 //
 // A read is repeated until it succeeds or its time is up. A write is repeated only after a reply which says that
 // nothing was done. Use the client only on the loop's thread.
@@ -24,7 +24,7 @@ public:
 
 private:
     /// Returns the link for a request's next attempt; nothing if no node can take it now.
-    [[nodiscard]] std::optional<link_id> choose(const space_machine& space, std::uint32_t group,
+    [[nodiscard]] std::optional<link_id> choose(const space_machine& space, std::uint32_t shard,
                                                 std::size_t attempts) const;
     /// Sends the request once, and waits for the reply until `deadline`.
     [[nodiscard]] net::task<codec::placement_reply> attempt(space_machine& space, link_id link,

@@ -52,16 +52,16 @@ net::monotonic_time request_server::serve(net::monotonic_time now) {
 
 std::optional<codec::placement_reply> request_server::begin(open_request& open) {
     const codec::placement_request& request = open.request;
-    if (!group_.serves()) {
-        return codec::placement_reply{.status = reply_status::elsewhere, .error = "the group is moving"};
+    if (!shard_.serves()) {
+        return codec::placement_reply{.status = reply_status::elsewhere, .error = "the shard is moving"};
     }
-    const object_store& objects = group_.domain()->objects();
+    const object_store& objects = shard_.domain()->objects();
     const std::uint64_t before = objects.changes();
     try {
         if (request.action == placement_action::read) {
             static_cast<void>(type_of(request));
         } else {
-            group_.restart_handover();
+            shard_.restart_handover();
             open.has_own_delta = write(request);
         }
         return std::nullopt;
@@ -73,7 +73,7 @@ std::optional<codec::placement_reply> request_server::begin(open_request& open) 
 }
 
 bool request_server::write(const codec::placement_request& request) {
-    object_store& objects = group_.domain()->objects();
+    object_store& objects = shard_.domain()->objects();
     if (request.action == placement_action::remove) {
         const stored_object* const found = objects.find_object(type_of(request), request.key);
         if (found == nullptr || found->is_removed()) {
@@ -103,10 +103,10 @@ const object_type& request_server::type_of(const codec::placement_request& reque
 }
 
 codec::placement_reply request_server::count(net::monotonic_time now, open_request& open) {
-    group_domain& domain = *group_.domain();
+    group_domain& domain = *shard_.domain();
     replicator& delta = domain.delta();
     const bool is_read = open.request.action == placement_action::read;
-    const bool needs_peers = open.request.copies > (group_.counts_here() ? 1U : 0U);
+    const bool needs_peers = open.request.copies > (shard_.counts_here() ? 1U : 0U);
     if (needs_peers && !is_read && !open.batches) {
         const std::uint64_t last = delta.close_batch(now);
         // A delta leaves out any effect that the object had already, so the write also relies on earlier batches.
@@ -116,7 +116,7 @@ codec::placement_reply request_server::count(net::monotonic_time now, open_reque
             delta.self(), delta.has_withheld_changes() ? std::numeric_limits<std::uint64_t>::max() : last);
         delta.request_acks();
     }
-    const auto has_acknowledged = [&](link_id link, const group_peer& peer) {
+    const auto has_acknowledged = [&](link_id link, const shard_peer& peer) {
         if (!needs_peers || !peer.is_loaded_replica() || !peer.channel) {
             return false;
         }
@@ -124,11 +124,11 @@ codec::placement_reply request_server::count(net::monotonic_time now, open_reque
                        : open.batches && open.batches->leq(delta.acks().link(link).has);
     };
     codec::placement_reply reply;
-    for (const node_id node : group_.replicas()) {
+    for (const node_id node : shard_.replicas()) {
         const bool counts =
             node == shared_.self.node
-                ? group_.counts_here()
-                : std::ranges::any_of(group_.peers(), [&](const auto& each) {
+                ? shard_.counts_here()
+                : std::ranges::any_of(shard_.peers(), [&](const auto& each) {
                       return each.second.node == node && has_acknowledged(each.first, each.second);
                   });
         (counts ? reply.nodes : reply.missing).push_back(node);
@@ -139,7 +139,7 @@ codec::placement_reply request_server::count(net::monotonic_time now, open_reque
 std::vector<std::byte> request_server::read(const codec::placement_request& request) const {
     crdt::byte_writer state;
     if (const stored_object* const found =
-            group_.domain()->objects().find_object(type_of(request), request.key)) {
+            shard_.domain()->objects().find_object(type_of(request), request.key)) {
         object_store::write_state(*found, request.target, state);
     }
     return {state.bytes().begin(), state.bytes().end()};

@@ -13,12 +13,12 @@ namespace phoenix::replication::placement::detail {
 
 class request_server {
 public:
-    request_server(service_state& shared, shard_replica& group) noexcept : shared_(shared), group_(group) {}
+    request_server(service_state& shared, shard_replica& shard) noexcept : shared_(shared), shard_(shard) {}
 
     /// Queues a request for the next serve(). It is dropped if its call is cancelled.
     void accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request);
 
-    /// Returns the latest time for the next call. The group needs a tick afterwards.
+    /// Returns the latest time for the next call. The shard needs a tick afterwards.
     [[nodiscard]] net::monotonic_time serve(net::monotonic_time now);
 
     [[nodiscard]] bool empty() const noexcept { return requests_.empty(); }
@@ -48,8 +48,8 @@ private:
     void send(call_id call, codec::placement_reply reply);
 
     service_state& shared_;
-    shard_replica& group_;
-    /// In the order of arrival. The node keeps its copy of the group while any request is in progress.
+    shard_replica& shard_;
+    /// In the order of arrival. The node keeps its copy of the shard while any request is in progress.
     std::list<open_request> requests_;
 };
 

@@ -1,4 +1,4 @@
-// The state that all parts of a placement_service share, and the state that the groups of one keyspace share.
+// The state that all parts of a placement_service share, and the state that the shards of one keyspace share.
 #pragma once
 
 #include <phoenix/codec/placement_messages.hpp>
@@ -54,9 +54,9 @@ struct service_state {
     std::size_t key_bytes_max = 0;
     /// True once the node has caught up with its peers. Until then, its member list may be incomplete.
     bool has_started = false;
-    /// True if the node is about to leave the member list. Its groups then move to other members.
+    /// True if the node is about to leave the member list. Its shards then move to other members.
     bool is_leaving = false;
-    /// True if the node is stopping, was fenced, or has asked to be taken off the list. It then gives up its groups.
+    /// True if the node is stopping, was fenced, or has asked to be taken off the list. It then gives up its shards.
     bool is_retiring = false;
 
     // --- Output, which the next tick passes on.
@@ -80,7 +80,7 @@ struct space_state {
     /// have announced no view at all.
     std::vector<node_id> awaited = {};
     std::size_t unreachable = 0;
-    /// The number of groups that are receiving their first data; at most placement_options::moves_max.
+    /// The number of shards that are receiving their first data; at most placement_options::moves_max.
     std::size_t moves = 0;
     space_counters counters = {};
 };

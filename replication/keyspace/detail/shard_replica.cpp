@@ -79,8 +79,8 @@ void shard_replica::receive(net::monotonic_time now, link_id link,
     const bool was_incomplete = domain_->is_incomplete();
     domain_->receive(now, link, envelope.frames);
     if (domain_->is_incomplete() && !was_incomplete) {
-        log(net::log_level::error, "group_incomplete",
-            "this node cannot hold the group, since it lacks a type or has too low limits: restart it with "
+        log(net::log_level::error, "shard_incomplete",
+            "this node cannot hold the shard, since it lacks a type or has too low limits: restart it with "
             "the types and limits of the other members");
     }
 }
@@ -152,7 +152,7 @@ void shard_replica::renew_if_disputed(net::monotonic_time now) {
 }
 
 void shard_replica::drop_copy() {
-    log(net::log_level::debug, "group_dropped", "the replicas have everything, so this node frees its copy");
+    log(net::log_level::debug, "shard_dropped", "the replicas have everything, so this node frees its copy");
     for (auto& [link, peer] : peers_) {
         peer.offer = 0;
         peer.channel.reset();
@@ -192,7 +192,7 @@ void shard_replica::advance_empty(net::monotonic_time now) {
 }
 
 std::optional<link_id> shard_replica::choose_source() const {
-    // A former replica is preferred: it has no requests to serve, and each moving group has a different one.
+    // A former replica is preferred: it has no requests to serve, and each moving shard has a different one.
     std::optional<std::tuple<copy_stage, bool, std::uint64_t, link_id>> best;
     for (const auto& [link, peer] : peers_) {
         const std::tuple rank(peer.theirs.stage, !peer.theirs.is_holder,
@@ -239,7 +239,7 @@ void shard_replica::advance_loading(net::monotonic_time now) {
         stage_ = copy_stage::loaded;
         domain_->delta().acks().set_phase(codec::node_phase::open);
         ++space_.counters.loaded;
-        log(net::log_level::debug, "group_loaded", "this node has caught up with the other copies");
+        log(net::log_level::debug, "shard_loaded", "this node has caught up with the other copies");
     }
 }
 
@@ -280,7 +280,7 @@ bool shard_replica::is_handing_over() const noexcept {
 
 // --- Output.
 
-bool shard_replica::wants_channel(link_id link, const group_peer& peer) const noexcept {
+bool shard_replica::wants_channel(link_id link, const shard_peer& peer) const noexcept {
     if (stage() < copy_stage::loading) {
         return source_ == link;
     }
@@ -340,8 +340,8 @@ void shard_replica::announce(announcements& outgoing) {
 
 void shard_replica::log(net::log_level level, std::string_view key, const std::string& text) const {
     const std::string& name = space_.options.name;
-    space_.shared.out.log(level, key, fmt::format("group {} of '{}': {}", number_, name, text),
-                          {{"space", name}, {"group", std::uint64_t{number_}}});
+    space_.shared.out.log(level, key, fmt::format("shard {} of '{}': {}", number_, name, text),
+                          {{"space", name}, {"shard", std::uint64_t{number_}}});
 }
 
 // --- Status.
@@ -352,12 +352,12 @@ bool shard_replica::serves() const noexcept {
             std::ranges::none_of(peers_, [](const auto& each) { return each.second.is_loaded_replica(); }));
 }
 
-group_status shard_replica::status() const {
-    group_status now{.replicas = replicas_, .objects = domain_ != nullptr ? domain_->objects().size() : 0};
+shard_status shard_replica::status() const {
+    shard_status now{.replicas = replicas_, .objects = domain_ != nullptr ? domain_->objects().size() : 0};
     if (is_replica_) {
-        now.role = counts_here() ? group_role::holding : group_role::loading;
+        now.role = counts_here() ? shard_role::holding : shard_role::loading;
     } else if (domain_ != nullptr) {
-        now.role = group_role::leaving;
+        now.role = shard_role::leaving;
     }
     return now;
 }

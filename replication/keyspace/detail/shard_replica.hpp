@@ -3,10 +3,10 @@
 //   absent -> empty -> loading -> loaded            while this node is a replica
 //   any stage -> absent                             once it is not, and the replicas have everything
 //
-// An empty copy has a channel to a single source, so the group is sent only once. A loading copy catches up with all
+// An empty copy has a channel to a single source, so the shard is sent only once. A loading copy catches up with all
 // other copies. No step relies on the nodes having equal member lists. In particular, this node drops its copy only
-// after the replicas have confirmed that they keep the group. A confirmation counts only if it was made after this node
-// gave up the group. So two nodes never both drop a group, each relying on the other's copy. Not thread-safe.
+// after the replicas have confirmed that they keep the shard. A confirmation counts only if it was made after this node
+// gave up the shard. So two nodes never both drop a shard, each relying on the other's copy. Not thread-safe.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -31,7 +31,7 @@ class shard_replica {
 public:
     shard_replica(space_state& space, std::uint32_t number) noexcept : space_(space), number_(number) {}
 
-    // --- Input. The group needs a tick after each call.
+    // --- Input. The shard needs a tick after each call.
 
     /// Chooses the replicas among space_state::candidates. If `was_alone`, the copy has loaded without knowing any
     /// other node.
@@ -53,7 +53,7 @@ public:
     /// Null if this node has no copy.
     [[nodiscard]] group_domain* domain() const noexcept { return domain_.get(); }
 
-    [[nodiscard]] const group_peers& peers() const noexcept { return peers_; }
+    [[nodiscard]] const shard_peers& peers() const noexcept { return peers_; }
 
     /// Ascending.
     [[nodiscard]] const std::vector<node_id>& replicas() const noexcept { return replicas_; }
@@ -71,7 +71,7 @@ public:
         return stage() == codec::copy_stage::empty && !source_;
     }
 
-    /// True while a peer with a channel lacks batches that this node had when it gave up the group.
+    /// True while a peer with a channel lacks batches that this node had when it gave up the shard.
     [[nodiscard]] bool is_handing_over() const noexcept;
 
     /// True if this node is a replica, or has a copy that the replicas have not taken over.
@@ -79,7 +79,7 @@ public:
         return is_replica_ || (stage() != codec::copy_stage::absent && !is_dispensable_);
     }
 
-    [[nodiscard]] group_status status() const;
+    [[nodiscard]] shard_status status() const;
 
 private:
     struct handover {
@@ -105,7 +105,7 @@ private:
     void release_source() noexcept;
     void advance_loading(net::monotonic_time now);
     [[nodiscard]] bool is_handed_over(net::monotonic_time now);
-    [[nodiscard]] bool wants_channel(link_id link, const group_peer& peer) const noexcept;
+    [[nodiscard]] bool wants_channel(link_id link, const shard_peer& peer) const noexcept;
     void update_channels(net::monotonic_time now);
     [[nodiscard]] net::monotonic_time serve_domain(net::monotonic_time now);
     void announce(announcements& outgoing);
@@ -117,7 +117,7 @@ private:
     std::vector<node_id> replicas_;
     /// True if this node is among `replicas_`, has started, and is not retiring.
     bool is_replica_ = false;
-    group_peers peers_;
+    shard_peers peers_;
     /// Null if and only if `stage_` is `absent`.
     std::unique_ptr<group_domain> domain_;
     codec::copy_stage stage_ = codec::copy_stage::absent;

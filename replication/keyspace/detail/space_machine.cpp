@@ -18,15 +18,15 @@ namespace {
 
 constexpr net::monotonic_time at_once{};
 
-[[nodiscard]] std::string describe_layout(std::uint32_t groups, std::uint32_t factor) {
-    return fmt::format("{} groups with factor {}", groups, factor);
+[[nodiscard]] std::string describe_layout(std::uint32_t shards, std::uint32_t factor) {
+    return fmt::format("{} shards with factor {}", shards, factor);
 }
 
 } // namespace
 
 space_machine::space_machine(service_state& shared, const space_options& options)
     : space_{shared, options, space_id(options.name)} {
-    for (std::uint32_t number = 0; number < options.groups; ++number) {
+    for (std::uint32_t number = 0; number < options.shards; ++number) {
         slots_.emplace_back(space_, number);
     }
 }
@@ -38,7 +38,7 @@ void space_machine::reassign(net::monotonic_time now, bool was_alone) {
     space_.candidates = find_candidates();
     space_.view = crdt::bytes_hash(space_.candidates) | 1U;
     for (slot& each : slots_) {
-        each.group.reassign(now, was_alone);
+        each.shard.reassign(now, was_alone);
     }
 }
 
@@ -67,14 +67,14 @@ void space_machine::link_up(link_id link) {
     links_[link] = {};
     departed_.erase(shared().links.at(link).replica.node);
     for (slot& each : slots_) {
-        each.group.link_up(link);
+        each.shard.link_up(link);
     }
 }
 
 void space_machine::link_down(net::monotonic_time now, link_id link) noexcept {
     is_census_due_ = true;
     const auto has_freed_copy = [link](const slot& each) {
-        return each.group.peers().at(link).theirs.stage == codec::copy_stage::absent;
+        return each.shard.peers().at(link).theirs.stage == codec::copy_stage::absent;
     };
     if (const auto closed = links_.find(link);
         closed != links_.end() && closed->second.is_leaving && std::ranges::all_of(slots_, has_freed_copy)) {
@@ -83,20 +83,20 @@ void space_machine::link_down(net::monotonic_time now, link_id link) noexcept {
     links_.erase(link);
     outgoing_.erase(link);
     for (slot& each : slots_) {
-        each.group.link_down(now, link);
+        each.shard.link_down(now, link);
     }
 }
 
 void space_machine::receive(net::monotonic_time now, link_id link, const codec::placement_copies& message) {
     space_link& from = links_.at(link);
-    if (message.groups != options().groups || message.factor != options().factor) {
+    if (message.groups != options().shards || message.factor != options().factor) {
         if (!std::exchange(from.is_mismatched, true)) {
             const node_id peer = shared().links.at(link).replica.node;
             space_.shared.out.log(net::log_level::error, "space_mismatch",
                                   fmt::format("keyspace '{}' is not shared with node {}: expected {}, found "
                                               "{}; use the same space_options on all members",
                                               options().name, peer,
-                                              describe_layout(options().groups, options().factor),
+                                              describe_layout(options().shards, options().factor),
                                               describe_layout(message.groups, message.factor)),
                                   {{"space", options().name}, {"peer", peer}});
         }
@@ -104,7 +104,7 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
     }
     for (const codec::placement_copy& each : message.copies) {
         schedule(each.group, at_once);
-        slots_[each.group].group.receive(now, link, each);
+        slots_[each.group].shard.receive(now, link, each);
     }
     if (message.view != 0 && (from.view != message.view || from.is_leaving != message.is_leaving)) {
         from.view = message.view;
@@ -116,31 +116,31 @@ void space_machine::receive(net::monotonic_time now, link_id link, const codec::
 void space_machine::receive(net::monotonic_time now, link_id link,
                             const codec::placement_envelope& envelope) {
     if (envelope.address.group >= slots_.size()) {
-        throw_error(errc::protocol_violation, fmt::format("expected a group below {}, found {}",
+        throw_error(errc::protocol_violation, fmt::format("expected a shard below {}, found {}",
                                                           slots_.size(), envelope.address.group));
     }
-    const auto group = static_cast<std::uint32_t>(envelope.address.group);
-    schedule(group, at_once);
-    slots_[group].group.receive(now, link, envelope);
+    const auto shard = static_cast<std::uint32_t>(envelope.address.group);
+    schedule(shard, at_once);
+    slots_[shard].shard.receive(now, link, envelope);
 }
 
 void space_machine::accept(net::monotonic_time now, const rpc_call& call, codec::placement_request request) {
-    const std::uint32_t group = group_of(request.key, options().groups);
-    schedule(group, at_once);
-    slots_[group].requests.accept(now, call, std::move(request));
+    const std::uint32_t shard = shard_of(request.key, options().shards);
+    schedule(shard, at_once);
+    slots_[shard].requests.accept(now, call, std::move(request));
 }
 
 // --- Ticks.
 
-void space_machine::schedule(std::uint32_t group, net::monotonic_time due) {
-    net::monotonic_time& scheduled = slots_[group].due;
+void space_machine::schedule(std::uint32_t shard, net::monotonic_time due) {
+    net::monotonic_time& scheduled = slots_[shard].due;
     if (due == scheduled) {
         return;
     }
     if (due != net::no_deadline) {
-        timers_.emplace(due, group);
+        timers_.emplace(due, shard);
     }
-    timers_.erase({std::exchange(scheduled, due), group});
+    timers_.erase({std::exchange(scheduled, due), shard});
 }
 
 void space_machine::take_census() {
@@ -159,8 +159,8 @@ void space_machine::take_census() {
             space_.unreachable += views[node] == 0 ? 1 : 0;
         }
     }
-    for (std::uint32_t group = 0; group < slots_.size(); ++group) {
-        schedule(group, at_once);
+    for (std::uint32_t shard = 0; shard < slots_.size(); ++shard) {
+        schedule(shard, at_once);
     }
     is_census_due_ = false;
 }
@@ -180,14 +180,14 @@ void space_machine::tick(net::monotonic_time now, protocol_output& out) {
         due.push_back(each->second);
     }
     bool has_move_ended = false;
-    for (const std::uint32_t group : due) {
+    for (const std::uint32_t shard : due) {
         const std::size_t moves = space_.moves;
-        tick_group(now, group);
+        tick_shard(now, shard);
         has_move_ended = has_move_ended || space_.moves < moves;
     }
-    for (std::uint32_t group = 0; has_move_ended && group < slots_.size(); ++group) {
-        if (slots_[group].group.needs_source()) {
-            schedule(group, at_once);
+    for (std::uint32_t shard = 0; has_move_ended && shard < slots_.size(); ++shard) {
+        if (slots_[shard].shard.needs_source()) {
+            schedule(shard, at_once);
         }
     }
     if (has_changed || !outgoing_.empty()) {
@@ -197,17 +197,17 @@ void space_machine::tick(net::monotonic_time now, protocol_output& out) {
                    space_.moves);
 }
 
-void space_machine::tick_group(net::monotonic_time now, std::uint32_t group) {
-    slot& due = slots_[group];
+void space_machine::tick_shard(net::monotonic_time now, std::uint32_t shard) {
+    slot& due = slots_[shard];
     try {
         const net::monotonic_time requests_due = due.requests.serve(now);
-        schedule(group, std::min(requests_due, due.group.tick(now, !due.requests.empty(), outgoing_)));
+        schedule(shard, std::min(requests_due, due.shard.tick(now, !due.requests.empty(), outgoing_)));
     } catch (const std::exception& e) {
-        schedule(group, net::later(now, std::chrono::seconds(1)));
-        space_.shared.out.log(net::log_level::error, "group_failed",
-                              fmt::format("group {} of '{}' failed, and is tried again within a second: {}",
-                                          group, options().name, e.what()),
-                              {{"space", options().name}, {"group", std::uint64_t{group}}});
+        schedule(shard, net::later(now, std::chrono::seconds(1)));
+        space_.shared.out.log(net::log_level::error, "shard_failed",
+                              fmt::format("shard {} of '{}' failed, and is tried again within a second: {}",
+                                          shard, options().name, e.what()),
+                              {{"space", options().name}, {"shard", std::uint64_t{shard}}});
     }
 }
 
@@ -221,7 +221,7 @@ void space_machine::send_announcements(protocol_output& out) {
             peer.announced_view = rest.empty() ? space_.view : 0;
             peer.announced_leaving = shared().is_leaving;
             out.send(link, codec::encode(codec::placement_copies{id(),
-                                                                 options().groups,
+                                                                 options().shards,
                                                                  options().factor,
                                                                  peer.announced_view,
                                                                  {page.begin(), page.end()},
@@ -246,13 +246,13 @@ net::monotonic_time space_machine::next_tick() const noexcept {
 
 bool space_machine::delays_stop() const noexcept {
     return std::ranges::any_of(
-        slots_, [](const slot& each) { return each.group.is_handing_over() || !each.requests.empty(); });
+        slots_, [](const slot& each) { return each.shard.is_handing_over() || !each.requests.empty(); });
 }
 
 std::string space_machine::leaving_obstacle() const {
     for (std::uint32_t number = 0; number < slots_.size(); ++number) {
-        if (group(number).is_needed()) {
-            return fmt::format("group {} of '{}' has not moved to other members{}", number, options().name,
+        if (shard(number).is_needed()) {
+            return fmt::format("shard {} of '{}' has not moved to other members{}", number, options().name,
                                describe_replicas(number));
         }
     }
@@ -267,7 +267,7 @@ void space_machine::expect_node() const {
 }
 
 std::string space_machine::describe_unserved(std::uint32_t number) const {
-    return fmt::format("no replica of group {} was linked, loaded and ready for a request in time{}", number,
+    return fmt::format("no replica of shard {} was linked, loaded and ready for a request in time{}", number,
                        describe_replicas(number));
 }
 
@@ -278,7 +278,7 @@ std::string space_machine::describe_replicas(std::uint32_t number) const {
             text += (node == nodes.front() ? label : ", ") + std::to_string(node);
         }
     };
-    add_nodes("; replicas: ", group(number).replicas());
+    add_nodes("; replicas: ", shard(number).replicas());
     add_nodes("; members that are unreachable, lack the keyspace or have another member list: ",
               space_.awaited);
     return text;
@@ -290,11 +290,11 @@ space_status space_machine::status() const {
                      .awaited = space_.awaited,
                      .counters = space_.counters};
     for (const slot& each : slots_) {
-        const group_status group = each.group.status();
-        now.loading += group.role == group_role::loading ? 1 : 0;
-        now.holding += group.role == group_role::holding ? 1 : 0;
-        now.leaving += group.role == group_role::leaving ? 1 : 0;
-        now.objects += group.objects;
+        const shard_status shard = each.shard.status();
+        now.loading += shard.role == shard_role::loading ? 1 : 0;
+        now.holding += shard.role == shard_role::holding ? 1 : 0;
+        now.leaving += shard.role == shard_role::leaving ? 1 : 0;
+        now.objects += shard.objects;
     }
     return now;
 }

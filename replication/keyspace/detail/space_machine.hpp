@@ -1,4 +1,4 @@
-// One keyspace on one node, as a pure state machine: it passes input to the groups, ticks those that are due, and
+// One keyspace on one node, as a pure state machine: it passes input to the shards, ticks those that are due, and
 // announces this node's copies to the peers. Not thread-safe.
 #pragma once
 
@@ -41,14 +41,14 @@ public:
 
     [[nodiscard]] bool delays_stop() const noexcept;
 
-    /// Names a group that this node holds, or whose replicas still need its copy. Returns an empty string if there is
+    /// Names a shard that this node holds, or whose replicas still need its copy. Returns an empty string if there is
     /// none.
     [[nodiscard]] std::string leaving_obstacle() const;
 
     /// Throws errc::invalid_options unless the service was added to a node.
     void expect_node() const;
 
-    /// Returns the reason why no node has accepted a request for a group.
+    /// Returns the reason why no node has accepted a request for a shard.
     [[nodiscard]] std::string describe_unserved(std::uint32_t number) const;
 
     [[nodiscard]] const service_state& shared() const noexcept { return space_.shared; }
@@ -59,16 +59,16 @@ public:
 
     [[nodiscard]] space_counters& counters() noexcept { return space_.counters; }
 
-    [[nodiscard]] const shard_replica& group(std::uint32_t number) const { return slots_.at(number).group; }
+    [[nodiscard]] const shard_replica& shard(std::uint32_t number) const { return slots_.at(number).shard; }
 
     [[nodiscard]] space_status status() const;
 
 private:
     struct slot {
         slot(space_state& space, std::uint32_t number)
-            : group(space, number), requests(space.shared, group) {}
+            : shard(space, number), requests(space.shared, shard) {}
 
-        shard_replica group;
+        shard_replica shard;
         request_server requests;
         net::monotonic_time due = net::no_deadline;
     };
@@ -84,13 +84,13 @@ private:
         bool is_mismatched = false;
     };
 
-    void schedule(std::uint32_t group, net::monotonic_time due);
+    void schedule(std::uint32_t shard, net::monotonic_time due);
     [[nodiscard]] std::vector<node_id> find_candidates() const;
-    /// Returns the replicas of a group and the awaited members, as the end of an error message.
+    /// Returns the replicas of a shard and the awaited members, as the end of an error message.
     [[nodiscard]] std::string describe_replicas(std::uint32_t number) const;
-    /// Recounts the awaited members, and makes all groups due.
+    /// Recounts the awaited members, and makes all shards due.
     void take_census();
-    void tick_group(net::monotonic_time now, std::uint32_t group);
+    void tick_shard(net::monotonic_time now, std::uint32_t shard);
     void send_announcements(protocol_output& out);
 
     space_state space_;

@@ -5,6 +5,7 @@
 
 #include <compare>
 #include <cstdint>
+#include <ostream>
 
 namespace phoenix::replication::raft {
 
@@ -17,6 +18,8 @@ struct term {
     [[nodiscard]] constexpr term next() const noexcept { return term(value + 1); }
 
     friend constexpr auto operator<=>(const term&, const term&) noexcept = default;
+
+    friend std::ostream& operator<<(std::ostream& out, term shown) { return out << shown.value; }
 
     std::uint64_t value = 0;
 };
@@ -33,6 +36,8 @@ struct log_index {
     [[nodiscard]] constexpr log_index previous() const noexcept { return log_index(value - 1); }
 
     friend constexpr auto operator<=>(const log_index&, const log_index&) noexcept = default;
+
+    friend std::ostream& operator<<(std::ostream& out, log_index shown) { return out << shown.value; }
 
     std::uint64_t value = 0;
 };

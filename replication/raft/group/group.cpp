@@ -66,7 +66,7 @@ net::task<result<receipt>> group::resolve(operation_id which, net::nanoseconds t
     return settle_operation(hosted_, which, timeout);
 }
 
-net::task<> group::catch_up(net::nanoseconds timeout) {
+net::task<result<>> group::catch_up(net::nanoseconds timeout) {
     return hosted_->catch_up(timeout);
 }
 

@@ -3,7 +3,7 @@
 //   const result<raft::receipt> sold = co_await stock.propose(encode(order));
 //   if (!sold) { ... sold.outcome, sold.error, sold.reason ... }
 //
-//   co_await stock.catch_up();          // then read the state machine before the next co_await: it is up to date
+//   co_await or_throw(stock.catch_up());          // then read the state machine before the next co_await: it is up to date
 //
 // All functions work on every member. Requests are forwarded to the leader, and again to its successor if the leader
 // fails. They can be cancelled. If no majority answers, requests end within two election timeouts, with an error that
@@ -65,7 +65,7 @@ struct change {
 
 /// The commands that a Raft group has applied, in order and exactly once each, even across leader changes.
 ///
-///   co_await stock.catch_up();                             // then read the state
+///   co_await or_throw(stock.catch_up());                   // then read the state
 ///   raft::watch changes = stock.watch(stock.applied().next());
 ///   for (;;) { const raft::change next = co_await changes.next(); ... }
 ///
@@ -122,8 +122,8 @@ public:
     // of the next two calls, or after a committed proposal.
 
     /// Prepares a linearizable read: waits until this node's state contains everything that was committed on any node
-    /// before the call. Throws errc::unavailable with the reason.
-    [[nodiscard]] net::task<> catch_up(net::nanoseconds timeout = default_timeout);
+    /// before the call. Otherwise, the result is `rejected` with errc::unavailable, and the state must not be read.
+    [[nodiscard]] net::task<result<>> catch_up(net::nanoseconds timeout = default_timeout);
 
     /// Prepares a local read, which needs no other node but may be arbitrarily stale. Waits only while this node is
     /// starting or restoring a snapshot. Throws errc::unavailable with the reason.

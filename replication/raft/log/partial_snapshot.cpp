@@ -1,6 +1,6 @@
 #include <phoenix/replication/raft/log/partial_snapshot.hpp>
 
-#include <phoenix/net/error.hpp>
+#include <phoenix/replication/core/error.hpp>
 
 #include <system_error>
 #include <utility>
@@ -28,9 +28,7 @@ net::task<std::uint64_t> partial_snapshot::read_back(std::string path) {
         }
     } catch (const std::system_error& e) {
         // The file is missing, or its intact records end here.
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        rethrow_if_canceled(e);
     }
     co_return stored_bytes;
 }

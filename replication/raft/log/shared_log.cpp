@@ -4,6 +4,7 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
+#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/raft/log/log_record.hpp>
 #include <phoenix/replication/raft/log/record_file.hpp>
@@ -132,7 +133,7 @@ net::task<> shared_log::run_both(net::scope& children, shared_log* self) {
     children.spawn(self->journal_.run());
     for (;;) {
         co_await self->checkpoint_due_.wait();
-        const std::string failure = co_await io_failure_of(self->checkpoint());
+        const std::string failure = co_await failure_of(self->checkpoint());
         if (!failure.empty()) {
             self->loop_.log(net::log_level::error, raft_component, "raft_checkpoint_failed",
                             "the log of the Raft groups cannot be shortened: " + failure,

@@ -17,6 +17,8 @@ namespace phoenix::replication::detail {
 
 namespace {
 
+constexpr const char* foreign_token = "expected a token of this cluster, found one of another cluster";
+
 /// Returns the hash of the entries for the incarnations of `node` below `below`.
 [[nodiscard]] std::uint64_t hash_former(const crdt::version_vector& has, node_id node, std::uint64_t below) {
     crdt::byte_writer out;
@@ -104,7 +106,7 @@ std::string token_tracker::find_missing(const causal_token& token) const {
         return {};
     }
     if (token.cluster_ != cluster_) {
-        throw_error(errc::invalid_token, "expected a token of this cluster, found one of another cluster");
+        throw_error(errc::invalid_token, foreign_token);
     }
     const crdt::version_vector& joined = delta_.joined();
     for (const auto& [origin, number] : token.batches_) {
@@ -122,18 +124,21 @@ std::string token_tracker::find_missing(const causal_token& token) const {
     return delta_.has_skipped_changes() ? "expected all objects, but a state transfer has left some out" : "";
 }
 
-net::task<> token_tracker::reach(causal_token token, net::nanoseconds timeout) {
+net::task<result<>> token_tracker::reach(causal_token token, net::nanoseconds timeout) {
+    if (token.cluster_ != 0 && token.cluster_ != cluster_) {
+        co_return result<>::rejected(errc::invalid_token, foreign_token);
+    }
     const net::monotonic_time began = loop_.now();
     const net::monotonic_time deadline = net::later(began, timeout);
     for (bool has_time = true;;) {
         const std::string missing = find_missing(token);
         if (missing.empty()) {
             waits_.add(true, loop_.now() - began);
-            co_return;
+            co_return result<>();
         }
         if (!has_time || deadline <= loop_.now()) {
             waits_.add(false, loop_.now() - began);
-            throw std::system_error(net::errc::timed_out, "reaching a token: " + missing);
+            co_return result<>::rejected(net::errc::timed_out, "reaching a token: " + missing);
         }
         has_time = co_await ticked_.wait_until(deadline);
     }

@@ -1,7 +1,7 @@
 // Issues this node's causal tokens (causal_token.hpp), and waits until the node has reached other nodes' tokens.
 //
 //   const causal_token issued = tokens.issue();
-//   co_await tokens.reach(received, seconds(1));
+//   co_await or_throw(tokens.reach(received, seconds(1)));
 //
 // Use it only on the loop's thread.
 #pragma once
@@ -11,6 +11,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/causal_token.hpp>
+#include <phoenix/replication/result.hpp>
 #include <phoenix/replication/shard/consistency/quorum.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
 
@@ -30,7 +31,7 @@ public:
 
     [[nodiscard]] bool has_reached(const causal_token& token) const { return find_missing(token).empty(); }
 
-    [[nodiscard]] net::task<> reach(causal_token token, net::nanoseconds timeout);
+    [[nodiscard]] net::task<result<>> reach(causal_token token, net::nanoseconds timeout);
 
     /// Must be called before the node drops its state, so that later tokens still cover what clients have seen.
     void remember_state() { dropped_.merge(delta_.covered()); }

@@ -33,7 +33,7 @@ acknowledgements write_tracker::acknowledged(const write_mark& mark, consistency
     return members_.count(has_self, [&](const known_peer& peer) {
         return (wanted.is_durable() ? on_disk_.is_durable_at(peer.replica, batches)
                                     : batches.leq(peer.has.entries())) &&
-               delta_.acks().has_applied_all(peer.replica.node);
+               delta_.acks().has_applied_all(peer.replica.node, mark.type);
     });
 }
 

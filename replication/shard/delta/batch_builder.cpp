@@ -63,7 +63,7 @@ net::monotonic_time batch_builder::close_if_due(net::monotonic_time now, in_flig
 std::uint64_t batch_builder::close(net::monotonic_time now) {
     closing run;
     run.all = context_.objects.sorted_pending();
-    run.is_to_group = context_.objects.is_kept_together();
+    run.must_be_atomic = context_.objects.is_kept_together();
     writer_.clear();
     try {
         for (std::size_t index = 0; index < run.all.size(); ++index) {
@@ -73,7 +73,7 @@ std::uint64_t batch_builder::close(net::monotonic_time now) {
         if (!writer_.empty()) {
             end_batch(now, run, run.all.size());
         }
-        end_group(now, run);
+        end_atomic(now, run);
         settle(run, run.all.size());
     } catch (...) {
         context_.objects.sweep_pending();
@@ -148,12 +148,12 @@ void batch_builder::unsent_published() {
 }
 
 void batch_builder::end_batch(net::monotonic_time now, closing& run, std::size_t end) {
-    if (run.is_to_group) {
+    if (run.must_be_atomic) {
         const std::size_t bytes = writer_.bytes() + frame_overhead;
-        group_member added;
+        atomic_member added;
         added.entries =
             std::exchange(writer_, codec::entries_writer(context_.options.filled(context_.lowest)));
-        return add_to_group(now, run, std::move(added), bytes);
+        return add_to_atomic(now, run, std::move(added), bytes);
     }
     const codec::batch_head head = next_head();
     const std::size_t changes = writer_.size();
@@ -163,11 +163,11 @@ void batch_builder::end_batch(net::monotonic_time now, closing& run, std::size_t
 
 void batch_builder::add_large(net::monotonic_time now, closing& run, std::uint64_t type, std::size_t index) {
     const std::string_view key = run.all[index]->key();
-    if (run.is_to_group) {
+    if (run.must_be_atomic) {
         const std::size_t parts =
             delta_.size() / codec::part_bytes_max(key.size(), context_.options.filled(context_.lowest)) + 1;
         const std::size_t bytes = delta_.size() + parts * (key.size() + frame_overhead);
-        return add_to_group(now, run, {{}, type, key, delta_.split_off()}, bytes);
+        return add_to_atomic(now, run, {{}, type, key, delta_.split_off()}, bytes);
     }
     log_parts(now, type, key, delta_.split_off());
     settle(run, index + 1);
@@ -199,42 +199,42 @@ bool batch_builder::checksum_first() {
     return !unchecked_.empty();
 }
 
-void batch_builder::add_to_group(net::monotonic_time now, closing& run, group_member added,
-                                 std::size_t bytes) {
-    run.group.push_back(std::move(added));
-    run.group_bytes += bytes;
-    // Receivers keep a whole group in memory until its last frame has arrived, so a group's size is limited.
-    if (run.group_bytes >
-        std::min<std::size_t>(context_.options.group_bytes_max, context_.lowest.object_bytes_max)) {
-        run.is_to_group = false;
-        end_group(now, run);
+void batch_builder::add_to_atomic(net::monotonic_time now, closing& run, atomic_member added,
+                                  std::size_t bytes) {
+    run.atomic.push_back(std::move(added));
+    run.atomic_bytes += bytes;
+    // Receivers keep a whole atomic batch in memory until its last frame has arrived, so its size is limited.
+    if (run.atomic_bytes >
+        std::min<std::size_t>(context_.options.atomic_batch_bytes_max, context_.lowest.object_bytes_max)) {
+        run.must_be_atomic = false;
+        end_atomic(now, run);
     }
 }
 
-void batch_builder::end_group(net::monotonic_time now, closing& run) {
-    const bool is_group = run.is_to_group && run.group.size() > 1;
+void batch_builder::end_atomic(net::monotonic_time now, closing& run) {
+    const bool is_atomic = run.must_be_atomic && run.atomic.size() > 1;
     const std::uint64_t first = next_head().first;
-    const std::uint64_t last = first + run.group.size() - 1;
+    const std::uint64_t last = first + run.atomic.size() - 1;
     std::vector<batch_piece> pieces;
     std::size_t changes = 0;
-    for (std::size_t index = 0; index < run.group.size(); ++index) {
-        codec::batch_head head = next_head(is_group ? index : 0);
-        head.group_last = is_group ? last : 0;
-        if (group_member& member = run.group[index]; member.entries) {
+    for (std::size_t index = 0; index < run.atomic.size(); ++index) {
+        codec::batch_head head = next_head(is_atomic ? index : 0);
+        head.group_last = is_atomic ? last : 0;
+        if (atomic_member& member = run.atomic[index]; member.entries) {
             changes += member.entries->size();
             pieces.emplace_back(member.entries->finish(head));
         } else {
             ++changes;
             add_parts(pieces, head, member.type, member.key, std::move(member.delta));
         }
-        if (!is_group) {
+        if (!is_atomic) {
             log_pieces(now, head.first, head.last, std::exchange(changes, 0), std::exchange(pieces, {}));
         }
     }
-    if (is_group) {
+    if (is_atomic) {
         log_pieces(now, first, last, changes, std::move(pieces));
     }
-    run.group.clear();
+    run.atomic.clear();
 }
 
 void batch_builder::settle(closing& run, std::size_t end) {

@@ -8,9 +8,9 @@
 // event loop's turn if no earlier batch of this node is in flight. Otherwise, frequent changes are paced: their batches
 // are at least delta_options::batch_interval_min apart, and farther apart if a peer has a backlog.
 //
-// If changes that are kept together (object_store::keep_together) fill several batches, these batches form a group.
-// Each batch of a group has a number of its own, but the batch log stores the whole group as one entry. A group is
-// therefore sent, forwarded and evicted as a whole, and no version vector covers only part of a group. Not thread-safe.
+// If changes that are kept together (object_store::keep_together) fill several batches, these batches form an atomic
+// batch. Each of them has a number of its own, but the batch log stores them as one entry. They are therefore sent,
+// forwarded and evicted together, and no version vector covers only some of them. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
@@ -75,8 +75,8 @@ public:
     void unsent_published();
 
 private:
-    /// A batch of a group, not numbered yet. It holds either one frame's worth of changes, or one larger change.
-    struct group_member {
+    /// One batch in an atomic batch, not numbered yet: one frame's worth of changes, or one larger change.
+    struct atomic_member {
         std::optional<codec::entries_writer> entries;
         std::uint64_t type = 0;
         std::string_view key;
@@ -91,11 +91,11 @@ private:
         std::vector<std::size_t> too_large;
         /// Number of entries of `too_large` that settle() has set aside.
         std::size_t too_large_settled = 0;
-        /// True if the batches must form a group. They are then collected in `group`.
-        bool is_to_group = false;
-        std::vector<group_member> group;
-        /// Upper bound for the size of the group's frames.
-        std::size_t group_bytes = 0;
+        /// True if the batches must form an atomic batch. They are then collected in `atomic`.
+        bool must_be_atomic = false;
+        std::vector<atomic_member> atomic;
+        /// Upper bound for the size of the atomic batch's frames.
+        std::size_t atomic_bytes = 0;
     };
 
     void add(net::monotonic_time now, closing& run, std::size_t index);
@@ -105,10 +105,10 @@ private:
     void end_batch(net::monotonic_time now, closing& run, std::size_t end);
     /// Makes a multi-part batch for a single change that does not fit into one frame.
     void add_large(net::monotonic_time now, closing& run, std::uint64_t type, std::size_t index);
-    void add_to_group(net::monotonic_time now, closing& run, group_member added, std::size_t bytes);
-    /// Appends the collected batches to the batch log as one group. Appends them as ordinary batches instead if there
-    /// is only one, or if their total size exceeds the limit for a group.
-    void end_group(net::monotonic_time now, closing& run);
+    void add_to_atomic(net::monotonic_time now, closing& run, atomic_member added, std::size_t bytes);
+    /// Appends the collected batches to the batch log as one atomic batch. Appends them as ordinary batches instead if
+    /// there is only one, or if their total size exceeds the limit for an atomic batch.
+    void end_atomic(net::monotonic_time now, closing& run);
     /// Clears the pending changes of the objects before index `end`, since these changes are now in batches. Changes
     /// that are too large are set aside instead.
     void settle(closing& run, std::size_t end);
@@ -117,7 +117,7 @@ private:
     /// Appends the frames of a batch that consists of one delta, or the delta itself if it is large.
     void add_parts(std::vector<batch_piece>& to, const codec::batch_head& head, std::uint64_t type,
                    std::string_view key, crdt::byte_rope delta) const;
-    /// Appends a batch with a single change that needs several frames. The batch belongs to no group.
+    /// Appends a batch with a single change that needs several frames. The batch belongs to no atomic batch.
     void log_parts(net::monotonic_time now, std::uint64_t type, std::string_view key, crdt::byte_rope delta);
     void log_pieces(net::monotonic_time now, std::uint64_t first, std::uint64_t last, std::size_t changes,
                     std::vector<batch_piece> pieces);

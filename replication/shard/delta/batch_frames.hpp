@@ -1,4 +1,4 @@
-// Reads the frames of a batch, or of a group of batches, and joins their changes into the store.
+// Reads the frames of a batch, or of an atomic batch, and joins their changes into the store.
 //
 //   batch_joiner joiner(objects, limits, buffers, was_unchecked);
 //   joiner.join(frame);                             // for each frame
@@ -27,8 +27,8 @@
 
 namespace phoenix::replication {
 
-/// Returns the head of the batch or group that begins with `first`, which is a `batch` or `batch_part` frame. For a
-/// group, `last` is the number of its last batch. Throws std::system_error if the frame is invalid.
+/// Returns the head of the batch or atomic batch that begins with `first`, which is a `batch` or `batch_part` frame.
+/// For an atomic batch, `last` is the number of its last batch. Throws std::system_error if the frame is invalid.
 [[nodiscard]] codec::batch_head head_of(const codec::frame& first, const codec::limits& limits);
 
 /// Returns true if the frames have `bytes` bytes in total, and their checksums are correct.
@@ -52,7 +52,7 @@ private:
     codec::entries_view::iterator end_;
 };
 
-/// Joins one batch, or one group. Its functions throw std::system_error, with the type and the key of an invalid entry.
+/// Joins one batch, atomic or not. Its functions throw std::system_error, with the type and key of an invalid entry.
 class batch_joiner {
 public:
     /// Returns true if the batch was accepted earlier, here or by its sender, without knowledge of this type. It is too

@@ -55,7 +55,7 @@ public:
     void append(const crdt::replica_id& origin, logged_batch batch);
 
     /// Returns the entry that contains the batch with this number; null if there is none. An entry is a
-    /// batch, or a group of batches (batch_builder.hpp). The result is valid until the next append() or trim().
+    /// batch, or an atomic batch (batch_builder.hpp). The result is valid until the next append() or trim().
     [[nodiscard]] const logged_batch* find(const crdt::replica_id& origin, std::uint64_t number) const;
 
     struct tail {

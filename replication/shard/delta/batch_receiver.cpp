@@ -67,7 +67,7 @@ void batch_receiver::receive_batch(net::monotonic_time now, const codec::receive
     const auto batch = codec::batch_view::read(frame.payload(), context_.options.frames);
     context_.acks.check_types(from_, batch.entries());
     const bool is_wanted = begin_batch(now, batch.head());
-    if (group_) {
+    if (atomic_) {
         ++frames_received_;
         if (is_wanted) {
             hold(frame.share());
@@ -186,10 +186,10 @@ void batch_receiver::receive_part(net::monotonic_time now, const codec::received
     if (batch.is_new) {
         if (batch.part_bytes > 0) {
             batch.checksum = codec::crc32c(message.part.bytes, batch.checksum);
-            if (group_) {
-                count_in_group(frame.bytes().size());
+            if (atomic_) {
+                count_in_atomic(frame.bytes().size());
             }
-        } else if (group_) {
+        } else if (atomic_) {
             hold(frame.share());
         } else {
             batch.frames.push_back(frame.share());
@@ -205,9 +205,9 @@ void batch_receiver::receive_part(net::monotonic_time now, const codec::received
 
 void batch_receiver::end_parts(net::monotonic_time now) {
     incoming_batch whole = *std::exchange(parts_, std::nullopt);
-    if (group_) {
+    if (atomic_) {
         if (whole.is_new && whole.part_bytes > 0) {
-            group_->pieces.emplace_back(to_large_delta(whole));
+            atomic_->pieces.emplace_back(to_large_delta(whole));
         }
         end_member(now, whole.head);
     } else if (whole.is_new && is_new(now, whole.head)) {
@@ -236,7 +236,7 @@ void batch_receiver::acknowledge() {
     }
 }
 
-// --- Groups.
+// --- Atomic batches.
 
 bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_head& head) {
     if (head.last != head.first) {
@@ -246,62 +246,65 @@ bool batch_receiver::begin_batch(net::monotonic_time now, const codec::batch_hea
                                 to_string(from_.peer), to_string(from_wire(head.origin)), head.first,
                                 head.last));
     }
-    if (!group_ && head.group_last == 0) {
+    if (!atomic_ && head.group_last == 0) {
         return is_new(now, head);
     }
-    if (!group_) {
+    if (!atomic_) {
         if (head.last >= head.group_last) {
-            // A group in a single frame would make `batch_ack` wrong: the receiver would count the frame as part of a
-            // group, but the sender never counts a batch that fits into one frame.
-            throw_error(errc::protocol_violation,
-                        "expected a group of several batches, found one that ends with its first batch");
+            // An atomic batch in a single frame would make `batch_ack` wrong: the receiver would count the frame as
+            // part of an atomic batch, but the sender never counts a batch that fits into one frame.
+            throw_error(
+                errc::protocol_violation,
+                "expected an atomic batch of several batches, found one that ends with its first batch");
         }
         codec::batch_head all = head;
         all.last = head.group_last;
         const bool is_wanted = is_new(now, all);
-        group_.emplace(incoming_group{});
-        group_->head = all;
-        group_->is_new = is_wanted;
-        group_->next = head.first;
+        atomic_.emplace(incoming_atomic{});
+        atomic_->head = all;
+        atomic_->is_new = is_wanted;
+        atomic_->next = head.first;
     }
-    const incoming_group& group = *group_;
-    if (head.origin != group.head.origin || head.group_last != group.head.last || head.first != group.next ||
-        head.last > group.head.last) {
-        throw_error(errc::protocol_violation,
-                    fmt::format("expected batch {} of a group that ends with {}, found batches {} to {} of a "
-                                "group that ends with {}",
-                                group.next, group.head.last, head.first, head.last, head.group_last));
+    const incoming_atomic& atomic = *atomic_;
+    if (head.origin != atomic.head.origin || head.group_last != atomic.head.last ||
+        head.first != atomic.next || head.last > atomic.head.last) {
+        throw_error(
+            errc::protocol_violation,
+            fmt::format(
+                "expected batch {} of an atomic batch that ends with {}, found batches {} to {} of an "
+                "atomic batch that ends with {}",
+                atomic.next, atomic.head.last, head.first, head.last, head.group_last));
     }
-    return group.is_new;
+    return atomic.is_new;
 }
 
 void batch_receiver::hold(const codec::frame& frame) {
-    count_in_group(frame.bytes().size());
-    group_->pieces.emplace_back(frame);
+    count_in_atomic(frame.bytes().size());
+    atomic_->pieces.emplace_back(frame);
 }
 
-void batch_receiver::count_in_group(std::size_t bytes) {
-    group_->bytes += bytes;
-    if (group_->bytes > context_.options.frames.object_bytes_max) {
-        throw_error(errc::limit_exceeded, fmt::format("receiving a group of batches: expected at most {} "
+void batch_receiver::count_in_atomic(std::size_t bytes) {
+    atomic_->bytes += bytes;
+    if (atomic_->bytes > context_.options.frames.object_bytes_max) {
+        throw_error(errc::limit_exceeded, fmt::format("receiving an atomic batch: expected at most {} "
                                                       "bytes (frames.object_bytes_max), found more",
                                                       context_.options.frames.object_bytes_max));
     }
 }
 
 void batch_receiver::end_member(net::monotonic_time now, const codec::batch_head& head) {
-    group_->next = head.last + 1;
-    if (head.last < group_->head.last) {
+    atomic_->next = head.last + 1;
+    if (head.last < atomic_->head.last) {
         return;
     }
-    incoming_group whole = *std::exchange(group_, std::nullopt);
-    // Another peer may have delivered the group in the meantime.
+    incoming_atomic whole = *std::exchange(atomic_, std::nullopt);
+    // Another peer may have delivered the atomic batch in the meantime.
     if (whole.is_new && is_new(now, whole.head)) {
-        join_group(now, std::move(whole));
+        join_atomic(now, std::move(whole));
     }
 }
 
-void batch_receiver::join_group(net::monotonic_time now, incoming_group whole) {
+void batch_receiver::join_atomic(net::monotonic_time now, incoming_atomic whole) {
     const std::optional<std::size_t> changes = join(now, whole.head, [&](batch_joiner& joiner) {
         for (const batch_piece& each : whole.pieces) {
             std::visit([&](const auto& piece) { joiner.join(piece); }, each);
@@ -317,11 +320,11 @@ void batch_receiver::join_group(net::monotonic_time now, incoming_group whole) {
 
 void batch_receiver::check() const noexcept {
     const std::size_t bytes_max = context_.options.frames.object_bytes_max;
-    PHOENIX_ASSERT(held_bytes() <= 2 * bytes_max, "at most one object and one group are held", held_bytes(),
-                   bytes_max);
-    PHOENIX_ASSERT(!group_ || (group_->head.first <= group_->next && group_->next <= group_->head.last),
-                   "a group is held until its last batch has arrived", group_ ? group_->next : 0,
-                   group_ ? group_->head.last : 0);
+    PHOENIX_ASSERT(held_bytes() <= 2 * bytes_max, "at most one object and one atomic batch are held",
+                   held_bytes(), bytes_max);
+    PHOENIX_ASSERT(!atomic_ || (atomic_->head.first <= atomic_->next && atomic_->next <= atomic_->head.last),
+                   "an atomic batch is held until its last batch has arrived", atomic_ ? atomic_->next : 0,
+                   atomic_ ? atomic_->head.last : 0);
 }
 
 } // namespace phoenix::replication

@@ -5,9 +5,9 @@
 //   from.receive_part(now, frame);
 //   from.acknowledge();                             // at the end of each turn
 //
-// A batch in a single frame is joined when it arrives. The parts of a larger batch, and the batches of a group
-// (batch_builder.hpp), are kept until the last one has arrived. Only then is the whole batch or group joined, in one
-// step. Batches that this node already has are skipped. Not thread-safe.
+// A batch in a single frame is joined when it arrives. The parts of a larger batch, and the batches of an atomic batch
+// (batch_builder.hpp), are kept until the last one has arrived. Only then is the whole batch or atomic batch joined, in
+// one step. Batches that this node already has are skipped. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/batch.hpp>
@@ -41,12 +41,12 @@ public:
     /// Like receive_batch(), for one part of a batch that spans several frames.
     void receive_part(net::monotonic_time now, const codec::received_frame& frame);
 
-    /// Acknowledges the frames of a group or multi-part batch that have arrived so far, so that the sender sees
-    /// progress before the group or batch is complete.
+    /// Acknowledges the frames of an atomic batch or multi-part batch that have arrived so far, so that the sender sees
+    /// progress before the batch is complete.
     void acknowledge();
 
     [[nodiscard]] std::size_t held_bytes() const noexcept {
-        return (parts_ ? parts_->object.bytes().size() : 0) + (group_ ? group_->bytes : 0);
+        return (parts_ ? parts_->object.bytes().size() : 0) + (atomic_ ? atomic_->bytes : 0);
     }
 
 private:
@@ -56,15 +56,15 @@ private:
         /// False if the batch was joined already: its parts are skipped.
         bool is_new = false;
         part_assembly object;
-        /// The frames for the log. Empty in a group, and for a large_delta, whose frames are encoded on demand.
+        /// The frames for the log. Empty in an atomic batch, and for a large_delta, whose frames are encoded on demand.
         std::vector<codec::frame> frames;
         /// Only for a large delta: the size of its first part, and the checksum of all parts so far.
         std::size_t part_bytes = 0;
         std::uint32_t checksum = 0;
     };
 
-    struct incoming_group {
-        /// The head of the group's first batch, with `head.last` set to the number of the group's last batch.
+    struct incoming_atomic {
+        /// The head of the first batch, with `head.last` set to the number of the last one.
         codec::batch_head head;
         bool is_new = false;
         std::uint64_t next = 0;
@@ -77,7 +77,7 @@ private:
     [[nodiscard]] bool is_new(net::monotonic_time now, const codec::batch_head& head);
     /// Tells the peer to delay the batches of `origin`, unless that peer is this node's parent (forwarding_tree.hpp).
     void prune_sender(net::monotonic_time now, const crdt::replica_id& origin, std::uint64_t duplicate);
-    /// Like is_new(), for a batch that may belong to a group.
+    /// Like is_new(), for a batch that may belong to an atomic batch.
     [[nodiscard]] bool begin_batch(net::monotonic_time now, const codec::batch_head& head);
     /// Calls `feed(batch_joiner&)`. Returns the number of changes; nothing if the batch must not be logged.
     template <class Feed>
@@ -87,11 +87,11 @@ private:
     [[nodiscard]] incoming_batch& find_or_begin_parts(net::monotonic_time now,
                                                       const codec::batch_part& message);
     void hold(const codec::frame& frame);
-    /// Adds a frame to the size of the group. Throws errc::limit_exceeded if the group is too large.
-    void count_in_group(std::size_t bytes);
+    /// Adds a frame to the size of the atomic batch. Throws errc::limit_exceeded if the atomic batch is too large.
+    void count_in_atomic(std::size_t bytes);
     [[nodiscard]] static large_delta to_large_delta(const incoming_batch& whole);
     void end_member(net::monotonic_time now, const codec::batch_head& head);
-    void join_group(net::monotonic_time now, incoming_group whole);
+    void join_atomic(net::monotonic_time now, incoming_atomic whole);
     /// Called if joining a batch threw an exception. Adds the objects that had changed by then (`touched`) to
     /// `uncovered_`, so that other nodes get these changes even if the batch never arrives intact.
     void cover_partly_joined(net::monotonic_time now, const codec::batch_head& head,
@@ -105,8 +105,8 @@ private:
     uncovered_objects& uncovered_;
     peer_link& from_;
     std::optional<incoming_batch> parts_;
-    std::optional<incoming_group> group_;
-    /// Number of frames received for multi-part batches and for groups, and how many of them were acknowledged.
+    std::optional<incoming_atomic> atomic_;
+    /// Number of frames received for multi-part batches and for atomic batches, and how many of them were acknowledged.
     std::uint64_t frames_received_ = 0;
     std::uint64_t frames_acknowledged_ = 0;
 };

@@ -208,9 +208,10 @@ bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch
 }
 
 bool batch_sender::is_accepted(const logged_batch& batch) const {
-    // A group of batches spans several numbers. Its receiver buffers all frames until the last one arrives, and accepts
-    // at most `object_bytes_max` bytes in total. Even a group that this node has accepted can exceed that limit: large
-    // deltas are split into frames anew when they are forwarded, and may then take more bytes than on arrival.
+    // An atomic batch spans several numbers. Its receiver buffers all frames until the last one arrives, and accepts
+    // at most `object_bytes_max` bytes in total. Even an atomic batch that this node has accepted can exceed that
+    // limit: large deltas are split into frames anew when they are forwarded, and may then take more bytes than on
+    // arrival.
     if (batch.first != batch.last && batch.bytes > accepted_.object_bytes_max) [[unlikely]] {
         return false;
     }

@@ -64,7 +64,7 @@ public:
     /// read.
     [[nodiscard]] bool is_peer_behind() const noexcept { return is_peer_behind_; }
 
-    /// Records how many frames of groups and of multi-part batches the peer has received so far (see `batch_ack` in
+    /// Records how many frames of atomic and multi-part batches the peer has received so far (see `batch_ack` in
     /// docs/reference/wire.md). Throws errc::protocol_violation if `parts` exceeds the number of such frames sent.
     void acknowledge_parts(net::monotonic_time now, std::uint64_t parts);
 
@@ -130,7 +130,7 @@ private:
     net::monotonic_time progress_{};
     bool is_peer_behind_ = false;
     bool is_window_full_ = false;
-    /// Number of frames sent for multi-part batches and for groups, and how many of them the peer has acknowledged.
+    /// Number of frames sent for multi-part and atomic batches, and how many of them the peer has acknowledged.
     std::uint64_t parts_sent_ = 0;
     std::uint64_t parts_acknowledged_ = 0;
     /// The large batch that is being sent. It is in `window_` already. No other batch may come between its frames.

@@ -45,10 +45,10 @@ struct delta_options {
     /// end of the turn. The objects are then encoded while they are still in the CPU cache.
     std::size_t batch_objects_max = 256;
 
-    /// Maximum total size of a group of changes, which other nodes apply in one step (object_store::keep_together). The
+    /// Maximum total size of an atomic batch, which other nodes apply in one step (object_store::keep_together). The
     /// lowest `frames.object_bytes_max` in the cluster is a further limit. If the total exceeds either limit, the
     /// changes are applied batch by batch, so that a single step does not block a node for long.
-    std::size_t group_bytes_max = 16UL * 1024 * 1024;
+    std::size_t atomic_batch_bytes_max = 16UL * 1024 * 1024;
 
     /// Delay before a batch is forwarded to a peer that probably gets it from another node (batch_sender.hpp). If the
     /// peer's ack of the batch takes longer than this to arrive, the peer gets the batch twice.

@@ -1,4 +1,4 @@
-// A batch, or a group of batches, that contains large deltas. Their frames are encoded one by one, when they are
+// A batch, or an atomic batch, that contains large deltas. Their frames are encoded one by one, when they are
 // needed.
 //
 //   const auto batch = std::make_shared<large_batch>(std::move(pieces));
@@ -6,7 +6,7 @@
 //       const codec::frame next = frames.next();        // a few in each turn of the event loop
 //   }
 //
-// A batch that belongs to no group has a single piece. Not thread-safe.
+// A batch that belongs to no atomic batch has a single piece. Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/frame.hpp>

@@ -160,7 +160,7 @@ public:
     /// Records that the objects in the store contain all changes of these batches.
     void restore_vector(const crdt::version_vector& has);
 
-    /// Joins a batch or a group of batches that this node had joined or made before its restart. If an earlier batch of
+    /// Joins a batch or an atomic batch that this node had joined or made before its restart. If an earlier batch of
     /// its origin is missing, the changes are joined, but the batch does not count as joined. They go into a new batch,
     /// unless a peer sends this batch and the missing one. Throws std::system_error if a frame is invalid.
     /// For the last two arguments, see logged_batch and batch_joiner.

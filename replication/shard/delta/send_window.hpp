@@ -13,7 +13,7 @@ namespace phoenix::replication {
 
 class send_window {
 public:
-    /// Adds a batch or a group of batches. `last` is the number of the last batch.
+    /// Adds a batch or an atomic batch. `last` is the number of the last batch.
     void sent(const crdt::replica_id& origin, std::uint64_t last, std::size_t bytes);
 
     /// Drops the batches that `has` covers. Returns true if there were any.

@@ -72,7 +72,7 @@ private:
     net::monotonic_time began_{};
     net::monotonic_time collection_due_{};
     std::uint64_t request_ = 0;
-    /// The number of the agreed member list at the first barrier. Both barriers must pass under the same list.
+    /// The number of the Raft-managed member list at the first barrier. Both barriers must pass under the same list.
     std::uint64_t list_ = 0;
     /// The value of member_list::arrivals() at the first barrier.
     std::uint64_t arrivals_ = 0;

@@ -4,11 +4,11 @@
 #include <phoenix/codec/messages.hpp>
 #include <phoenix/codec/state_compression.hpp>
 #include <phoenix/net/deadline.hpp>
-#include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
@@ -268,14 +268,15 @@ bool persistence::accepts_changes() const noexcept {
     return journal_ && !is_interrupted_ && journal_->has_room(change_bytes);
 }
 
-net::task<> persistence::until_durable() {
+net::task<result<>> persistence::until_durable() {
     if (has_failed_ || is_closed_) {
-        throw_error(errc::not_durable, is_closed_ ? "the node has ended"
-                                                  : "the disk with " + directory_ + " is full or has failed");
+        co_return result<>::unconfirmed(errc::not_durable, is_closed_ ? "the node has ended"
+                                                                      : "the disk with " + directory_ +
+                                                                            " is full or has failed");
     }
     if (journal_ && !is_interrupted_ && objects_.pending() == 0 && !delta_.has_withheld_changes() &&
         journal_->durable() == journal_->last()) {
-        co_return;
+        co_return result<>();
     }
     if (!open_group_) {
         open_group_ = std::make_shared<commit_group>();
@@ -284,14 +285,16 @@ net::task<> persistence::until_durable() {
     const std::shared_ptr<commit_group> group = open_group_;
     co_await group->done.wait();
     if (group->has_failed) {
-        throw_error(errc::not_durable,
-                    "the disk with " + directory_ + " failed while changes were written to it");
+        co_return result<>::unconfirmed(errc::not_durable, "the disk with " + directory_ +
+                                                               " failed while changes were written to it");
     }
     if (group->is_incomplete) {
-        throw_error(errc::not_durable,
-                    "expected changes that all members accept, found one that is too large or needs a later "
-                    "version of its type, so it is not in the journal: the log names its key");
+        co_return result<>::unconfirmed(
+            errc::not_durable,
+            "expected changes that all members accept, found one that is too large or needs a later "
+            "version of its type, so it is not in the journal: the log names its key");
     }
+    co_return result<>();
 }
 
 void persistence::journal_progressed() {
@@ -351,13 +354,11 @@ net::task<> persistence::finish() {
         }
         const net::nanoseconds finish_max = journal_->is_full() ? finish_if_full : finish_usual;
         if (is_interrupted_ && !has_failed_) {
-            co_await net::with_deadline(until_durable(), finish_max);
+            co_await net::with_deadline(or_throw(until_durable()), finish_max);
         }
         co_await net::with_deadline(journal_->finish(), finish_max);
     } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        rethrow_if_canceled(e);
         failure = e.what();
     }
     if (!failure.empty()) {
@@ -404,7 +405,7 @@ net::task<> persistence::write_snapshots() {
     for (;;) {
         co_await snapshot_due_.wait();
         const std::uint64_t overflows = journal_->overflows();
-        const std::string failure = co_await io_failure_of(write_snapshot());
+        const std::string failure = co_await failure_of(write_snapshot());
         next_.reset();
         journal_->use_reserve(false);
         if (failure.empty()) {

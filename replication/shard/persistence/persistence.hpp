@@ -4,7 +4,7 @@
 //   co_await disk.recover(has_peers);                   // before the first link
 //   children.spawn(disk.run());
 //   disk.tick();                                        // in each turn, before the replicator's tick
-//   co_await disk.until_durable();                      // all changes made here so far
+//   co_await or_throw(disk.until_durable());            // all changes made here so far
 //
 // Every batch is appended to a journal in its encoded form. When the journal has grown enough, a snapshot of all
 // objects is written, and the journal releases the older batches. After a restart, the node joins (merges) the
@@ -25,6 +25,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/cluster/clock_exchange.hpp>
 #include <phoenix/replication/cluster/member_exchange.hpp>
+#include <phoenix/replication/result.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
 #include <phoenix/replication/shard/persistence/durability_options.hpp>
 #include <phoenix/replication/shard/persistence/durability_status.hpp>
@@ -70,8 +71,8 @@ public:
     void tick();
 
     /// Waits until all changes made here so far are durable. After an overflow of the journal, that takes a snapshot.
-    /// Throws errc::not_durable if a full or failed disk has interrupted the journal, or if changes are withheld.
-    [[nodiscard]] net::task<> until_durable();
+    /// Fails with errc::not_durable if a full or failed disk has interrupted the journal, or if changes are withheld.
+    [[nodiscard]] net::task<result<>> until_durable();
 
     /// Makes the batches joined so far durable as soon as possible, instead of within journal_options::sync_interval.
     void sync() noexcept {
@@ -91,7 +92,7 @@ public:
     /// Makes all changes durable before the process ends. If that takes over a few seconds, logs an error and gives up.
     [[nodiscard]] net::task<> finish();
 
-    /// Makes all pending and future calls of until_durable() throw.
+    /// Makes all pending and future calls of until_durable() fail.
     void close() noexcept;
 
     /// The result of save(). has_saved() tells whether everything up to this position is durable.

@@ -40,6 +40,16 @@ net::task<recovered_data> recovery::run() {
         report_damage(fmt::format("records {} to {} of the journal cannot be read", each.first, each.last));
     }
     expect_own(found_.journal.owner);
+    // This is no error, since a backup may be restored on any node.
+    const node_id writer =
+        found_.journal.owner.node == 0 && head ? head->owner.node : found_.journal.owner.node;
+    if (writer != 0 && writer != objects_.self().node) {
+        loop_.log(net::log_level::warning, "replication.durability", "directory_of_other_node",
+                  fmt::format("expected the data of node {} in {}, found that of node {}: unless this is a "
+                              "restore or a new id, check the id and the directory",
+                              objects_.self().node, directory_, writer),
+                  {{"directory", directory_}, {"peer", writer}});
+    }
     expect_known_types();
     if (!covered_.leq(delta_.joined())) {
         restore_leftovers(covered_);

@@ -369,10 +369,6 @@ void ack_exchange::receive_timestamp(const crdt::timestamp& latest) {
     }
 }
 
-std::size_t ack_exchange::holders(const crdt::version_vector& batches) const noexcept {
-    return count_holders(peers_, members_, objects_.types(), batches);
-}
-
 bool ack_exchange::is_held_by_all(const crdt::replica_id& origin, std::uint64_t number) const noexcept {
     const auto holds = [&](const auto& each) {
         return each.second.has.at(origin) >= number;

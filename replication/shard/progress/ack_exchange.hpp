@@ -191,14 +191,9 @@ public:
         return members_.has_all_for(peer.peer.node, objects_.self().node);
     }
 
-    /// Returns how many other nodes have joined all batches in `batches`. A node counts even if it lacks objects that
-    /// exceed its limits. A node does not count if it lacks a type that this node knows, and has skipped changes of
-    /// that type.
-    [[nodiscard]] std::size_t holders(const crdt::version_vector& batches) const noexcept;
-
-    /// False if `node` has skipped changes or objects of a type that is known here.
-    [[nodiscard]] bool has_applied_all(node_id node) const noexcept {
-        return has_skipped_none(members_, node, objects_.types());
+    /// False if `node` has skipped changes or objects of a type that is known here. `type` is write_mark::type.
+    [[nodiscard]] bool has_applied_all(node_id node, std::uint64_t type = 0) const noexcept {
+        return has_skipped_none(members_, node, objects_.types(), type);
     }
 
     /// True if this node has links, and all members and linked processes have reported this batch.

@@ -11,9 +11,9 @@
 //
 // A request passes once two conditions hold. First, every member has joined everything that this node had at the time
 // of the request. Second, this node has joined everything that each member had when that member answered. Any node that
-// is linked to this node counts as a member, and an excluded one does not. With an agreed member list, an answer counts
-// only if it was given under the list that this node uses: a node with a later list may have sent data to a newcomer
-// that this node does not know.
+// is linked to this node counts as a member, and an excluded one does not. With a Raft-managed member list, an answer
+// counts only if it was given under the list that this node uses: a node with a later list may have sent data to a
+// newcomer that this node does not know.
 //
 // Each node publishes a row: a message with its latest request and its answers to the requests of other nodes. A node
 // accepts a row, and relays it, only after joining all batches that the sending peer had. Rows are not

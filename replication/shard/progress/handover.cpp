@@ -63,7 +63,7 @@ bool handover::is_everybody_stopping(const named_peers& named) const {
         }
         return ended_.contains(node) || (!is_linked && !members.is_listed(node));
     };
-    // An agreed list shows whether an address that has never answered can belong to a further member.
+    // A Raft-managed list shows whether an address that has never answered can belong to a further member.
     const bool are_members_going =
         members.number() != 0 && std::ranges::all_of(acks_.other_members(), is_going);
     return std::ranges::all_of(met_, is_going) && std::ranges::all_of(named, [&](const named_peer& each) {

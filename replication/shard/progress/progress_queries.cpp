@@ -7,23 +7,17 @@
 
 namespace phoenix::replication {
 
-bool has_skipped_none(const member_list& members, node_id node, const type_registry& types) noexcept {
+bool has_skipped_none(const member_list& members, node_id node, const type_registry& types,
+                      std::uint64_t awaited) noexcept {
     const auto found = members.rows().find(node);
-    return found == members.rows().end() ||
-           std::ranges::none_of(found->second.skipped, [&](std::uint64_t skipped) {
-               const object_type* const type = types.find(skipped);
-               const std::vector<std::uint64_t>& known = found->second.types;
-               return type != nullptr && (std::ranges::binary_search(known, skipped) ||
-                                          !std::ranges::binary_search(known, type->previous_id()));
-           });
-}
-
-std::size_t count_holders(const peer_table& peers, const member_list& members, const type_registry& types,
-                          const crdt::version_vector& batches) noexcept {
-    return static_cast<std::size_t>(std::ranges::count_if(peers.all(), [&](const auto& each) {
-        return batches.leq(each.second.has.entries()) &&
-               has_skipped_none(members, node_id(each.first), types);
-    }));
+    const auto is_missing = [&](std::uint64_t skipped) {
+        const object_type* const type = types.find(skipped);
+        const std::vector<std::uint64_t>& known = found->second.types;
+        return type != nullptr && (std::ranges::binary_search(known, skipped) ||
+                                   ((awaited == 0 || awaited == type->id()) &&
+                                    !std::ranges::binary_search(known, type->previous_id())));
+    };
+    return found == members.rows().end() || std::ranges::none_of(found->second.skipped, is_missing);
 }
 
 bool is_held_by_members(const peer_table& peers, const member_list& members, const crdt::replica_id& origin,

@@ -15,13 +15,9 @@ namespace phoenix::replication {
 
 /// False if `node` has skipped changes of a type in `types`: it lacks the type, or a state transfer left data out.
 /// The fields that its previous version of a type lacks do not count, since their writer confirms nothing.
-[[nodiscard]] bool has_skipped_none(const member_list& members, node_id node,
-                                    const type_registry& types) noexcept;
-
-/// Returns the number of nodes that have joined all of `batches`, and for which has_skipped_none() is true.
-[[nodiscard]] std::size_t count_holders(const peer_table& peers, const member_list& members,
-                                        const type_registry& types,
-                                        const crdt::version_vector& batches) noexcept;
+/// If `awaited` is the id of a type, other types that the node lacks do not count either.
+[[nodiscard]] bool has_skipped_none(const member_list& members, node_id node, const type_registry& types,
+                                    std::uint64_t awaited) noexcept;
 
 /// True if all other members have joined the batches of `origin` up to `number`.
 [[nodiscard]] bool is_held_by_members(const peer_table& peers, const member_list& members,

@@ -241,7 +241,7 @@ BOOST_AUTO_TEST_CASE(a_group_is_evicted_as_a_whole) {
 
 BOOST_AUTO_TEST_CASE(a_group_larger_than_the_limit_is_sent_as_separate_batches) {
     delta_options options = small_frames();
-    options.group_bytes_max = 1024;
+    options.atomic_batch_bytes_max = 1024;
     lab bench(2, options);
     bench.connect(0, 1);
     const std::size_t frames = hold_group(bench);

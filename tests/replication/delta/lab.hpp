@@ -15,6 +15,8 @@
 #include <phoenix/crdt/resettable_counter.hpp>
 #include <phoenix/replication/shard/delta/replicator.hpp>
 
+#include "../progress/holders.hpp"
+
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -51,7 +53,7 @@ public:
     [[nodiscard]] std::size_t holders(std::size_t node, std::uint64_t number) {
         crdt::version_vector batches;
         batches.advance(replica(node), number);
-        return machine(node).acks().holders(batches);
+        return count_holders(machine(node).acks(), batches);
     }
 
     [[nodiscard]] crdt::replica_id replica(std::size_t node) { return objects(node).self(); }

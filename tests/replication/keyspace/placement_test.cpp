@@ -59,8 +59,8 @@ struct placed_program {
 /// Nodes with the ids 1, 2, ... in a full mesh, each with one keyspace.
 class placement_lab {
 public:
-    placement_lab(std::uint64_t nodes, std::uint32_t factor, std::uint32_t groups = 8)
-        : layout{"lab", groups, factor}, initial_members_(nodes) {
+    placement_lab(std::uint64_t nodes, std::uint32_t factor, std::uint32_t shards = 8)
+        : layout{"lab", shards, factor}, initial_members_(nodes) {
         while (peers_.size() < nodes) {
             add();
         }
@@ -154,7 +154,7 @@ public:
     }
 
     [[nodiscard]] ids replicas(const std::string& key, const ids& members) const {
-        return replicas_of(space_id(layout.name), group_of(key, layout.groups), members, layout.factor);
+        return replicas_of(space_id(layout.name), shard_of(key, layout.shards), members, layout.factor);
     }
 
     /// Returns a key that has exactly these replicas among `members`.
@@ -219,17 +219,17 @@ private:
 
 BOOST_AUTO_TEST_SUITE(placement_test)
 
-BOOST_AUTO_TEST_CASE(a_new_member_takes_its_share_and_no_other_group_moves) {
+BOOST_AUTO_TEST_CASE(a_new_member_takes_its_share_and_no_other_shard_moves) {
     const ids five{1, 2, 3, 4, 5};
     const ids six{1, 2, 3, 4, 5, 6};
     std::map<std::uint64_t, int> held;
-    for (std::uint32_t group = 0; group < 1000; ++group) {
-        ids after = replicas_of(7, group, six, 3);
+    for (std::uint32_t shard = 0; shard < 1000; ++shard) {
+        ids after = replicas_of(7, shard, six, 3);
         for (const node_id node : after) {
             ++held[node];
         }
         std::erase(after, 6);
-        BOOST_TEST_REQUIRE(std::ranges::includes(replicas_of(7, group, five, 3), after));
+        BOOST_TEST_REQUIRE(std::ranges::includes(replicas_of(7, shard, five, 3), after));
     }
     for (const node_id node : six) {
         BOOST_TEST(std::abs(held[node] - 500) < 60);
@@ -238,7 +238,7 @@ BOOST_AUTO_TEST_CASE(a_new_member_takes_its_share_and_no_other_group_moves) {
 }
 
 BOOST_AUTO_TEST_CASE(the_assignment_is_that_of_the_specification) {
-    BOOST_TEST(group_of("cart:17", 64) == 14U);
+    BOOST_TEST(shard_of("cart:17", 64) == 14U);
     BOOST_TEST(replicas_of(space_id("carts"), 14, ids{1, 2, 3, 4, 5}, 3) == (ids{1, 2, 4}));
 }
 
@@ -357,7 +357,7 @@ BOOST_AUTO_TEST_CASE(a_cancelled_request_does_not_stay_until_its_deadline) {
     BOOST_TEST(here.read(1, "hits", consistency_level::local) == 1);
 }
 
-BOOST_AUTO_TEST_CASE(a_read_that_throws_fails_without_stopping_its_group) {
+BOOST_AUTO_TEST_CASE(a_read_that_throws_fails_without_stopping_its_shard) {
     placement_lab here(1, 1, 1);
     here.peer(1).add_types = [](type_registry& types) {
         types.add<brittle_flag>("flag");
@@ -381,7 +381,7 @@ BOOST_AUTO_TEST_CASE(requests_avoid_a_suspected_holder) {
     here.settle();
     const std::string key = here.key_held_by({2, 3, 4}, {1, 2, 3, 4});
     const node_id preferred =
-        replicas_of(space_id("lab"), here[1].space.group_of(key), ids{2, 3, 4}, 1).front();
+        replicas_of(space_id("lab"), here[1].space.shard_of(key), ids{2, 3, 4}, 1).front();
     here.world().isolate(here.machine(preferred));
     here.run_until([&] { return here.peer(1)->is_suspected(preferred); });
     BOOST_TEST(here.peer(1).is_linked(preferred));
@@ -416,7 +416,7 @@ BOOST_AUTO_TEST_CASE(a_write_whose_reply_is_lost_is_unknown_and_later_requests_g
     here.settle();
     const std::string key = here.key_held_by({2, 3, 4}, {1, 2, 3, 4});
     const node_id preferred =
-        replicas_of(space_id("lab"), here[1].space.group_of(key), ids{2, 3, 4}, 1).front();
+        replicas_of(space_id("lab"), here[1].space.shard_of(key), ids{2, 3, 4}, 1).front();
     here.world().clog(here.machine(preferred), here.machine(1));
     const result<acknowledgements> lost = here.increment(1, key);
     BOOST_TEST((lost.outcome == outcome::unknown && lost.error == errc::interrupted));
@@ -438,7 +438,7 @@ BOOST_AUTO_TEST_CASE(a_write_whose_reply_is_lost_is_unknown_and_later_requests_g
     BOOST_TEST((unserved.outcome == outcome::rejected && unserved.error == errc::unavailable));
 }
 
-BOOST_AUTO_TEST_CASE(a_moving_group_is_sent_once_and_the_former_holder_frees_it) {
+BOOST_AUTO_TEST_CASE(a_moving_shard_is_sent_once_and_the_former_holder_frees_it) {
     placement_lab here(3, 3, 1);
     here.settle();
     BOOST_TEST_REQUIRE(here.replicas("", {1, 2, 3, 4}).back() == 4U);
@@ -476,19 +476,19 @@ BOOST_AUTO_TEST_CASE(the_only_copy_stays_and_takes_writes_until_the_new_holder_h
     here.fill();
     const std::string key = here.key_held_by({3}, {1, 2, 3});
     const node_id former = here.replicas(key, {1, 2}).front();
-    const std::uint32_t group = here[1].space.group_of(key);
+    const std::uint32_t shard = here[1].space.shard_of(key);
     here.add();
     here.world().cut(here.machine(former), here.machine(3));
     here.world().run_for(20s);
-    BOOST_TEST((here[former].space.status(group).role == group_role::leaving));
-    BOOST_TEST((here[3].space.status(group).role == group_role::loading));
+    BOOST_TEST((here[former].space.status(shard).role == shard_role::leaving));
+    BOOST_TEST((here[3].space.status(shard).role == shard_role::loading));
     BOOST_TEST(here.read(3, key, consistency_level::local) == -1);
     BOOST_TEST(static_cast<bool>(here.increment(node_id(3 - former), key, consistency_level::local)));
 
     here.world().heal(here.machine(former), here.machine(3));
     here.settle();
     BOOST_TEST(here.nodes_with(key, 2) == ids{3});
-    BOOST_TEST(here[former].space.status(group).objects == 0U);
+    BOOST_TEST(here[former].space.status(shard).objects == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(former_replicas_form_no_majority_for_a_loading_copy) {
@@ -496,17 +496,17 @@ BOOST_AUTO_TEST_CASE(former_replicas_form_no_majority_for_a_loading_copy) {
     here.settle();
     here.fill();
     const std::string key = here.key_held_by({1, 2, 5}, {1, 2, 3, 4, 5});
-    const std::uint32_t group = here[1].space.group_of(key);
+    const std::uint32_t shard = here[1].space.shard_of(key);
     const node_id former = here.replicas(key, {1, 2, 3, 4}).back();
     here.add();
     here.world().isolate(here.machine(2));
     here.world().isolate(here.machine(node_id(7 - former)));
     here.world().run_for(10s);
-    BOOST_TEST((here[former].space.status(group).role == group_role::leaving));
-    BOOST_TEST((here[5].space.status(group).role == group_role::loading));
+    BOOST_TEST((here[former].space.status(shard).role == shard_role::leaving));
+    BOOST_TEST((here[5].space.status(shard).role == shard_role::loading));
 
     here.world().rejoin(here.machine(2));
-    here.run_until([&] { return here[5].space.status(group).role == group_role::holding; });
+    here.run_until([&] { return here[5].space.status(shard).role == shard_role::holding; });
 }
 
 BOOST_AUTO_TEST_CASE(a_move_survives_the_death_of_its_source) {
@@ -522,7 +522,7 @@ BOOST_AUTO_TEST_CASE(a_move_survives_the_death_of_its_source) {
     here.expect_placed(remaining);
 }
 
-BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_group_over) {
+BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_shard_over) {
     placement_lab here(1, 1);
     here.peer(1).options.admits_restrictive_nodes = true;
     here.peer(1).add_types = [](type_registry& types) {
@@ -536,12 +536,12 @@ BOOST_AUTO_TEST_CASE(a_newcomer_that_lacks_a_type_does_not_take_a_group_over) {
         static_cast<bool>(here.finish(1, here[1].space.update(add, key, 7, consistency_level::all, 1s))));
     here.add();
     here.world().run_for(10s);
-    BOOST_TEST(here.peer(2).has_said("cannot hold the group"));
+    BOOST_TEST(here.peer(2).has_said("cannot hold the shard"));
     BOOST_TEST(here[1].space.status().leaving == 1U);
     BOOST_TEST(here[1].space.find_here<crdt::or_set<std::int64_t>>(key) != nullptr);
 }
 
-BOOST_AUTO_TEST_CASE(trap_node_id_reuse_when_a_group_returns_to_a_node) {
+BOOST_AUTO_TEST_CASE(trap_node_id_reuse_when_a_shard_returns_to_a_node) {
     placement_lab here(3, 3, 1);
     here.settle();
     const ids remaining = here.replicas("", {1, 2, 3, 4});
@@ -637,8 +637,8 @@ BOOST_AUTO_TEST_CASE(members_without_the_same_key_space_count_as_unreachable) {
     here.renew(4);
     here.world().start(here.machine(4));
     here.world().run_for(5s);
-    BOOST_TEST(here.peer(1).has_said("expected 8 groups with factor 3, found 8 groups with factor 2"));
-    BOOST_TEST(here.peer(4).has_said("expected 8 groups with factor 2, found 8 groups with factor 3"));
+    BOOST_TEST(here.peer(1).has_said("expected 8 shards with factor 3, found 8 shards with factor 2"));
+    BOOST_TEST(here.peer(4).has_said("expected 8 shards with factor 2, found 8 shards with factor 3"));
     BOOST_TEST(here.peer(4).links() == 3U);
     BOOST_TEST(here[4].space.status().objects == 0U);
     BOOST_TEST(here.read(1, "key:0") == 1);
@@ -662,7 +662,7 @@ BOOST_AUTO_TEST_CASE(a_request_that_no_holder_accepts_names_the_awaited_members)
 BOOST_AUTO_TEST_CASE(mistakes_are_reported_with_what_was_expected) {
     placement_lab here(2, 1);
     BOOST_CHECK_EXCEPTION(here[1].service.add_space({"lab"}), std::system_error, is_invalid("unused name"));
-    BOOST_CHECK_EXCEPTION(here[1].service.add_space({"x", 0}), std::system_error, is_invalid("groups"));
+    BOOST_CHECK_EXCEPTION(here[1].service.add_space({"x", 0}), std::system_error, is_invalid("shards"));
     const auto fail = here[1].space.define<hit_counter, bool>("fail", [](auto counter, bool) {
         counter.increment();
         throw std::runtime_error("no more tea");

@@ -45,7 +45,7 @@ void add_text(const sim_peer& peer, const std::string& text) {
 
 net::task<> await_disk(node* writer, std::optional<bool>* is_durable) {
     try {
-        co_await writer->until_durable();
+        co_await or_throw(writer->until_durable());
         *is_durable = true;
     } catch (const std::system_error& e) {
         BOOST_TEST((e.code() == errc::not_durable));

@@ -316,7 +316,7 @@ BOOST_FIXTURE_TEST_CASE(presence_entries_return_after_a_relay_has_made_up_a_hear
     BOOST_TEST(one->open_presence<std::string>("room").size() == 1U);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_peer_without_an_agreed_list_cannot_keep_a_node_loading_as_a_non_member,
+BOOST_FIXTURE_TEST_CASE(a_peer_without_a_raft_managed_list_cannot_keep_a_node_loading_as_a_non_member,
                         buggy_trio) {
     lab.all.kill(two.machine());
     lab.all.kill(one.machine());

@@ -488,7 +488,7 @@ BOOST_AUTO_TEST_CASE(a_member_bounds_its_clients_and_lets_no_visitor_write) {
     BOOST_TEST(second->open<words>("kept")->size() == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(a_client_stays_outside_an_agreed_list_and_leaves_a_former_member) {
+BOOST_AUTO_TEST_CASE(a_client_stays_outside_a_raft_managed_list_and_leaves_a_former_member) {
     listed::lab lab;
     lab.bootstrap({listed::equipment::disk, listed::equipment::memory});
     accept_client_writes<words>(*lab[3].self);

@@ -93,7 +93,7 @@ net::task<> run_compressing_node(net::sim::node& self, course& its) {
 BOOST_AUTO_TEST_CASE(each_side_chooses_the_compression_of_its_own_frames) {
     const course seen = join_over(10'000'000, link_compression::zlib, link_compression::automatic);
     BOOST_TEST((seen.packing[0].method == codec::compression::zlib));
-    BOOST_TEST(3 * seen.packing[0].packed_bytes < seen.packing[0].raw_bytes);
+    BOOST_TEST(3 * seen.packing[0].compressed_bytes < seen.packing[0].raw_bytes);
     BOOST_TEST(seen.packing[1].raw_bytes == 0U);
 }
 

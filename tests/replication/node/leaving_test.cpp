@@ -1,4 +1,4 @@
-// Nodes leave an agreed member list, and hand over their data, their shards and their votes.
+// Nodes leave a Raft-managed member list, and hand over their data, their shards and their votes.
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/causal/causal_service.hpp>
 #include <phoenix/replication/consistency_level.hpp>

@@ -29,13 +29,9 @@ net::task<> store_text(net::task<result<acknowledgements>> work, std::optional<s
     *result = found ? "level met: " + to_string(found.value) : found.reason;
 }
 
-net::task<> store_error(net::task<> work, std::optional<std::string>* result) {
-    try {
-        co_await std::move(work);
-        *result = "reached";
-    } catch (const std::system_error& e) {
-        *result = e.code().message();
-    }
+net::task<> store_error(net::task<result<>> work, std::optional<std::string>* text) {
+    const result<> reached = co_await std::move(work);
+    *text = reached ? "reached" : reached.error.message();
 }
 
 /// Nodes 1 to `count`, which have caught up. Each dials all others, or only its predecessor in a line.

@@ -1,4 +1,4 @@
-// Nodes with an agreed member list, on simulated machines.
+// Nodes with a Raft-managed member list, on simulated machines.
 #pragma once
 
 #include <phoenix/crdt/folding_counter.hpp>

@@ -73,7 +73,7 @@ BOOST_AUTO_TEST_CASE(without_a_quorum_members_replicate_but_a_newcomer_gets_noth
     BOOST_TEST(!newcomer.self->is_loading());
 }
 
-BOOST_AUTO_TEST_CASE(a_running_cluster_changes_to_an_agreed_list_one_node_at_a_time) {
+BOOST_AUTO_TEST_CASE(a_running_cluster_changes_to_a_raft_managed_list_one_node_at_a_time) {
     lab here;
     const host& first = here.add(disk);
     host& second = here.add(no_service, &first);
@@ -498,7 +498,7 @@ BOOST_AUTO_TEST_CASE(a_removal_succeeds_if_a_recovered_list_has_never_had_the_no
     BOOST_TEST(here[4].listed() == (ids{1, 2, 3, 4}));
 }
 
-BOOST_AUTO_TEST_CASE(the_failure_detector_watches_the_members_of_an_agreed_list) {
+BOOST_AUTO_TEST_CASE(the_failure_detector_watches_the_members_of_a_raft_managed_list) {
     lab here;
     here.bootstrap({memory});
     BOOST_TEST(!here[1].self->is_suspected(2));

@@ -399,7 +399,11 @@ BOOST_AUTO_TEST_CASE(invalid_options_are_refused_and_the_error_names_the_option)
     };
     refused([](node_options& options) { options.id = 0; }, "id");
     refused([](node_options& options) { options.cluster.clear(); }, "cluster");
-    refused([](node_options& options) { options.secret = "short"; }, "secret");
+    refused([](node_options& options) { options.secret = "short"; }, "node_options: expected secret");
+    refused([](node_options& options) { options.peers = {"no-port"}; }, "node_options::peers");
+    BOOST_CHECK_EXCEPTION(listen_addresses("no-port"), std::system_error, [](const auto& e) {
+        return std::string_view(e.what()).starts_with("node_options::listen: ");
+    });
     refused([](node_options& options) { options.peers = {"no-port"}; }, "HOST:PORT");
     refused([](node_options& options) { options.peers = {"::1:80"}; }, "brackets");
     refused([](node_options& options) { options.peers = {"host:66000"}; }, "port");

@@ -171,6 +171,34 @@ net::task<> change_a_type(node_lab& here, node_log& /*log*/) {
     co_await here.expected();
 }
 
+net::task<> write_a_new_type_before_linking(node_lab& here, node_log& /*log*/) {
+    using namespace std::chrono_literals;
+    test_node& old = here.start(options_of_node(1), only_counters());
+    old.count(5);
+    test_node& newcomer = here.start(dialing(2, old));
+    const consistency_level other = consistency_level::others(1);
+    auto guests = newcomer->open<names>("guests");
+    net::task<result<acknowledgements>> early = guests.update([](auto set) { set.add("ann"); }, other, 50ms);
+    here.expect("node 1 skips the set",
+                [&] { return !old->objects().skipped_types().empty() && newcomer.counted() == 5; });
+    co_await here.expected();
+
+    auto visits = newcomer->open<counter>("visits");
+    const auto increment = [](auto count) {
+        count.increment(1);
+    };
+    const auto known = co_await visits.update(increment, other, 5s);
+    BOOST_TEST(to_string(known) == "ok");
+    const auto nothing = [](auto /*count*/) {
+    };
+    const auto unchanged = co_await visits.update(nothing, other, 5s);
+    BOOST_TEST(to_string(unchanged) == "ok");
+
+    const auto skipped = co_await std::move(early);
+    BOOST_TEST((skipped.outcome == outcome::unconfirmed));
+    BOOST_TEST(!newcomer->acknowledged(newcomer->mark(), other).is_ok());
+}
+
 net::task<> join_without_the_type(node_lab& here, node_log& log) {
     test_node& only = here.start(options_of_tolerant_node(1));
     only.add("ann");
@@ -233,6 +261,10 @@ BOOST_AUTO_TEST_CASE(a_type_can_be_upgraded_twice_while_a_member_with_its_first_
 
 BOOST_AUTO_TEST_CASE(a_type_can_be_downgraded) {
     on_each_driver(downgrade_a_type);
+}
+
+BOOST_AUTO_TEST_CASE(a_node_that_has_skipped_a_type_acknowledges_updates_of_other_types) {
+    on_each_driver(write_a_new_type_before_linking);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

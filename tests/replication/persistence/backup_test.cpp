@@ -47,7 +47,7 @@ net::task<> add_hits(node* self, std::uint64_t hits, bool waits, std::uint64_t* 
         self->open<crdt::grow_counter>("hits").update(
             [](auto& counter, auto& here) { return counter.increment(here); });
         if (waits) {
-            co_await self->until_durable();
+            co_await or_throw(self->until_durable());
         }
     }
     *counted = self->open<crdt::grow_counter>("hits")->value();

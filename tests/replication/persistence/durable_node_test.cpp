@@ -52,7 +52,7 @@ void count(const sim_peer& peer, std::uint64_t amount = 1) {
 }
 
 [[nodiscard]] net::task<> confirm(node& writer, std::uint64_t& confirmed) {
-    co_await writer.until_durable();
+    co_await or_throw(writer.until_durable());
     ++confirmed;
 }
 
@@ -281,6 +281,27 @@ BOOST_AUTO_TEST_CASE(a_node_with_damaged_data_opens_only_if_a_peer_can_replace_t
             BOOST_TEST(counted(one) == 20U);
         }
     }
+}
+
+BOOST_AUTO_TEST_CASE(a_node_warns_once_about_the_directory_of_another_id) {
+    sim_lab here;
+    sim_peer& one = here.add(durable(1));
+    BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 10s));
+    const auto warns_as = [&](node_id id) {
+        count(one);
+        here.all.run_for(2s);
+        here.all.kill(one.machine());
+        here.all.run_for(1s);
+        one.options.id = id;
+        one.said.clear();
+        here.all.start(one.machine());
+        BOOST_TEST_REQUIRE(here.all.run_until([&] { return is_open(one); }, 30s));
+        return one.has_said("found that of node 1");
+    };
+    BOOST_TEST(!warns_as(1));
+    BOOST_TEST(warns_as(2));
+    BOOST_TEST(!warns_as(2));
+    BOOST_TEST(counted(one) == 3U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

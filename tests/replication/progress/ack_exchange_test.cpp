@@ -3,6 +3,7 @@
 #include <phoenix/replication/core/error.hpp>
 
 #include "../delta/part_lab.hpp"
+#include "holders.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -69,8 +70,8 @@ BOOST_AUTO_TEST_CASE(a_batch_is_acknowledged_by_a_report) {
     BOOST_TEST(nodes.deliver_second() == 0U);
     nodes.now = due;
     BOOST_TEST(nodes.deliver_second() == 1U);
-    BOOST_TEST(nodes.first.acks.holders(batches_of({1, 1}, 5)) == 1U);
-    BOOST_TEST(nodes.first.acks.holders(batches_of({1, 1}, 6)) == 0U);
+    BOOST_TEST(count_holders(nodes.first.acks, batches_of({1, 1}, 5)) == 1U);
+    BOOST_TEST(count_holders(nodes.first.acks, batches_of({1, 1}, 6)) == 0U);
 }
 
 BOOST_AUTO_TEST_CASE(a_peer_that_is_asked_reports_all_batches_that_it_has) {
@@ -108,7 +109,7 @@ BOOST_AUTO_TEST_CASE(a_report_that_fails_a_check_changes_nothing) {
     const codec::ack wrong{{{.about = {2, 1}, .has = {{{9, 1}, 7}}}}, {}, {}, 0, 1000};
     BOOST_CHECK_THROW(nodes.first.acks.receive(nodes.now, nodes.at_first, wrong), std::system_error);
     BOOST_TEST(nodes.at_first.has.at({9, 1}) == 0U);
-    BOOST_TEST(nodes.first.acks.holders(batches_of({9, 1}, 1)) == 0U);
+    BOOST_TEST(count_holders(nodes.first.acks, batches_of({9, 1}, 1)) == 0U);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

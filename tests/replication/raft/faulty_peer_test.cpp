@@ -73,7 +73,7 @@ struct forging_lab : service_lab {
         all.run_for(2s);
         write(2, "milk");
         for (const node_id id : {1, 2, 3}) {
-            await(id, group(id).catch_up());
+            await(id, or_throw(group(id).catch_up()));
             BOOST_TEST(state(id).all() == written);
             BOOST_TEST(status(id).alarm == "");
             BOOST_TEST(!at(id).has_said("raft_data_damaged"));
@@ -430,7 +430,7 @@ BOOST_AUTO_TEST_CASE(raft_volume_rolled_back) {
         apart.restart(1, copy);
         apart.all.run_for(6s);
         apart.group(1).recover();
-        apart.await(1, apart.group(1).catch_up());
+        apart.await(1, or_throw(apart.group(1).catch_up()));
         BOOST_TEST(apart.state(1).all() == acknowledged);
     }
 }

@@ -105,7 +105,7 @@ BOOST_AUTO_TEST_CASE(a_node_can_outlive_the_disk_of_its_groups) {
     here.all.run_for(1s);
     BOOST_TEST_REQUIRE(here.at(1).has_said("raft_failed"));
     here.at(1).running->open_group();
-    BOOST_TEST(mentions(here.failure_of(1, here.group(1, 1).catch_up()).what(), "has stopped"));
+    BOOST_TEST(mentions(here.failure_of(1, or_throw(here.group(1, 1).catch_up())).what(), "has stopped"));
 }
 
 BOOST_AUTO_TEST_CASE(a_running_node_refuses_key_spaces_and_a_second_group_of_the_same_name) {

@@ -188,7 +188,8 @@ BOOST_AUTO_TEST_CASE(a_learner_serves_clients_but_does_not_count_for_a_majority)
     here.kill(2);
     BOOST_TEST(!here.propose(1, "milk").is_ok());
     here.all.run_for(1s);
-    BOOST_TEST(mentions(here.failure_of(3, here.group(3).catch_up(1s)).what(), "no answer from node 2"));
+    BOOST_TEST(
+        mentions(here.failure_of(3, or_throw(here.group(3).catch_up(1s))).what(), "no answer from node 2"));
 }
 
 /// A removed node that is added again under the same id must get the complete log, with or without its old disk.

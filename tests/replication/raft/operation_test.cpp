@@ -62,7 +62,7 @@ BOOST_AUTO_TEST_CASE(diskless_nodes_can_be_restarted_in_turn_as_soon_as_the_prev
         for (const node_id id : {3, 2, 1}) {
             stop(here, id);
             here.restart(id);
-            BOOST_CHECK_NO_THROW(here.await(id, here.group(id).catch_up()));
+            BOOST_CHECK_NO_THROW(here.await(id, or_throw(here.group(id).catch_up())));
         }
         BOOST_TEST(here.has_converged(), "seed " << seed);
     }
@@ -314,7 +314,7 @@ BOOST_AUTO_TEST_CASE(thousands_of_waiting_proposals_are_applied_once_across_a_ch
     BOOST_TEST_REQUIRE(here.all.run_until([&] { return here.state(2).list.size() > 0; }, 1s));
     here.kill(1);
     BOOST_TEST(count_committed(here, all) == all.size());
-    here.await(2, here.group(2).catch_up());
+    here.await(2, or_throw(here.group(2).catch_up()));
     BOOST_TEST(here.state(2).list.size() == all.size());
 }
 
@@ -329,7 +329,7 @@ BOOST_AUTO_TEST_CASE(a_group_whose_disks_were_all_full_goes_on_when_there_is_spa
         for (; last.is_ok(); last = here.propose(2, text)) {
             here.written.push_back(text);
         }
-        here.await(2, here.group(2).catch_up());
+        here.await(2, or_throw(here.group(2).catch_up()));
         for (const node_id id : {1, 2, 3}) {
             if (is_restarted) {
                 here.kill(id);

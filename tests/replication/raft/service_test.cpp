@@ -12,6 +12,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <sstream>
 #include <string>
 #include <vector>
 
@@ -27,7 +28,7 @@ constexpr net::nanoseconds election_timeout = raft_options().election_timeout;
 net::task<texts> answer_read(lab_node* on) {
     net::listener door(on->machine->here(), net::endpoint::any_v4(9000));
     const net::stream client = co_await door.accept();
-    co_await on->running->groups.front().catch_up();
+    co_await or_throw(on->running->groups.front().catch_up());
     co_return on->running->states.front()->all();
 }
 
@@ -111,7 +112,8 @@ BOOST_AUTO_TEST_CASE(without_a_quorum_requests_end_within_two_election_timeouts_
                 BOOST_TEST(mentions(refused.reason, missing), refused.reason);
             }) <= 2 * election_timeout + 15ms));
             BOOST_TEST((here.time_of([&] {
-                const std::system_error refused = here.failure_of(survivor, here.group(survivor).catch_up());
+                const std::system_error refused =
+                    here.failure_of(survivor, or_throw(here.group(survivor).catch_up()));
                 BOOST_TEST((refused.code() == errc::unavailable));
                 BOOST_TEST(mentions(refused.what(), missing), refused.what());
             }) <= 2 * election_timeout + 15ms));
@@ -285,7 +287,7 @@ BOOST_AUTO_TEST_CASE(reads_fail_after_the_state_machine_has_thrown) {
     service_lab here({.nodes = 1});
     here.state(1).is_broken = true;
     BOOST_TEST((here.propose(1, "tea").outcome == outcome::unknown));
-    BOOST_TEST(mentions(here.failure_of(1, here.group(1).catch_up()).what(), "has a bug"));
+    BOOST_TEST(mentions(here.failure_of(1, or_throw(here.group(1).catch_up())).what(), "has a bug"));
     BOOST_TEST(mentions(here.failure_of(1, here.group(1).allow_stale_read()).what(), "has a bug"));
 }
 
@@ -318,7 +320,7 @@ BOOST_AUTO_TEST_CASE(reads_by_lease_cost_no_message) {
         here.all.run_for(10ms);
         const std::uint64_t before = here.all.counted().bytes;
         for (int number = 0; number < 100; ++number) {
-            here.await(1, here.group(1).catch_up());
+            here.await(1, or_throw(here.group(1).catch_up()));
         }
         BOOST_TEST((here.all.counted().bytes == before) == uses_leases);
     }
@@ -401,6 +403,12 @@ BOOST_AUTO_TEST_CASE(a_lease_never_ends_early_and_a_failover_adds_at_most_an_ele
         BOOST_TEST((here.all.elapsed() >= begin + 5s));
         BOOST_TEST((here.all.elapsed() <= begin + 5s + added + 10ms));
     }
+}
+
+BOOST_AUTO_TEST_CASE(terms_and_indexes_are_printed_as_numbers) {
+    std::ostringstream out;
+    out << term(3) << ' ' << log_index(17);
+    BOOST_TEST(out.str() == "3 17");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -63,9 +63,9 @@ net::task<> compress(net::loop& here) {
         one->send(control("ack"));
         const std::string texts = co_await next_texts(one, 4);
         BOOST_TEST(texts == "ack 1 x300000 2 ");
-        BOOST_TEST(one.peer().unpacked_bytes() > 300'000U);
-        BOOST_TEST(one->packing().raw_bytes == one.peer().unpacked_bytes());
-        BOOST_TEST(10 * one->packing().packed_bytes < one->packing().raw_bytes);
+        BOOST_TEST(one.peer().decompressed_bytes() > 300'000U);
+        BOOST_TEST(one->packing().raw_bytes == one.peer().decompressed_bytes());
+        BOOST_TEST(10 * one->packing().compressed_bytes < one->packing().raw_bytes);
         BOOST_TEST(one->queued_bytes() == 0U);
         co_await one.stop();
     }
@@ -186,7 +186,7 @@ net::task<> pack_too_early(net::loop& /*here*/) {
     const auto received = co_await stranger.read();
     BOOST_TEST_REQUIRE(received.has_value());
     BOOST_TEST((received->kind() == codec::frame_kind::packed));
-    BOOST_TEST(stranger.unpacked_bytes() == 0U);
+    BOOST_TEST(stranger.decompressed_bytes() == 0U);
 }
 
 } // namespace

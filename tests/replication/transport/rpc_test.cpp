@@ -1,5 +1,6 @@
 // Tests calls between nodes on simulated machines, and the protocol alone against a faulty peer.
 #include <phoenix/codec/state_messages.hpp>
+#include <phoenix/net/shielded.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/admin/admin_client.hpp>
@@ -75,6 +76,12 @@ boost::test_tools::assertion_result failed(const result<>& found, outcome kind, 
 
 net::task<> pause_for(net::nanoseconds time) {
     co_await net::sleep_for(time);
+}
+
+net::task<std::string> echo_despite_cancellation(std::string text) {
+    net::event ignored;
+    co_await net::shielded(pause_for(2s), ignored);
+    co_return text;
 }
 
 net::task<bool> abandon(net::task<text_result> work) {
@@ -260,6 +267,29 @@ BOOST_AUTO_TEST_CASE(the_frame_printer_selects_and_shows_the_body_of_a_call) {
         codec::encode(codec::rpc_request{1, "phoenix.commits", 1s, codec::encode(codec::commit_query{4711})});
     const std::string text = frame_printer(printable_types(), options).print(sent);
     BOOST_TEST((text.find("phoenix.commits") != text.npos && text.find("4711") != text.npos), text);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_cancelled_handler_counts_until_it_has_ended, rpc_lab) {
+    constexpr text_method single{"echo", {.calls_max = 1}};
+    const subscription serving = two->rpc().serve(single, &echo_despite_cancellation);
+    finish(begin(abandon(one->rpc().call(2, echo, "tea", 1h))));
+    BOOST_TEST(failed(call(2), outcome::rejected, errc::overloaded));
+    lab.all.run_for(3s);
+    BOOST_TEST(finish(begin(one->rpc().call(2, single, "milk", 5s))).value == "milk");
+}
+
+BOOST_FIXTURE_TEST_CASE(the_id_of_a_cancelled_call_is_in_use_until_its_handler_has_ended, rpc_lab) {
+    const subscription serving = two->rpc().serve(echo, &echo_despite_cancellation);
+    rpc_service& calls = *one->rpc().service();
+    const link_id link = calls.link_to(2).value();
+    const codec::frame body = codec::encode(codec::rpc_value{crdt::encode(std::string("tea"))});
+    const codec::frame request = codec::encode(codec::rpc_request{7, "echo", 1h, body});
+    calls.send(link, request);
+    lab.all.run_for(100ms);
+    calls.send(link, codec::encode(codec::rpc_cancel{7}, {}, body.on()));
+    calls.send(link, request);
+    lab.all.run_for(3s);
+    BOOST_TEST(two.has_said("found 7 again"));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

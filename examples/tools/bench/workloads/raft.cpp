@@ -57,7 +57,7 @@ private:
 
 } // namespace
 
-net::task<> propose_commands(raft::group* agreed, const plan* wanted, recorder* seen, std::uint64_t number) {
+net::task<> propose_commands(raft::group* group, const plan* wanted, recorder* seen, std::uint64_t number) {
     net::loop& here = co_await net::this_loop();
     random_values values(here.random());
     std::vector<std::byte> command(wanted->bytes);
@@ -69,7 +69,7 @@ net::task<> propose_commands(raft::group* agreed, const plan* wanted, recorder* 
         if (here.backend().now() < due) {
             co_await net::sleep_until(due);
         }
-        const replication::result<raft::receipt> found = co_await agreed->propose(command);
+        const replication::result<raft::receipt> found = co_await group->propose(command);
         if (!found.is_ok()) {
             throw std::runtime_error("the nodes did not agree on a command: " + found.reason);
         }

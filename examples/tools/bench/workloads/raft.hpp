@@ -8,7 +8,7 @@
 namespace bench {
 
 /// Proposes commands of random bytes as client `number`, until it is cancelled. Throws std::runtime_error if one fails.
-[[nodiscard]] net::task<> propose_commands(phoenix::replication::raft::group* agreed, const plan* wanted,
+[[nodiscard]] net::task<> propose_commands(phoenix::replication::raft::group* group, const plan* wanted,
                                            recorder* seen, std::uint64_t number);
 
 } // namespace bench

@@ -1,15 +1,14 @@
 #include <phoenix/replication/raft/group/detail/bootstrap.hpp>
 
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/raft/log/log_directory.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <chrono>
-#include <system_error>
 #include <utility>
 
 namespace phoenix::replication::raft {
@@ -115,7 +114,7 @@ std::string bootstrap::suspicion(const survey& peers) const {
     // group::bootstrap().
     const bool is_single = context_.options.bootstrap_expect == 1;
     std::string absent = is_single ? context_.cluster.absent_peers() : absent_initial_members(context_);
-    if (absent.empty() && (is_single || context_.cluster.is_agreed())) {
+    if (absent.empty() && (is_single || context_.cluster.is_raft_managed())) {
         absent = context_.cluster.absent_members();
     }
     const bool has_begun = group_.promised.cluster_id != 0 || peers.find(&codec::raft_survey::promised) != 0;
@@ -161,15 +160,12 @@ std::string bootstrap::disagreement(const survey& peers, const configuration& fi
 }
 
 net::task<std::string> bootstrap::promise(configuration first) {
-    try {
-        if (log_ != nullptr) {
-            co_await write_promise(context_.options.directory, group_.id(), first);
+    if (log_ != nullptr) {
+        std::string failure =
+            co_await failure_of(write_promise(context_.options.directory, group_.id(), first));
+        if (!failure.empty()) {
+            co_return failure;
         }
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
-        co_return std::string(e.what());
     }
     group_.promised = std::move(first);
     co_return std::string();

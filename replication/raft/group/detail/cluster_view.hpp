@@ -45,8 +45,8 @@ public:
     /// The members, ascending.
     [[nodiscard]] std::vector<node_id> members() const;
 
-    /// True if the members are those of an agreed list.
-    [[nodiscard]] bool is_agreed() const noexcept { return others_->members().number() != 0; }
+    /// True if the members are those of a Raft-managed list.
+    [[nodiscard]] bool is_raft_managed() const noexcept { return others_->members().number() != 0; }
 
     /// True if a node is known to be no member. Not having heard of the node is not enough.
     [[nodiscard]] bool is_former(node_id node) const noexcept;
@@ -61,7 +61,7 @@ private:
         bool has_groups = false;
     };
 
-    /// True if the members are configured or agreed.
+    /// True if the members are configured or Raft-managed.
     [[nodiscard]] bool is_closed() const noexcept { return !others_->members().configured().empty(); }
 
     const std::function<void()> request_tick_;

@@ -125,9 +125,7 @@ net::task<> group_runner::watch_contradicted_files() {
             const bool has_files = co_await has_contradicted_files(context_.options.directory);
             context_.was_contradicted = has_files;
         } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
+            rethrow_if_canceled(e);
         }
     }
 }

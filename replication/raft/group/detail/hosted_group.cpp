@@ -446,7 +446,7 @@ net::task<result<receipt>> hosted_group::run(entry_kind kind, std::vector<std::b
     co_return std::move(*own.result);
 }
 
-net::task<> hosted_group::catch_up(net::nanoseconds timeout, std::string action) {
+net::task<result<>> hosted_group::catch_up(net::nanoseconds timeout, std::string action) {
     ++counters.reads;
     const read_queue::handle own = reads_.add(context_.loop.now());
     const scope_exit guard([this, own] { reads_.remove(own); });
@@ -466,8 +466,10 @@ net::task<> hosted_group::catch_up(net::nanoseconds timeout, std::string action)
     }
     if (!own->failure.empty()) {
         ++counters.failed_reads;
-        throw_unavailable(action, own->failure);
+        co_return result<>::rejected(errc::unavailable,
+                                     fmt::format("{} group {}: {}", action, name_, own->failure));
     }
+    co_return result<>();
 }
 
 net::task<> hosted_group::until_applied(log_index index) {

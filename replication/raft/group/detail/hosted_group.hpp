@@ -184,7 +184,7 @@ public:
                                                  net::nanoseconds timeout);
 
     /// See group::catch_up().
-    [[nodiscard]] net::task<> catch_up(net::nanoseconds timeout, std::string action = "reading");
+    [[nodiscard]] net::task<result<>> catch_up(net::nanoseconds timeout, std::string action = "reading");
 
     /// Waits until the entry with this index was applied. Throws errc::unavailable if it never will be.
     [[nodiscard]] net::task<> until_applied(log_index index);

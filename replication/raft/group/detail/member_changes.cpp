@@ -4,6 +4,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/raft/group/detail/bootstrap.hpp>
 #include <phoenix/replication/raft/group/detail/survey.hpp>
 #include <phoenix/replication/raft/group/member_plan.hpp>
@@ -76,7 +77,7 @@ private:
                                          net::nanoseconds timeout) {
     const net::monotonic_time deadline = net::later(group->context().loop.now(), timeout);
     // Catch up first, since an outdated list of members could wrongly suggest that the change has been made.
-    co_await group->catch_up(timeout, action);
+    co_await or_throw(group->catch_up(timeout, action));
     const hosted_group::obstacle attempts = change_attempts(*group, action, std::move(edit));
     co_await group->wait_while(attempts, action, deadline - group->context().loop.now());
 }
@@ -180,8 +181,8 @@ private:
     [[nodiscard]] std::string absent_nodes() const {
         const service_context& context = group_.context();
         std::string absent = context.cluster.absent_peers();
-        // Once there is an agreed list, it tells whether the initial members still belong to the cluster.
-        if (absent.empty() && !context.cluster.is_agreed()) {
+        // Once there is a Raft-managed list, it tells whether the initial members still belong to the cluster.
+        if (absent.empty() && !context.cluster.is_raft_managed()) {
             absent = absent_initial_members(context);
         }
         return absent.empty() ? context.cluster.absent_members() : absent;
@@ -212,20 +213,14 @@ private:
 /// Logs a failure, so that one node cannot hold up the changes of the others.
 [[nodiscard]] net::task<> attempt_change(hosted_group* group, member_change change) {
     constexpr net::nanoseconds timeout = std::chrono::seconds(2);
-    try {
-        if (change.kind) {
-            const bool votes = change.kind == member_kind::voter;
-            co_await add_to_group(group, change.node, votes, change.priority, timeout);
-        } else {
-            co_await remove_from_group(group, change.node, timeout);
-        }
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+    const bool votes = change.kind == member_kind::voter;
+    net::task<> request = change.kind ? add_to_group(group, change.node, votes, change.priority, timeout)
+                                      : remove_from_group(group, change.node, timeout);
+    const std::string failure = co_await failure_of(std::move(request));
+    if (!failure.empty()) {
         group->context().loop.log(net::log_level::warning, raft_component, "raft_change_delayed",
-                                  std::string("a change of a group's members is delayed: ") + e.what(),
-                                  {{"group", group->name()}, {"reason", e.what()}});
+                                  "a change of a group's members is delayed: " + failure,
+                                  {{"group", group->name()}, {"reason", failure}});
     }
 }
 
@@ -409,7 +404,7 @@ net::task<> transfer_leadership(hosted_group* group, node_id node, net::nanoseco
     const service_context& context = group->context();
     const std::string action = fmt::format("making node {} the leader of", node);
     const net::monotonic_time deadline = net::later(context.loop.now(), timeout);
-    co_await group->catch_up(timeout, action);
+    co_await or_throw(group->catch_up(timeout, action));
     bool has_asked = false;
     const hosted_group::obstacle asking = [&]() -> std::string {
         if (group->core().leader().node == node) {

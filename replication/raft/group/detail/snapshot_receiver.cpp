@@ -1,8 +1,9 @@
 #include <phoenix/replication/raft/group/detail/snapshot_receiver.hpp>
 
-#include <phoenix/net/error.hpp>
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/net/sleep.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/raft/core/input_checks.hpp>
 #include <phoenix/replication/raft/log/log_directory.hpp>
 
@@ -59,9 +60,7 @@ net::task<> snapshot_receiver::run() {
         try {
             offset = co_await take(&parts_.front());
         } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
+            rethrow_if_canceled(e);
             group_.context().loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
                                       fmt::format("receiving a snapshot of group {} from node {}: {}",
                                                   group_.name(), parts_.front().node, e.what()),
@@ -118,15 +117,9 @@ net::task<> snapshot_receiver::discard() {
     const std::string file = incoming_ != log_index() ? path() : std::string();
     incoming_ = {};
     partial_.reset();
-    try {
-        if (!file.empty()) {
-            co_await net::remove_file(file);
-        }
-    } catch (const std::system_error& e) {
+    if (!file.empty()) {
         // Installing the snapshot may have renamed the file. If the file is still there, the next process removes it.
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        co_await failure_of(net::remove_file(file));
     }
 }
 

@@ -1,15 +1,14 @@
 #include <phoenix/replication/raft/group/detail/snapshot_sender.hpp>
 
-#include <phoenix/net/error.hpp>
 #include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/failure.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 
 #include <fmt/format.h>
 
 #include <chrono>
-#include <system_error>
 
 namespace phoenix::replication::raft {
 
@@ -50,17 +49,13 @@ net::task<> snapshot_sender::run(std::list<transfer>::iterator own) {
         co_await net::sleep_for(context.options.group.heartbeat_interval);
         co_return;
     }
-    try {
-        co_await send_records(&*own);
+    const std::string failure = co_await failure_of(send_records(&*own));
+    if (failure.empty()) {
         co_return;
-    } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
-        context.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
-                         fmt::format("sending a snapshot of group {}: {}", group_.name(), e.what()),
-                         {{"group", group_.name()}, {"reason", e.what()}});
     }
+    context.loop.log(net::log_level::error, raft_component, "raft_snapshot_failed",
+                     fmt::format("sending a snapshot of group {}: {}", group_.name(), failure),
+                     {{"group", group_.name()}, {"reason", failure}});
     store_.save(false); // save a new snapshot, since the file may be damaged or missing
     co_await net::sleep_for(std::chrono::seconds(1));
 }

@@ -52,9 +52,7 @@ namespace {
             file_records saved = co_await file_records::open(path);
             co_return std::make_unique<file_records>(std::move(saved));
         } catch (const std::system_error& e) {
-            if (net::is_canceled(e.code())) {
-                throw;
-            }
+            rethrow_if_canceled(e);
             if (e.code() == std::errc::no_such_file_or_directory) {
                 throw_error(errc::unreadable_data, path + " is missing");
             }
@@ -147,9 +145,7 @@ net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder re
     try {
         snapshot_bytes_ = co_await write_records(&context, &records, path());
     } catch (const std::system_error& e) {
-        if (net::is_canceled(e.code())) {
-            throw;
-        }
+        rethrow_if_canceled(e);
         failure = e.what();
     }
     if (!failure.empty()) {
@@ -191,7 +187,7 @@ net::task<> write_backup(hosted_group* of, std::string to, net::nanoseconds time
                                            of->name(), of->failure()),
                                {{"group", of->name()}, {"reason", of->failure()}});
     } else {
-        co_await of->catch_up(timeout);
+        co_await or_throw(of->catch_up(timeout));
     }
     snapshot_encoder records(of->point(), of->state().snapshot());
     if (to.empty()) {

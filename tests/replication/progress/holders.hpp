@@ -1,0 +1,19 @@
+// Counts the copies of batches, as a wait for a consistency level does.
+#pragma once
+
+#include <phoenix/replication/shard/progress/ack_exchange.hpp>
+
+#include <algorithm>
+#include <cstddef>
+
+namespace phoenix::replication::testing {
+
+/// Returns the number of other nodes that have joined all of `batches`, and have skipped nothing.
+[[nodiscard]] inline std::size_t count_holders(const ack_exchange& acks,
+                                               const crdt::version_vector& batches) {
+    return static_cast<std::size_t>(std::ranges::count_if(acks.peers().all(), [&](const auto& each) {
+        return batches.leq(each.second.has.entries()) && acks.has_applied_all(node_id(each.first));
+    }));
+}
+
+} // namespace phoenix::replication::testing
