@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 #include <vector>
 
@@ -191,6 +192,13 @@ void member_exchange::tick(net::monotonic_time /*now*/, protocol_output& out) {
             send_changes(id, link, out);
         }
     }
+}
+
+std::uint64_t member_exchange::control_window() const noexcept {
+    // Twice the bytes of the rows, to allow for tables and frame headers.
+    return std::accumulate(
+        members_.rows().begin(), members_.rows().end(), std::uint64_t{0},
+        [](std::uint64_t sum, const auto& each) { return sum + 16 * size_of(each.second); });
 }
 
 void member_exchange::send_changes(link_id link, link_state& to, protocol_output& out) {

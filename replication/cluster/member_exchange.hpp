@@ -32,6 +32,8 @@ public:
     void link_down(net::monotonic_time now, link_id link) noexcept override;
     void receive(net::monotonic_time now, link_id link, const codec::received_frame& frame) override;
     void tick(net::monotonic_time now, protocol_output& out) override;
+    /// The whole list is sent at once, because it must arrive before the first ack.
+    [[nodiscard]] std::uint64_t control_window() const noexcept override;
 
     /// Throws if a peer names a replica with an impossible incarnation.
     using incarnation_check =

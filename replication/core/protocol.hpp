@@ -161,6 +161,9 @@ public:
     /// that keeps only a few frames in flight can rely on that margin. Called whenever a link comes up.
     [[nodiscard]] virtual std::uint64_t bulk_window() const noexcept { return 0; }
 
+    /// Like bulk_window(), for the control lane and session_options::control_bytes_max.
+    [[nodiscard]] virtual std::uint64_t control_window() const noexcept { return 0; }
+
     /// True if this protocol also gets links to admin clients. An admin client (admin_client.hpp) is a process that
     /// inspects a node's objects without joining the cluster. Clients (client.hpp) are admin clients, too.
     [[nodiscard]] virtual bool serves_admin_clients() const noexcept { return false; }

@@ -63,11 +63,9 @@ void protocol_host::add(protocol& added) {
 void protocol_host::link_up(net::monotonic_time now, session& added, bool is_held_back) {
     const link_id link = link_of(added);
     const link_peer peer = describe_peer(added);
-    std::uint64_t windows = 0;
     for (const hosted& each : protocols_) {
-        windows += capped(each.self->bulk_window());
+        added.widen(capped(each.self->control_window()), capped(each.self->bulk_window()));
     }
-    added.set_bulk_window(windows);
     try {
         for (const hosted& each : protocols_) {
             if (peer.is_admin_client() ? each.self->serves_admin_clients()

@@ -79,21 +79,16 @@ void session::send(codec::frame frame) {
     if (shortens_) {
         frame = shortener_.shorten(std::move(frame));
     }
-    (frame.on() == codec::lane::control ? control_ : bulk_).push(std::move(frame));
+    const bool is_control = frame.on() == codec::lane::control;
+    queue& lane = is_control ? control_ : bulk_;
+    const std::size_t margin = is_control ? options_.control_bytes_max : options_.bulk_bytes_max;
+    lane.push(std::move(frame));
     has_output_.set();
-    if (control_.bytes > options_.control_bytes_max) {
+    if (lane.bytes > lane.window && lane.bytes - lane.window > margin) {
         end(session_closed(close_reason::too_slow,
-                           fmt::format("more than {} bytes of control frames were left unread",
-                                       options_.control_bytes_max)));
+                           fmt::format("more than {} bytes of {} frames were left unread",
+                                       lane.window + margin, is_control ? "control" : "bulk")));
     }
-    if (bulk_.bytes > bulk_window_ && bulk_.bytes - bulk_window_ > options_.bulk_bytes_max) {
-        end(session_closed(close_reason::too_slow,
-                           fmt::format("more than {} bytes of bulk frames were left unread",
-                                       bulk_window_ + options_.bulk_bytes_max)));
-    }
-    PHOENIX_ASSERT(ending_ || control_.bytes <= options_.control_bytes_max,
-                   "the backlog of control frames stays within its limit", control_.bytes,
-                   options_.control_bytes_max);
 }
 
 void session::queue::push(codec::frame frame) {

@@ -77,8 +77,11 @@ public:
     /// Shares the work of shortening batches with other sessions. `cache` must outlive all calls of send().
     void use_cache(codec::short_batch_cache& cache) noexcept { shortener_.use_cache(cache); }
 
-    /// Lets this many bytes of bulk frames wait, in addition to session_options::bulk_bytes_max.
-    void set_bulk_window(std::uint64_t bytes) noexcept { bulk_window_ = bytes; }
+    /// Lets this many more bytes wait in each lane, in addition to the limits of session_options.
+    void widen(std::uint64_t control, std::uint64_t bulk) noexcept {
+        control_.window += control;
+        bulk_.window += bulk;
+    }
 
     /// Ends the session: drops queued bulk frames, and tries for at most session_options::close_timeout to
     /// send the reason to the peer. run() then throws. Does nothing if the session is ending already.
@@ -161,16 +164,15 @@ private:
     struct queue {
         std::deque<codec::frame> frames;
         std::size_t bytes = 0;
+        std::uint64_t window = 0;
 
         void push(codec::frame frame);
         [[nodiscard]] codec::frame pop();
     };
 
-    /// At most session_options::control_bytes_max bytes, unless the session is ending.
+    /// Each has at most its window plus the limit of session_options, unless the session is ending.
     queue control_;
-    /// At most `bulk_window_` plus session_options::bulk_bytes_max bytes.
     queue bulk_;
-    std::uint64_t bulk_window_ = 0;
     net::event has_output_;
 
     bool shortens_;
