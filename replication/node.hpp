@@ -41,6 +41,7 @@
 #include <phoenix/replication/cluster/failure_detector_options.hpp>
 #include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/consistency_level.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/keyspace/keyspace.hpp>
 #include <phoenix/replication/member_service.hpp>
 #include <phoenix/replication/node_status.hpp>
@@ -357,14 +358,8 @@ public:
     /// they arrive in a state transfer.
     template <class Change>
     void batch(Change&& change) {
-        struct keeper {
-            ~keeper() { objects.keep_together(); }
-
-            object_store& objects;
-        };
-
         // If change() throws, the changes that it has made are kept together, too.
-        const keeper at_end{objects_};
+        const scope_exit at_end([this] { objects_.keep_together(); });
         std::forward<Change>(change)();
     }
 

@@ -50,10 +50,10 @@ private:
         return node_.read_barrier(wanted, timeout);
     }
 
-    net::task<result<acknowledgements>> acknowledge_writes(bool has_own_delta,
+    net::task<result<acknowledgements>> acknowledge_writes(const object_type& type, bool has_own_delta,
                                                            const consistency_level& wanted,
                                                            net::nanoseconds timeout) override {
-        return detail::acknowledge_writes(&node_, 0, has_own_delta, wanted, timeout);
+        return detail::acknowledge_writes(&node_, type.id(), has_own_delta, wanted, timeout);
     }
 
     node& node_;

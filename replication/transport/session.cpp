@@ -2,7 +2,6 @@
 
 #include <phoenix/codec/frame_compression.hpp>
 #include <phoenix/codec/session_messages.hpp>
-#include <phoenix/config.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>

@@ -37,7 +37,8 @@ public:
     /// Waits until the writes made so far meet a level. `has_own_delta` is false if the last write may have changed
     /// nothing; the writes of other nodes must then meet the level, too.
     [[nodiscard]] virtual net::task<result<acknowledgements>>
-    acknowledge_writes(bool has_own_delta, const consistency_level& wanted, net::nanoseconds timeout) = 0;
+    acknowledge_writes(const object_type& type, bool has_own_delta, const consistency_level& wanted,
+                       net::nanoseconds timeout) = 0;
 };
 
 struct field_context {

@@ -104,7 +104,7 @@ net::task<bool> field_slot::confirm_epoch(net::nanoseconds timeout) {
         tiers_->cell.seed();
         if (context_.has_disk) {
             const result<acknowledgements> kept = co_await context_.host.acknowledge_writes(
-                true, consistency_level::local.durable(), context_.time_left(deadline));
+                *field_.stored, true, consistency_level::local.durable(), context_.time_left(deadline));
             if (!kept) {
                 co_return false;
             }

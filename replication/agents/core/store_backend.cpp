@@ -35,8 +35,8 @@ net::task<result<>> store_backend::confirm(bool has_own_delta, consistency_level
                                            consistency_level wanted, net::monotonic_time deadline) {
     result<acknowledgements> found;
     if (!promised.is_local()) {
-        found =
-            co_await context_.host.acknowledge_writes(has_own_delta, promised, context_.time_left(deadline));
+        found = co_await context_.host.acknowledge_writes(*field_.stored, has_own_delta, promised,
+                                                          context_.time_left(deadline));
     }
     if (!found) {
         const std::size_t disks = std::max<std::size_t>(promised.node_count(), 1);
@@ -45,8 +45,8 @@ net::task<result<>> store_backend::confirm(bool has_own_delta, consistency_level
             fmt::format("expected the update on {} disk{}; {}", disks, disks == 1 ? "" : "s", found.reason));
     }
     if (!wanted.is_local()) {
-        found =
-            co_await context_.host.acknowledge_writes(has_own_delta, wanted, context_.time_left(deadline));
+        found = co_await context_.host.acknowledge_writes(*field_.stored, has_own_delta, wanted,
+                                                          context_.time_left(deadline));
     }
     co_return found;
 }
