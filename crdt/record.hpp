@@ -63,8 +63,11 @@ struct record_digest {
         const std::uint64_t found = in.read_varint();
         byte_reader frame = in.read_frame();
         std::uint64_t index = 0;
+        const auto has_next = [&] {
+            return index++ < found;
+        };
         record_digest made{
-            {(index++ < found ? std::optional<Digest>(read_value<Digest>(frame)) : std::nullopt)...}};
+            {(has_next() ? std::optional<Digest>(read_value<Digest>(frame)) : std::nullopt)...}};
         frame.skipping_unknown_members().finish_struct(sizeof...(Digest), found);
         return made;
     }

@@ -5,6 +5,8 @@
 //   const auto route = finish_table(builder, CreateRoute(builder, 20));
 //   routes.update([&](auto map) { map.put("api", route); });
 //   (*routes->find("api"))->weight();
+//
+// This header uses the program's own copy of FlatBuffers, which must be on the include path.
 #pragma once
 
 #include <phoenix/crdt/encoded.hpp>
