@@ -33,6 +33,11 @@ if(PHOENIX_TESTS)
       target_compile_options(phoenix_tests_${folder} PRIVATE -O0
         $<$<BOOL:${PHOENIX_FUZZERS}>:-fno-sanitize=fuzzer-no-link>)
     endforeach()
+    if(PHOENIX_SANITIZE STREQUAL "thread" AND NOT PHOENIX_NET_ONLY)
+      foreach(library IN ITEMS codec crdt node keyspace agents)
+        target_compile_options(phoenix_${library} PRIVATE -O0)
+      endforeach()
+    endif()
     if(PHOENIX_EXAMPLES AND PHOENIX_SANITIZE MATCHES "address")
       get_property(programs DIRECTORY "${PROJECT_SOURCE_DIR}/examples" PROPERTY BUILDSYSTEM_TARGETS)
       foreach(program IN ITEMS ${programs} example_peer example_resp_client example_bench example_phoenix_bench
