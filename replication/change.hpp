@@ -28,10 +28,16 @@ enum class change_kind : std::uint8_t {
     expired, ///< the deadline has passed
 };
 
-/// The difference (crdt/diff.hpp) between an object's value and the value that the subscriber has seen last. After a
-/// removal or an expiry, it lists the whole former content. Valid during the callback.
+namespace detail {
 template <class Value>
-struct change_event : crdt::diff<Value> {
+using event_diff = std::conditional_t<crdt::lattice<Value>, crdt::diff<Value>, crdt::value_diff<Value>>;
+}
+
+/// The difference (crdt/diff.hpp) between an object's value and the value that the subscriber has seen last. After a
+/// removal or an expiry, it lists the whole former content. For a field with a plain value, it has `before` and
+/// `after`. Valid during the callback.
+template <class Value>
+struct change_event : detail::event_diff<Value> {
     change_kind kind = change_kind::changed;
     std::string_view key;
 };

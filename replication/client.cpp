@@ -7,16 +7,6 @@
 
 namespace phoenix::replication {
 
-namespace {
-
-[[nodiscard]] client_copy::subscribers::callback to_copy_callback(change_callback callback) {
-    return [call = std::move(callback)](const stored_object& object) {
-        call({.object = object, .elsewhere = true});
-    };
-}
-
-} // namespace
-
 void client_options::validate() const {
     constexpr options_check expect("client_options");
     expect(!members.empty(), "members", "at least one address");
@@ -50,11 +40,11 @@ const object_store& client::objects() const noexcept {
 }
 
 subscription client::on_change(change_callback callback) {
-    return impl_->copy().subscribe(to_copy_callback(std::move(callback)));
+    return changes().subscribe(std::move(callback));
 }
 
-subscription client::subscribe(const object_type& type, std::string key, change_callback callback) {
-    return impl_->copy().subscribe(type, std::move(key), to_copy_callback(std::move(callback)));
+change_feed& client::changes() noexcept {
+    return impl_->changes();
 }
 
 std::uint64_t client::cluster_time() const noexcept {

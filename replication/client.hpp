@@ -29,8 +29,10 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -123,7 +125,17 @@ public:
     /// The copy, including expired objects. Valid until the caller is suspended.
     [[nodiscard]] const object_store& objects() const noexcept;
 
-    /// Calls `callback` for every object that changes. A removed object is reported with an empty state.
+    /// Like node::on_change() for a prefix. `on_loaded` refers to the present copy, which is empty before caught_up().
+    template <crdt::delta_crdt T, class Callback>
+    [[nodiscard]] subscription on_change(std::string prefix, Callback callback,
+                                         std::function<void()> on_loaded = {}) {
+        type_registry::declare_opened<T>();
+        return detail::watch_prefix<stored_type<T>>(changes(), objects().types().at<stored_type<T>>(),
+                                                    std::move(prefix), std::move(callback),
+                                                    std::move(on_loaded));
+    }
+
+    /// Calls `callback` for every object that changes or expires. A removed object is reported with an empty state.
     [[nodiscard]] subscription on_change(change_callback callback);
 
     /// Returns the member's time in microseconds since 1970, late by the delay of the link; 0 before the first link.
@@ -142,7 +154,7 @@ private:
     friend class client_object;
 
     [[nodiscard]] net::task<result<>> write(codec::client_write message, const client_write_options& options);
-    [[nodiscard]] subscription subscribe(const object_type& type, std::string key, change_callback callback);
+    [[nodiscard]] change_feed& changes() noexcept;
 
     std::unique_ptr<detail::client_impl> impl_;
 };
@@ -180,12 +192,18 @@ public:
 
     [[nodiscard]] const value_type* operator->() const { return &read(); }
 
-    /// Calls callback(state) after changes. An expiry causes a call only when the members delete the object.
+    /// Like object::on_change(). After a switch to another member, it reports the difference between the two copies.
     template <class Callback>
     [[nodiscard]] subscription on_change(Callback callback) const {
-        return owner_->subscribe(
-            *type_, key_,
-            [handle = *this, call = std::move(callback)](const change&) mutable { call(handle.read()); });
+        if constexpr (std::is_invocable_v<Callback&, const value_type&>) {
+            return detail::subscribe(
+                owner_->changes(), *type_, key_,
+                [handle = *this, call = std::move(callback)](const change&) mutable { call(handle.read()); });
+        } else {
+            return detail::watch_object<stored_type<T>>(owner_->changes(), *type_, key_,
+                                                        owner_->objects().read<stored_type<T>>(key_),
+                                                        owner_->cluster_time(), std::move(callback));
+        }
     }
 
     /// Lets the member apply an operation. The member replaces its timestamps, so they may be left empty.

@@ -35,8 +35,9 @@ void check_policies(const agents::schema& declared, const node_options& options)
 /// Connects a field_service to its node.
 class hosted_agents final : public agents::detail::field_service {
 public:
-    hosted_agents(net::loop& owner, node& host, raft::raft_service& groups, const agents::schema& declared)
-        : field_service(owner, host.objects(), groups, declared, host.options().cache,
+    hosted_agents(net::loop& owner, node& host, change_feed& changes, raft::raft_service& groups,
+                  const agents::schema& declared)
+        : field_service(owner, host.objects(), changes, groups, declared, host.options().cache,
                         !host.options().directory.empty()),
           node_(host) {}
 
@@ -66,7 +67,7 @@ private:
 node::node(net::loop& owner, const node_options& options, const agents::schema& schema)
     : node(owner, schema.types().with_opened_types(), options) {
     check_policies(schema, options);
-    const auto added = std::make_shared<hosted_agents>(owner, *this, services_->groups(), schema);
+    const auto added = std::make_shared<hosted_agents>(owner, *this, changes_, services_->groups(), schema);
     add(added);
     services_->agents = added.get();
 }

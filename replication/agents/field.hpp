@@ -22,6 +22,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/agents/computed.hpp>
 #include <phoenix/replication/agents/core/field_base.hpp>
+#include <phoenix/replication/agents/core/field_copy.hpp>
 #include <phoenix/replication/agents/core/slot_of.hpp>
 #include <phoenix/replication/consistency_level.hpp>
 
@@ -153,6 +154,22 @@ public:
         return agents::computed<T, derived>(slot(), std::move(compute), &cache, std::move(size_of));
     }
 
+    // --- Notifications.
+
+    /// Calls callback(value) or callback(value, change_event) with the value that this node holds, unless the field is
+    /// empty, and then after each change and at the end of the TTL. docs/guides/events.md has the details for each
+    /// tier. The subscription keeps a copy of the value, and keeps the field open: end it before the node is destroyed.
+    template <class Callback>
+    [[nodiscard]] subscription on_change(Callback callback) const {
+        if constexpr (std::is_invocable_v<Callback&, const T&>) {
+            return watch([callback = std::move(callback)](const T& value, const change_event<T>&) mutable {
+                callback(value);
+            });
+        } else {
+            return watch(std::move(callback));
+        }
+    }
+
     // --- Conflicts. While one is unresolved, reads return the latest write, and updates are rejected.
 
     /// Returns the conflict that the field's strategy has left unresolved, if there is one. Fails like read().
@@ -236,6 +253,16 @@ private:
         std::unique_ptr<detail::field_operation> change(
             new Operation(target, std::forward<Argument>(argument)));
         return target.update(std::move(change), wanted, timeout);
+    }
+
+    [[nodiscard]] subscription watch(std::function<void(const T&, const change_event<T>&)> callback) const {
+        using copy = detail::field_copy<T>;
+        return replication::detail::event_subscriber<copy>::make(std::move(callback), [this](auto guarded) {
+            return copy::follow(*this, [source = replication::detail::event_source<copy>(),
+                                        guarded](const replication::detail::shared_patch& patch) mutable {
+                source.apply(*patch, guarded);
+            });
+        });
     }
 
     /// Reads the field, and returns the result of `use(value)`. The value is null if the field is empty.

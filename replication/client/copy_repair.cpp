@@ -91,11 +91,11 @@ void copy_repair::replace(field_element key_hash, const codec::object_copy& thei
         return;
     }
     if (theirs.hash != 0) {
-        copy_.repair(
+        copy_.store(
             {codec::copy_action::replace, theirs.type, std::string(key_text(theirs.key)), std::move(state)});
     } else if (const std::optional<std::size_t> index = index_.find(key_hash)) {
         const stored_object& ours = copy_.objects().at(*index);
-        copy_.repair({codec::copy_action::erase, ours.type().id(), std::string(ours.key())});
+        copy_.store({codec::copy_action::erase, ours.type().id(), std::string(ours.key())});
     }
     ++replaced_;
 }

@@ -11,17 +11,14 @@ class [[nodiscard]] subscription {
 public:
     subscription() = default;
 
+    /// Owns `callback`. The source of the notifications must keep only weak references to it.
+    explicit subscription(std::shared_ptr<void> callback) noexcept : callback_(std::move(callback)) {}
+
     [[nodiscard]] bool is_active() const noexcept { return callback_ != nullptr; }
 
     void end() noexcept { callback_.reset(); }
 
 private:
-    template <class Event>
-    friend class callback_list;
-    friend class rpc_protocol;
-
-    explicit subscription(std::shared_ptr<void> callback) noexcept : callback_(std::move(callback)) {}
-
     std::shared_ptr<void> callback_;
 };
 

@@ -6,6 +6,7 @@
 #include <phoenix/net/event_timer.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/turn_budget.hpp>
+#include <phoenix/net/when_all.hpp>
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
@@ -88,10 +89,12 @@ client_impl::client_impl(net::loop& owner, type_registry types, client_options o
     : loop_(owner), types_(std::move(types)), options_(std::move(options)),
       identity_(handshake_of(options_, types_)), credentials_(credentials_of(identity_)),
       handshaker_(owner, identity_, options_.session, *this, counters_, credentials_.get()),
-      copy_(types_, options_.frames, [this](const std::exception_ptr& failure) {
-          loop_.log(net::log_level::error, client_component, "callback_failed",
-                    "a subscriber's callback failed: " + net::message_of(failure));
-      }) {
+      copy_(types_, options_.frames,
+            [this](object_store& complete) {
+                complete.set_wall_clock([this] { return cluster_time(); });
+                subscribers_.replace_store(complete);
+            }),
+      subscribers_(owner, copy_.objects(), [] { return false; }, client_component) {
     // The incarnation stays the same, so that a new link replaces one whose end the member has not noticed.
     owner.random_bytes(std::as_writable_bytes(std::span(&identity_.self.incarnation, 1)));
     identity_.self.incarnation |= 1U;
@@ -115,6 +118,10 @@ net::task<> client_impl::run() {
             }
         }
     });
+    co_await net::when_all(keep_link(), subscribers_.run());
+}
+
+net::task<> client_impl::keep_link() {
     backoff pauses(loop_, options_.session.first_pause, options_.session.longest_pause);
     for (std::uint64_t index = loop_.random();; ++index) {
         const std::uint64_t copies = status_.copies;
@@ -150,6 +157,8 @@ void client_impl::record_failure(const std::string& address, const std::exceptio
     if (net::loop::is_cancellation(failure)) {
         std::rethrow_exception(failure);
     }
+    // A part of an invalid frame may have been applied.
+    subscribers_.notify(false);
     const std::string reason = net::message_of(failure);
     status_.last_failure = address + ": " + reason;
     loop_.log(net::log_level::warning, client_component, "member_unavailable",
@@ -221,6 +230,7 @@ void client_impl::received(session& /*from*/, const codec::received_frame& frame
         throw_error(errc::protocol_violation, "expected objects or an answer from the member, found " +
                                                   std::string(codec::to_string(kind)));
     }
+    subscribers_.notify(false);
 }
 
 // --- The copy.

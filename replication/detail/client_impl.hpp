@@ -9,6 +9,7 @@
 #include <phoenix/replication/client/client_copy.hpp>
 #include <phoenix/replication/client/copy_repair.hpp>
 #include <phoenix/replication/shard/consistency/quorum.hpp>
+#include <phoenix/replication/shard/notifier.hpp>
 #include <phoenix/replication/transport/handshaker.hpp>
 #include <phoenix/replication/transport/link_credentials.hpp>
 #include <phoenix/replication/transport/session.hpp>
@@ -38,6 +39,8 @@ public:
 
     [[nodiscard]] client_copy& copy() noexcept { return copy_; }
 
+    [[nodiscard]] change_feed& changes() noexcept { return subscribers_.changes(); }
+
     void repair_now() noexcept { repair_due_.set(); }
 
     void replace_credentials(const net::tls_credentials& credentials);
@@ -59,6 +62,7 @@ private:
         net::event ended;
     };
 
+    [[nodiscard]] net::task<> keep_link();
     /// Tries each address of a name once.
     [[nodiscard]] net::task<> try_name(std::string name);
     /// Opens and serves a link. Throws the reason for its end.
@@ -97,6 +101,7 @@ private:
     mesh_counters counters_;
     handshaker handshaker_;
     client_copy copy_;
+    notifier subscribers_;
     phase phase_ = phase::created;
     /// Has only the counters and the last failure.
     client_status status_;

@@ -11,6 +11,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <system_error>
 #include <utility>
 
@@ -40,6 +41,7 @@ service_host::~service_host() {
 
 void service_host::attach(node_impl& core) {
     core_ = &core;
+    groups_.set_scheduler(std::bind_front(&change_feed::defer, &core.data().subscribers().changes()));
     add(groups_);
     if (std::optional<member_options> list = options_.raft_members) {
         if (list->directory.empty()) {

@@ -75,7 +75,7 @@ public:
                                                      std::optional<log_index> expected = std::nullopt,
                                                      net::nanoseconds timeout = default_timeout);
 
-    /// The group, for its status, members and backups.
+    /// The group, for its status, leader, members and backups.
     [[nodiscard]] raft::group group() const noexcept { return group_; }
 
 private:

@@ -3,6 +3,7 @@
 #include <phoenix/net/error.hpp>
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/cluster/cluster_clock.hpp>
+#include <phoenix/replication/core/scope_exit.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -43,7 +44,16 @@ void notifier::notify(bool has_sent) {
     }
 }
 
+void notifier::replace_store(object_store& next) {
+    check_deadlines();
+    while (!changes_.empty()) {
+        deliver();
+    }
+    changes_.replace_store(next);
+}
+
 net::task<> notifier::run() {
+    const scope_exit at_end([this] { next_expiry_.set(net::no_deadline); });
     for (;;) {
         co_await is_due_.wait();
         is_due_.reset();
@@ -59,7 +69,7 @@ net::task<> notifier::run() {
 
 void notifier::deliver() {
     const auto log_failed = [this](const std::exception_ptr& thrown) {
-        loop_.log(net::log_level::error, node_component, "callback_failed",
+        loop_.log(net::log_level::error, log_component_, "callback_failed",
                   "a subscriber's callback failed: " + net::message_of(thrown));
     };
     const net::monotonic_time begun = loop_.backend().now();

@@ -17,13 +17,16 @@
 #include <phoenix/replication/shard/store/change_feed.hpp>
 #include <phoenix/replication/transport/protocol_host.hpp>
 
+#include <string_view>
+
 namespace phoenix::replication::detail {
 
 class notifier {
 public:
     /// `owner` and `objects` must outlive the notifier. `has_unsent` returns true while frames wait for the kernel.
-    notifier(net::loop& owner, object_store& objects, std::function<bool()> has_unsent)
-        : loop_(owner), has_unsent_(std::move(has_unsent)),
+    notifier(net::loop& owner, object_store& objects, std::function<bool()> has_unsent,
+             std::string_view log_component = node_component)
+        : loop_(owner), log_component_(log_component), has_unsent_(std::move(has_unsent)),
           changes_(objects, [this] { next_turn_.set(loop_.now()); }), next_turn_(owner, is_due_),
           next_expiry_(owner, is_due_) {}
 
@@ -34,6 +37,9 @@ public:
     /// Calls the subscribers now, or in a later turn if this turn sends frames that must not wait (`has_sent`).
     void notify(bool has_sent);
 
+    /// Delivers all notifications, and then calls change_feed::replace_store().
+    void replace_store(object_store& next);
+
     /// Delivers postponed notifications. Runs until the task is cancelled.
     [[nodiscard]] net::task<> run();
 
@@ -42,6 +48,7 @@ private:
     void deliver();
 
     net::loop& loop_;
+    const std::string_view log_component_;
     const std::function<bool()> has_unsent_;
     change_feed changes_;
     peer_feed peers_;

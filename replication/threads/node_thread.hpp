@@ -26,6 +26,7 @@
 #include <functional>
 #include <future>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -35,6 +36,16 @@ namespace phoenix::replication {
 namespace detail {
 class thread_host;
 }
+
+namespace agents {
+template <class T>
+class field;
+
+namespace detail {
+template <class T>
+class field_copy;
+}
+} // namespace agents
 
 struct thread_options {
     /// The number of calls and writes that may wait, from 2 to 2^24, rounded up to a power of two. It also limits the
@@ -125,6 +136,24 @@ public:
                 subscription following = feed<stored>(owner, changes, sink, {.key = key});
                 sink.complete();
                 return following;
+            }));
+    }
+
+    /// Views a field of any tier, as in `view_of(&worker_state::region, "7")`, and keeps it open. The result is a
+    /// view<T>. It shows the values that field::on_change() reports, so its reads are not linearizable. Also throws
+    /// like node::open_agent().
+    template <class State, class T>
+    [[nodiscard]] basic_view<pinned<T>> view_of(agents::field<T> State::* member, std::string agent_id) {
+        using copy = agents::detail::field_copy<T>;
+        // The source has a handle of its own, so that a local field keeps its value while the view starts anew.
+        return basic_view<pinned<T>>(
+            open_view([member, id = std::move(agent_id), field = std::optional<agents::field<T>>()](
+                          node& owner, change_feed&, detail::view_sink& sink) mutable {
+                field.emplace(owner.open_agent<State>(id).*member);
+                sink.begin(std::make_unique<detail::object_copy<copy>>(copy()));
+                return copy::follow(
+                    *field, [&sink](const detail::shared_patch& patch) { sink.add(patch); },
+                    [&sink] { sink.complete(); });
             }));
     }
 

@@ -20,6 +20,7 @@
 #include <filesystem>
 #include <future>
 #include <iostream>
+#include <set>
 #include <sstream>
 #include <thread>
 
@@ -167,6 +168,53 @@ net::task<> use_lock(node& node) {
 }
 
 // --- The guides.
+
+net::task<> use_events(node& node) {
+    co_await node.caught_up();
+    std::set<std::string> pool;
+    auto backends = node.open<set<std::string>>("backends");
+    const subscription watching = backends.on_change([&](const auto& /*all*/, const auto& event) {
+        pool.insert(event.added.begin(), event.added.end());
+        for (const std::string& name : event.removed) {
+            pool.erase(name);
+        }
+    });
+
+    int closed = 0;
+    bool is_loaded = false;
+    const auto on_room = [&](const auto& /*guests*/, const auto& event) {
+        if (event.kind == change_kind::expired) {
+            std::cout << event.key << " has closed\n";
+            ++closed;
+        }
+    };
+    const subscription rooms = node.on_change<set<std::string>>("room:", on_room, [&] { is_loaded = true; });
+
+    bool is_leader = false;
+    const raft::group group = node.open_kv("settings").group();
+    const subscription leaders =
+        group.on_leader([&](const raft::leader_status& status) { is_leader = status.is_leader; });
+
+    co_await settle();
+    const auto add_ann = [](auto names) {
+        names.add("ann");
+    };
+    backends.update(add_ann);
+    auto lobby = node.open<set<std::string>>("room:lobby");
+    lobby.update(add_ann);
+    lobby.expire_after(5s);
+
+    std::vector<std::string> keys;
+    key_page page;
+    do {
+        page = co_await node.list<set<std::string>>("room:", page.next);
+        keys.insert(keys.end(), page.keys.begin(), page.keys.end());
+    } while (page.next != 0);
+
+    co_await net::sleep_for(10s);
+    BOOST_TEST((pool.size() == 1 && keys.size() == 1 && is_loaded && closed == 1));
+    BOOST_TEST(is_leader == (group.status().role == raft::role::leader));
+}
 
 struct address {
     static constexpr bool is_memberwise = true;
@@ -333,6 +381,10 @@ BOOST_AUTO_TEST_CASE(structs_and_records_are_replicated) {
 
 BOOST_AUTO_TEST_CASE(a_state_machine_reserves_numbers) {
     on_three_nodes(use_state_machine);
+}
+
+BOOST_AUTO_TEST_CASE(subscribers_get_events) {
+    on_three_nodes(use_events);
 }
 
 BOOST_AUTO_TEST_CASE(a_keyspace_reads_its_writes) {

@@ -33,6 +33,15 @@ struct cache_service::parts {
     void observe_node();
     void receive_promise(net::monotonic_time now, link_id link, const codec::cache_promise& message);
 
+    [[nodiscard]] net::task<result<>> update(codec::cache_request request, net::nanoseconds timeout) {
+        return shared.is_watched(request.key) ? update_and_fetch(std::move(request), timeout)
+                                              : client.update(std::move(request), timeout);
+    }
+
+    /// Lets the observer see the update, or a later one, before it returns.
+    [[nodiscard]] net::task<result<>> update_and_fetch(codec::cache_request request,
+                                                       net::nanoseconds timeout);
+
     detail::cache_context shared;
     detail::authority authority{shared};
     detail::cache_owner owner{shared, authority};
@@ -78,7 +87,7 @@ net::task<std::optional<cache_entry>> cache_service::get(std::string key, net::n
 
 net::task<result<>> cache_service::put(std::string key, std::vector<std::byte> value, net::nanoseconds ttl,
                                        net::nanoseconds timeout) {
-    return parts_->client.update(
+    return parts_->update(
         {.action = codec::cache_action::put, .key = std::move(key), .value = std::move(value), .ttl = ttl},
         timeout);
 }
@@ -86,16 +95,43 @@ net::task<result<>> cache_service::put(std::string key, std::vector<std::byte> v
 net::task<result<>> cache_service::put_if(std::string key, std::uint64_t version,
                                           std::vector<std::byte> value, net::nanoseconds ttl,
                                           net::nanoseconds timeout) {
-    return parts_->client.update({.action = codec::cache_action::put_if,
-                                  .key = std::move(key),
-                                  .value = std::move(value),
-                                  .version = version,
-                                  .ttl = ttl},
-                                 timeout);
+    return parts_->update({.action = codec::cache_action::put_if,
+                           .key = std::move(key),
+                           .value = std::move(value),
+                           .version = version,
+                           .ttl = ttl},
+                          timeout);
 }
 
 net::task<result<>> cache_service::remove(std::string key, net::nanoseconds timeout) {
-    return parts_->client.update({.action = codec::cache_action::invalidate, .key = std::move(key)}, timeout);
+    return parts_->update({.action = codec::cache_action::invalidate, .key = std::move(key)}, timeout);
+}
+
+net::task<result<>> cache_service::parts::update_and_fetch(codec::cache_request request,
+                                                           net::nanoseconds timeout) {
+    const net::monotonic_time deadline = net::later(shared.now(), timeout);
+    const std::string key = request.key;
+    result<> updated = co_await client.update(std::move(request), timeout);
+    if (updated && shared.store.find(key, shared.now()) == nullptr) {
+        [[maybe_unused]] const auto fetched = co_await client.fetch(key, deadline - shared.now());
+    }
+    co_return updated;
+}
+
+void cache_service::set_observer(cache_observer& observer) noexcept {
+    parts_->shared.observer = &observer;
+}
+
+bool cache_service::refresh(const std::string& key) {
+    if (owner_of(key) != parts_->shared.self.node) {
+        return parts_->client.prefetch(key);
+    }
+    parts_->owner.report(parts_->shared.now(), key);
+    return true;
+}
+
+net::nanoseconds cache_service::lease() const noexcept {
+    return parts_->shared.options.lease;
 }
 
 node_id cache_service::owner_of(std::string_view key) const noexcept {
@@ -175,6 +211,9 @@ void cache_service::receive(net::monotonic_time /*now*/, link_id link, const cod
         } else {
             shared.store.erase(message.key);
             shared.send(link, codec::cache_revocation{.lease = message.lease, .is_confirmation = true});
+            if (shared.is_watched(message.key)) {
+                refresh(message.key);
+            }
         }
     } else {
         parts_->receive_promise(now, link, codec::decode<codec::cache_promise>(frame, {}));

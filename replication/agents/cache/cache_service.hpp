@@ -15,6 +15,7 @@
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/agents/cache/cache_entry.hpp>
+#include <phoenix/replication/agents/cache/cache_observer.hpp>
 #include <phoenix/replication/agents/cache/cache_options.hpp>
 #include <phoenix/replication/agents/cache/cache_status.hpp>
 #include <phoenix/replication/core/protocol.hpp>
@@ -67,6 +68,16 @@ public:
 
     /// Removes the entry and all copies. The outcomes are those of put().
     [[nodiscard]] net::task<result<>> remove(std::string key, net::nanoseconds timeout);
+
+    /// Sets the only observer, which must live as long as the node runs.
+    void set_observer(cache_observer& observer) noexcept;
+
+    /// Asks the owner for a watched key, which also renews the lease. The observer gets the answer, if one arrives.
+    /// Returns false if the owner cannot be asked now.
+    bool refresh(const std::string& key);
+
+    /// Returns cache_options::lease.
+    [[nodiscard]] net::nanoseconds lease() const noexcept;
 
     /// Returns the id of the key's owner, according to this node's member list; 0 before the node runs.
     [[nodiscard]] node_id owner_of(std::string_view key) const noexcept;

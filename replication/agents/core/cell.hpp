@@ -10,6 +10,7 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
@@ -203,6 +204,12 @@ public:
     void join(const cell& theirs) {
         mark_ = std::max(mark_, theirs.mark_);
         body_.join(theirs.body_);
+    }
+
+    /// Like join(), and returns the change of state().
+    [[nodiscard]] auto join_and_diff(const cell& theirs) {
+        mark_ = std::max(mark_, theirs.mark_);
+        return crdt::join_and_diff(body_, theirs.body_);
     }
 
     [[nodiscard]] bool leq(const cell& theirs) const {

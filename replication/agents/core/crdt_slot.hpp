@@ -40,8 +40,11 @@ private:
     class any_operation : public field_operation {
     public:
         void apply_locally(const crdt::replica_id& writer) final {
-            T unused;
-            change(slot_.local_, unused, writer);
+            T delta;
+            change(slot_.local_, delta, writer);
+            if (slot_.is_watched()) [[unlikely]] {
+                slot_.report_local(&delta);
+            }
         }
 
         void apply_to_cell(const cell_change& context) final {

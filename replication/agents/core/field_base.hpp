@@ -107,6 +107,11 @@ private:
 struct detail::field_access {
     [[nodiscard]] static auto& slot(field_base& field) noexcept { return field.slot_; }
 
+    /// Throws like field_base::any_slot().
+    [[nodiscard]] static std::shared_ptr<field_slot> bound_slot(const field_base& field) {
+        return {field.slot_, &field.any_slot()};
+    }
+
     [[nodiscard]] static std::size_t& position(field_base& field) noexcept { return field.position_; }
 
     [[nodiscard]] static std::size_t position(const field_base& field) noexcept { return field.position_; }

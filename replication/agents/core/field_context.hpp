@@ -23,6 +23,7 @@
 namespace phoenix::replication::agents::detail {
 
 class field_slot;
+class watch_list;
 
 /// The functions of a node that fields need.
 class field_host {
@@ -53,6 +54,7 @@ struct field_context {
     cache_service& cache;
     const schema_exchange& schema;
     commit_exchange& commits;
+    watch_list& watches;
     bool has_disk = false;
 
     /// The open fields, by key. A slot removes itself when it is destroyed.

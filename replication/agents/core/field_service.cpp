@@ -50,22 +50,28 @@ constexpr std::size_t agent_id_bytes_max = 256;
 
 } // namespace
 
-field_service::field_service(net::loop& owner, object_store& store, raft::raft_service& groups,
-                             schema declared, const cache_options& cache, bool has_disk)
-    : schema_(std::move(declared)), agreed_([this](std::string_view key) { note_move(key); }),
+field_service::field_service(net::loop& owner, object_store& store, change_feed& changes,
+                             raft::raft_service& groups, schema declared, const cache_options& cache,
+                             bool has_disk)
+    : schema_(std::move(declared)), watches_(changes),
+      agreed_([this](std::string_view key) { note_move(key); }),
       group_(groups.open("phoenix.fields", agreed_)), cache_(owner, cache),
       announcements_(describe(schema_), true, has_disk), commits_(owner, group_), conflict_server_(*this),
-      context_{owner, *this, store, agreed_, group_, cache_, announcements_, commits_, has_disk} {
+      context_{owner, *this, store, agreed_, group_, cache_, announcements_, commits_, watches_, has_disk} {
+    agreed_.set_observer(watches_);
+    cache_.set_observer(watches_);
     const std::size_t voters = groups.options().bootstrap_expect != 0 ? groups.options().voters_max : 0;
     group_.follow_members(std::max(voters, highest_factor(schema_)));
 }
 
 field_service::~field_service() {
-    PHOENIX_ASSERT(context_.slots.empty(), "agents are destroyed before their node", context_.slots.size());
+    PHOENIX_ASSERT(context_.slots.empty(),
+                   "agents, and subscriptions to fields, are destroyed before their node",
+                   context_.slots.size());
 }
 
 net::task<> field_service::run() {
-    co_await net::when_all(watch_members(), confirm_moves());
+    co_await net::when_all(watch_members(), confirm_moves(), watches_.run());
 }
 
 // --- Slots.
@@ -144,6 +150,7 @@ net::task<> field_service::excuse_former_members() {
 void field_service::note_move(std::string_view key) {
     if (context_.slots.contains(key)) {
         moved_slots_.emplace(key);
+        watches_.schedule(key);
     }
     has_moved_.set();
 }

@@ -4,6 +4,7 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/replication/agents/agent_service.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
+#include <phoenix/replication/agents/core/watch_list.hpp>
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
@@ -22,9 +23,9 @@ namespace phoenix::replication::agents::detail {
 /// The node derives from this class to implement field_host.
 class field_service : public service, public agent_service, private conflict_source, private field_host {
 public:
-    /// Opens the fields' group in `groups`. `store` and `groups` are those of the node.
-    field_service(net::loop& owner, object_store& store, raft::raft_service& groups, schema declared,
-                  const cache_options& cache, bool has_disk);
+    /// Opens the fields' group in `groups`. `store`, `changes` and `groups` are those of the node.
+    field_service(net::loop& owner, object_store& store, change_feed& changes, raft::raft_service& groups,
+                  schema declared, const cache_options& cache, bool has_disk);
     ~field_service() override;
 
 private:
@@ -76,6 +77,7 @@ private:
     net::event has_moved_;
     /// The keys of the fields that have moved while they were open, until their local changes are handed over.
     std::set<std::string> moved_slots_;
+    watch_list watches_;
     raft_fields agreed_;
     raft::group group_;
     cache_service cache_;

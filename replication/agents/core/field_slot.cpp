@@ -1,6 +1,7 @@
 #include <phoenix/replication/agents/core/field_slot.hpp>
 
 #include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/agents/core/watch_list.hpp>
 
 #include <fmt/format.h>
 
@@ -67,6 +68,22 @@ void field_slot::adopt_epoch() {
     tiers_->local.begin_epoch();
     tiers_->consensus.begin_epoch();
     tiers_->cell.is_adopted = true;
+    context_.watches.schedule(key_);
+}
+
+void field_slot::try_adopt_epoch() {
+    if (is_ready() || (context_.host.is_loading() && where() != tier::consensus) ||
+        (!context_.group.is_readable() && !tiers_->cell.is_marked())) {
+        return;
+    }
+    try {
+        adopt_epoch();
+    } catch (const refusal&) { // NOLINT(bugprone-empty-catch): the store refuses writes for now
+    }
+}
+
+void field_slot::report_local(const void* delta) {
+    context_.watches.add_local(key_, delta);
 }
 
 bool field_slot::has_stranded_changes() {
@@ -155,6 +172,10 @@ net::task<result<>> field_slot::update(std::unique_ptr<field_operation> change, 
         } while (status.error == errc::stale);
     } catch (const refusal& why) {
         status = result<>::rejected(why.error, why.what());
+    }
+    if (is_watched_) {
+        // The update may have arrived in a snapshot, which the watches would notice only later.
+        context_.watches.schedule(key_);
     }
     context_.count(where(), status.outcome);
     co_return named(std::move(status));

@@ -187,6 +187,18 @@ public:
     /// Hands such changes over without waiting. Call this before the slot is destroyed.
     void close() noexcept;
 
+    // --- Subscribers (field_watch.hpp).
+
+    [[nodiscard]] bool is_watched() const noexcept { return is_watched_; }
+
+    void set_watched(bool is_watched) noexcept { is_watched_ = is_watched; }
+
+    /// Follows a move of the field, if that is possible without waiting.
+    void try_adopt_epoch();
+
+    /// Passes on the delta of an update in the tier `local`. It has the field's type.
+    void report_local(const void* delta);
+
     // --- For operations.
 
     [[nodiscard]] node_id node() const noexcept;
@@ -224,6 +236,7 @@ private:
     const field_definition& field_;
     const std::string key_;
     const std::unique_ptr<field_tiers> tiers_;
+    bool is_watched_ = false;
 };
 
 } // namespace phoenix::replication::agents::detail

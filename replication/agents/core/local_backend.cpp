@@ -1,5 +1,7 @@
 #include <phoenix/replication/agents/core/local_backend.hpp>
 
+#include <phoenix/replication/agents/core/watch_list.hpp>
+
 namespace phoenix::replication::agents::detail {
 
 tier_backend::pending_update local_backend::update(field_operation& change, consistency_level /*wanted*/,
@@ -11,6 +13,9 @@ tier_backend::pending_update local_backend::update(field_operation& change, cons
     }
     has_changes_ = true;
     ++revision_;
+    if (slot_.is_watched()) [[unlikely]] {
+        context_.watches.schedule(slot_.key());
+    }
     change.apply_locally(writer_);
     return std::nullopt;
 }
@@ -34,6 +39,7 @@ void local_backend::expire() {
         has_changes_ = false;
         ++revision_;
         slot_.reset_local(nullptr);
+        context_.watches.expire(slot_.key(), tier::local);
     }
 }
 

@@ -17,6 +17,11 @@ public:
 
     [[nodiscard]] bool has_changes() const noexcept { return has_changes_; }
 
+    /// A number that grows by one with each update, expiry and epoch.
+    [[nodiscard]] std::uint64_t revision() const noexcept { return revision_; }
+
+    [[nodiscard]] net::monotonic_time deadline() const noexcept { return deadline_; }
+
     /// Returns the value as a state for the cell.
     [[nodiscard]] encoded_state export_state();
     /// Joins the changes into the cell, if there are any.

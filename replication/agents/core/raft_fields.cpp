@@ -214,6 +214,9 @@ verdict raft_fields::write(const write_command& command, const raft::command& en
     field.state.assign(command.state.begin(), command.state.end());
     set_deadline(command.key, command.ttl == 0 ? raft::log_deadline()
                                                : entry.time + std::chrono::microseconds(command.ttl));
+    if (observer_ != nullptr) {
+        observer_->written(command.key);
+    }
     return verdict::accepted;
 }
 
@@ -266,11 +269,17 @@ void raft_fields::note_move(std::string_view key) {
 
 void raft_fields::on_erase(std::string_view key) {
     moving_.erase(std::string(key));
+    if (observer_ != nullptr) {
+        observer_->expiring(key);
+    }
 }
 
 void raft_fields::restore(crdt::byte_reader& in) {
     kv_store::restore(in);
     moving_.clear();
+    if (observer_ != nullptr) {
+        observer_->restoring();
+    }
 }
 
 void raft_fields::on_restored(const std::string& key, const raft_field& field) {

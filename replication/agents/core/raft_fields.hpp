@@ -87,6 +87,19 @@ enum class verdict : std::uint8_t {
     invalid,  ///< this release cannot read the command
 };
 
+/// An observer of the fields' values. It may read the raft_fields.
+class raft_field_observer {
+public:
+    virtual void written(std::string_view key) = 0;
+    /// Called before a field is erased at the end of its TTL.
+    virtual void expiring(std::string_view key) = 0;
+    /// Called when a snapshot begins to replace all fields.
+    virtual void restoring() = 0;
+
+protected:
+    ~raft_field_observer() = default;
+};
+
 class raft_fields final : public raft::kv_store<raft_field> {
 public:
     static constexpr std::chrono::microseconds turn_length = std::chrono::milliseconds(200);
@@ -108,6 +121,9 @@ public:
         const record* const found = records().find(key);
         return found != nullptr && !found->deadline ? &found->value : nullptr;
     }
+
+    /// Sets the only observer, which must outlive this object.
+    void set_observer(raft_field_observer& observer) noexcept { observer_ = &observer; }
 
     /// A number that changes whenever an epoch may have begun.
     [[nodiscard]] std::uint64_t moves() const noexcept { return moves_; }
@@ -132,6 +148,7 @@ private:
     std::set<std::string, std::less<>> moving_;
     std::uint64_t moves_ = 1;
     std::function<void(std::string_view)> on_move_;
+    raft_field_observer* observer_ = nullptr;
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -137,6 +137,10 @@ group_status group::status() const {
     return hosted_->status();
 }
 
+subscription group::on_leader(leader_callback callback) const {
+    return hosted_->leaders().subscribe(std::move(callback));
+}
+
 bool group::is_durable() const noexcept {
     return !hosted_->context().options.directory.empty();
 }

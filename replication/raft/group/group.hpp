@@ -15,6 +15,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/core/subscription.hpp>
 #include <phoenix/replication/raft/core/ids.hpp>
 #include <phoenix/replication/raft/group/group_status.hpp>
 #include <phoenix/replication/result.hpp>
@@ -22,6 +23,8 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -87,6 +90,19 @@ private:
     hosted_group* group_;
     log_index next_;
 };
+
+/// The leader of a group, as one node knows it.
+struct leader_status {
+    /// Empty while this node knows no leader.
+    std::optional<node_id> leader = {};
+    raft::term term = {};
+    /// True if this node is the leader.
+    bool is_leader = false;
+
+    friend bool operator==(const leader_status&, const leader_status&) = default;
+};
+
+using leader_callback = std::function<void(const leader_status&)>;
 
 enum class member_kind : std::uint8_t {
     voter,
@@ -202,6 +218,11 @@ public:
     // --- Inspection.
 
     [[nodiscard]] group_status status() const;
+
+    /// Calls `callback` with the present status, and then with each change, in order. Callbacks run like those of
+    /// objects (docs/guides/events.md), and may use the node. A leader that is cut off learns late that it has a
+    /// successor, so this is no lock: use the term as a fencing number.
+    [[nodiscard]] subscription on_leader(leader_callback callback) const;
 
     /// True if this node keeps its groups on disk. The node then applies an entry only once it is on disk.
     [[nodiscard]] bool is_durable() const noexcept;

@@ -127,6 +127,10 @@ group raft_service::open(const std::string& name, state_machine& machine) {
     return group(*opened->second);
 }
 
+void raft_service::set_scheduler(std::function<void(std::function<void()>)> defer) {
+    context_->defer = std::move(defer);
+}
+
 bool raft_service::is_running() const noexcept {
     return runner_ != nullptr && runner_->is_running();
 }

@@ -20,6 +20,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <span>
@@ -45,6 +46,9 @@ public:
     /// Throws errc::storage_in_use, and the errors of net::file.
     /// Throws errc::not_durable if the disk fails; restart the process in that case.
     [[nodiscard]] net::task<> run() override;
+
+    /// Sets the function that runs a subscriber's callback later, in order. Call this before open().
+    void set_scheduler(std::function<void(std::function<void()>)> defer);
 
     /// True once the data on disk has been loaded.
     [[nodiscard]] bool is_running() const noexcept;

@@ -15,6 +15,11 @@ constexpr std::size_t expiries_per_round = 512;
 
 constexpr std::uint32_t no_notification = std::numeric_limits<std::uint32_t>::max();
 
+[[nodiscard]] std::vector<std::byte> visible_content(const stored_object* object) {
+    crdt::byte_writer out;
+    return object != nullptr && object->write_content(out) ? out.take() : std::vector<std::byte>();
+}
+
 [[nodiscard]] crdt::byte_rope to_rope(const crdt::byte_source& bytes) {
     if (bytes.rope != nullptr || bytes.empty()) {
         return bytes.empty() ? crdt::byte_rope() : *bytes.rope;
@@ -25,18 +30,22 @@ constexpr std::uint32_t no_notification = std::numeric_limits<std::uint32_t>::ma
 } // namespace
 
 change_feed::~change_feed() {
-    if (is_observing_) {
-        objects_.set_watcher(nullptr);
-        objects_.remove_observer(*this);
+    stop_observing();
+}
+
+void change_feed::stop_observing() noexcept {
+    if (std::exchange(is_observing_, false)) {
+        objects_->set_watcher(nullptr);
+        objects_->remove_observer(*this);
     }
-    objects_.remove_erasure_observer(*this);
+    objects_->remove_erasure_observer(*this);
 }
 
 void change_feed::observe() {
     if (!is_observing_) {
-        objects_.add_erasure_observer(*this);
-        objects_.add_observer(*this);
-        objects_.set_watcher(this);
+        objects_->add_erasure_observer(*this);
+        objects_->add_observer(*this);
+        objects_->set_watcher(this);
         is_observing_ = true;
     }
 }
@@ -49,8 +58,8 @@ subscription change_feed::subscribe(change_callback callback, bool also_here) {
         return to_changes_elsewhere_.add(std::move(callback));
     }
     // A search without a type finds the deadlines of the present objects.
-    const auto search = std::make_shared<scan>(scan{.began = objects_.wall_time()});
-    if (objects_.size() > 0) {
+    const auto search = std::make_shared<scan>(scan{.began = objects_->wall_time()});
+    if (objects_->size() > 0) {
         scans_.push_back(search);
         wake_();
     }
@@ -64,8 +73,9 @@ subscription change_feed::subscribe(const object_type& type, std::string key, ch
 subscription change_feed::follow(detail::follow_request request, detail::patch_callback callback) {
     topic& followed = open_topic(*request.type, request.key, request.is_prefix, request.wants_expiry);
     followed.snapshot = request.snapshot;
+    last_follow_ = sequence_;
     if (!request.is_prefix) {
-        if (const stored_object* const object = objects_.find_object(*request.type, request.key)) {
+        if (const stored_object* const object = objects_->find_object(*request.type, request.key)) {
             close(*object);
         }
         return followed.followers.add(
@@ -119,8 +129,8 @@ change_feed::topic& change_feed::open_topic(const object_type& type, std::string
         by_key_.insert(object_table::hash_of(type, found->key), found);
     }
     found->wants_expiry |= wants_expiry;
-    if (const stored_object* const object = !is_prefix ? objects_.find_object(type, found->key) : nullptr) {
-        objects_.set_watched(object->index(), true);
+    if (const stored_object* const object = !is_prefix ? objects_->find_object(type, found->key) : nullptr) {
+        objects_->set_watched(object->index(), true);
         if (wants_expiry && object->deadline() != detail::no_expiry) {
             track_deadline(*object, time_for(*object));
             wake_();
@@ -186,7 +196,7 @@ const change_feed::topic* change_feed::find_followed(const stored_object& object
 // --- Recording.
 
 std::uint64_t change_feed::time_for(const stored_object& object) const {
-    return object.type().is_expirable() ? objects_.wall_time() : 0;
+    return object.type().is_expirable() ? objects_->wall_time() : 0;
 }
 
 change_feed::notification& change_feed::touch(const stored_object& object) {
@@ -195,8 +205,13 @@ change_feed::notification& change_feed::touch(const stored_object& object) {
     }
     const std::uint64_t now = time_for(object);
     std::uint32_t& position = open_[object.index()];
-    if (position >= next_.size() || next_[position].index != object.index() ||
-        next_[position].type != &object.type() || std::string_view(next_[position].key) != object.key()) {
+    const auto can_extend = [&](const notification& open) {
+        // A join without an effect leaves a notification, but no object that follow() could have closed.
+        return open.index == object.index() && open.type == &object.type() &&
+               std::string_view(open.key) == object.key() &&
+               (open.patch != nullptr || open.sequence > last_follow_ || find_followed(object) == nullptr);
+    };
+    if (position >= next_.size() || !can_extend(next_[position])) {
         notification added{&object.type(), crdt::short_string(object.key()), object.index()};
         if (find_followed(object) != nullptr) {
             added.patch = std::make_shared<detail::object_patch>();
@@ -265,7 +280,7 @@ void change_feed::cleaned(const stored_object& object, cleanup_kind kind,
     if (find_followed(object) != nullptr) {
         close(object);
         record(object,
-               [&](notification& open) { open.patch->then = {kind, to_rope(stable), objects_.self()}; });
+               [&](notification& open) { open.patch->then = {kind, to_rope(stable), objects_->self()}; });
         close(object);
     }
 }
@@ -274,6 +289,55 @@ void change_feed::erasing(const stored_object& object) noexcept {
     close(object);
     deadlines_.erase(object.index());
     expired_.erase(object.index());
+}
+
+void change_feed::replace_store(object_store& next) noexcept {
+    PHOENIX_ASSERT(empty(), "no notification or search refers to the indices of the previous store");
+    stop_observing();
+    const object_store& previous = *std::exchange(objects_, &next);
+    deadlines_ = {};
+    expired_.clear();
+    if (topics_.empty() && to_all_.empty() && to_changes_elsewhere_.empty()) {
+        return;
+    }
+    try {
+        observe();
+        record_differences(previous);
+        wake_();
+    } catch (...) {
+        lost_ = std::current_exception();
+    }
+}
+
+void change_feed::record_differences(const object_store& previous) {
+    const auto is_reported = [this](const stored_object& object) {
+        return reports_local(object) || !to_changes_elsewhere_.empty();
+    };
+    for (std::size_t index = 0; index < previous.indices(); ++index) {
+        const stored_object* const old = previous.table().find_at(index);
+        if (old != nullptr && is_reported(*old) &&
+            objects_->find_object(old->type(), old->key()) == nullptr) {
+            notification& vanished = touch(*old);
+            vanished.elsewhere = !visible_content(old).empty();
+            if (vanished.patch != nullptr) {
+                vanished.patch->delta = old->type().create_delta();
+                vanished.patch->is_replacement = true;
+            }
+            close(*old);
+        }
+    }
+    for (std::size_t index = 0; index < objects_->indices(); ++index) {
+        if (const stored_object* const object = objects_->table().find_at(index)) {
+            objects_->set_watched(index, watches(*object));
+            // Followers need the state even if it reads the same, since later deltas build on it.
+            replaced(*object);
+            if (is_reported(*object)) {
+                touch(*object).elsewhere =
+                    visible_content(object) !=
+                    visible_content(previous.find_object(object->type(), object->key()));
+            }
+        }
+    }
 }
 
 // --- Deadlines.
@@ -293,15 +357,15 @@ std::optional<std::uint64_t> change_feed::check_deadlines() {
     if (deadlines_.size() == 0 && expired_.empty()) {
         return std::nullopt;
     }
-    const std::uint64_t now = objects_.wall_time();
+    const std::uint64_t now = objects_->wall_time();
     const auto cross = [](notification& open) {
         open.crosses_deadline = true;
     };
     if (now < last_expiry_) {
         last_expiry_ = now;
         for (const std::size_t index : expired_) {
-            if (now < objects_.at(index).deadline()) {
-                record(objects_.at(index), cross);
+            if (now < objects_->at(index).deadline()) {
+                record(objects_->at(index), cross);
             }
         }
     }
@@ -310,7 +374,7 @@ std::optional<std::uint64_t> change_feed::check_deadlines() {
         if (!index) {
             return deadlines_.size() > 0 ? std::optional(deadlines_.earliest() - now) : std::nullopt;
         }
-        if (const stored_object& object = objects_.at(*index);
+        if (const stored_object& object = objects_->at(*index);
             object.is_removed() || now < object.deadline()) {
             track_deadline(object, now);
         } else {
@@ -349,16 +413,16 @@ void change_feed::continue_scan(const std::shared_ptr<scan>& search) {
         }
     });
     const detail::follow_request& request = search->request;
-    const std::size_t end = std::min(search->cursor + scanned_per_round, objects_.indices());
+    const std::size_t end = std::min(search->cursor + scanned_per_round, objects_->indices());
     std::vector<notification> found;
     std::size_t index = search->cursor;
     for (; index < end && found.size() < copied_per_round; ++index) {
-        const stored_object* const object = objects_.table().find_at(index);
+        const stored_object* const object = objects_->table().find_at(index);
         if (object != nullptr && request.type == nullptr) {
             track_deadline(*object, search->began);
         } else if (object != nullptr && &object->type() == request.type &&
                    object->key().starts_with(request.key)) {
-            objects_.set_watched(index, true);
+            objects_->set_watched(index, true);
             const std::uint64_t now = time_for(*object);
             auto patch = std::make_shared<detail::object_patch>(detail::object_patch{
                 std::string(object->key()), request.snapshot(*object), true, {}, now, now});
@@ -372,13 +436,13 @@ void change_feed::continue_scan(const std::shared_ptr<scan>& search) {
     }
     // The copies come last, since the round may erase an earlier object with the same key.
     due_.insert(due_.begin(), std::move_iterator(found.rbegin()), std::move_iterator(found.rend()));
-    search->cursor = index < objects_.indices() ? index : no_index;
+    search->cursor = index < objects_->indices() ? index : no_index;
 }
 
 void change_feed::notify(const notification& next, const error_handler& failed) {
     std::size_t hint = next.index;
-    objects_.table().locate(*next.type, next.key, hint);
-    const stored_object* const stored = objects_.find_object(*next.type, next.key);
+    objects_->table().locate(*next.type, next.key, hint);
+    const stored_object* const stored = objects_->find_object(*next.type, next.key);
     notified_.clear();
     for_each_topic(*next.type, next.key, [this](topic& each) { notified_.push_back(&each); });
     if (stored != nullptr && next.type->is_expirable()) {
@@ -421,7 +485,7 @@ void change_feed::notify(const notification& next, const error_handler& failed) 
     }
     notified_.clear();
     if (stored != nullptr && stored->is_watched() && !has_topic) {
-        objects_.set_watched(stored->index(), watches(*stored));
+        objects_->set_watched(stored->index(), watches(*stored));
     }
 }
 

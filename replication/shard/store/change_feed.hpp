@@ -44,7 +44,7 @@ public:
     /// object. It must not deliver by itself.
     explicit change_feed(
         object_store& objects, std::function<void()> wake = [] {})
-        : objects_(objects), wake_(std::move(wake)) {}
+        : objects_(&objects), wake_(std::move(wake)) {}
 
     change_feed(const change_feed&) = delete;
     change_feed& operator=(const change_feed&) = delete;
@@ -84,6 +84,10 @@ public:
 
     /// Delivers at most `count` notifications of one round. Passes exceptions from callbacks to `failed`.
     void deliver(const error_handler& failed, std::size_t count = std::numeric_limits<std::size_t>::max());
+
+    /// Continues with another store of the same types, which must outlive the feed instead of the present one. Queues
+    /// notifications for the objects that differ. Precondition: empty().
+    void replace_store(object_store& next) noexcept;
 
     /// The number of keys and prefixes with subscribers. Some of the subscriptions may have ended.
     [[nodiscard]] std::size_t topics() const noexcept { return topics_.size(); }
@@ -139,6 +143,7 @@ private:
                  const crdt::byte_source& stable) noexcept override;
 
     void observe();
+    void stop_observing() noexcept;
 
     // --- Topics.
     [[nodiscard]] topic* find_topic(const object_type& type, std::string_view key,
@@ -161,6 +166,7 @@ private:
     /// Calls record(notification), and keeps its exception for deliver().
     template <class Record>
     void record(const stored_object& object, Record record) noexcept;
+    void record_differences(const object_store& previous);
     [[nodiscard]] std::uint64_t time_for(const stored_object& object) const;
     /// Watches the deadline of an object whose subscribers know its state at the cluster time `reported`.
     void track_deadline(const stored_object& object, std::uint64_t reported);
@@ -171,7 +177,7 @@ private:
     void notify(const notification& next, const error_handler& failed);
     void end_round(const error_handler& failed);
 
-    object_store& objects_;
+    object_store* objects_;
     const std::function<void()> wake_;
     bool is_observing_ = false;
 
@@ -194,6 +200,8 @@ private:
     /// By store index: the position in `next_` that collects the object's changes, if it has that object.
     std::vector<std::uint32_t> open_;
     std::uint64_t sequence_ = 0;
+    /// The value of `sequence_` at the last call of follow().
+    std::uint64_t last_follow_ = 0;
 
     /// The rest of the present round. The last notification is delivered first.
     std::vector<notification> due_;

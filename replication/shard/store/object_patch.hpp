@@ -4,7 +4,8 @@
 //   subscription following = follow(changes, {.type = &type, .key = "guests", .snapshot = &snapshot_of<T>},
 //                                   [&](const shared_patch& patch) { apply_patch(copy, *patch); });
 //
-// A copy also repeats the garbage collection of its original, so the two stay equal.
+// A copy also repeats the garbage collection of its original, so the two stay equal. A copy of something other than an
+// object overloads apply_patch(), apply_and_diff(), value_in() and end_of().
 #pragma once
 
 #include <phoenix/crdt/byte_rope.hpp>
@@ -13,6 +14,7 @@
 #include <phoenix/replication/change.hpp>
 #include <phoenix/replication/shard/store/store_observers.hpp>
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <exception>
@@ -132,7 +134,7 @@ using visible_type = std::remove_cvref_t<decltype(value_in(std::declval<const st
 template <class T>
 [[nodiscard]] std::uint64_t end_of(const T& state) {
     if constexpr (expirable<T>) {
-        return state.is_removed() ? 0 : state.deadline();
+        return state.is_removed() ? 0 : std::max<std::uint64_t>(state.deadline(), 1);
     } else if constexpr (crdt::removable<T>) {
         return state.is_removed() ? 0 : no_expiry;
     } else {
@@ -144,6 +146,29 @@ template <class Value>
 [[nodiscard]] const Value& empty_value() {
     static const Value empty{};
     return empty;
+}
+
+// --- Events.
+
+template <class Diff>
+[[nodiscard]] std::optional<Diff> unless_empty(Diff difference) {
+    return difference.empty() ? std::nullopt : std::optional(std::move(difference));
+}
+
+/// Like apply_patch(), and returns the change of value_in(), if there is one.
+template <class T>
+[[nodiscard]] auto apply_and_diff(T& copy, const object_patch& patch) {
+    crdt::diff<visible_type<T>> difference;
+    if (patch.is_replacement) {
+        difference = crdt::diff_between(value_in(copy), value_in(patch.state<T>()));
+        copy = patch.state<T>();
+    } else if (patch.delta != nullptr) {
+        difference = crdt::join_and_diff(copy, patch.state<T>());
+    }
+    if (patch.then) {
+        apply_cleanup(copy, *patch.then);
+    }
+    return unless_empty(std::move(difference));
 }
 
 /// Turns the patches of one object into events, with the help of a copy of the state that was reported last.
@@ -163,7 +188,7 @@ public:
     /// Applies the whole patch even if `notify` throws, and then rethrows the first exception.
     void apply(const object_patch& patch, const callback& notify) {
         std::exception_ptr failure;
-        const auto report = [&](change_kind kind, crdt::diff<value_type>&& difference) {
+        const auto report = [&](change_kind kind, event_diff<value_type>&& difference) {
             exists_ = kind == change_kind::added || kind == change_kind::changed;
             try {
                 notify(exists_ ? value_in(state_) : empty_value<value_type>(),
@@ -174,7 +199,7 @@ public:
         };
         const auto expire = [&](std::uint64_t now) {
             if (exists_ && end_of(state_) <= now) {
-                report(change_kind::expired, crdt::diff_between(value_in(state_), empty_value<value_type>()));
+                report(change_kind::expired, between(value_in(state_), empty_value<value_type>()));
             }
         };
 
@@ -182,12 +207,12 @@ public:
         if (!exists_) {
             apply_patch(state_, patch);
             if (patch.last_time < end_of(state_)) {
-                report(change_kind::added, crdt::diff_between(empty_value<value_type>(), value_in(state_)));
+                report(change_kind::added, between(empty_value<value_type>(), value_in(state_)));
             }
-        } else if (crdt::diff<value_type> difference = apply_and_diff(patch); is_removed()) {
-            report(change_kind::removed, std::move(difference));
-        } else if (!difference.empty()) {
-            report(change_kind::changed, std::move(difference));
+        } else if (auto difference = apply_and_diff(state_, patch); end_of(state_) == 0) {
+            report(change_kind::removed, difference ? *std::move(difference) : event_diff<value_type>());
+        } else if (difference) {
+            report(change_kind::changed, *std::move(difference));
         }
         expire(patch.last_time);
         if (failure != nullptr) {
@@ -196,24 +221,12 @@ public:
     }
 
 private:
-    [[nodiscard]] bool is_removed() const { return end_of(value_in(state_)) == 0; }
-
-    [[nodiscard]] crdt::diff<value_type> apply_and_diff(const object_patch& patch) {
-        crdt::diff<value_type> difference;
-        if (patch.is_replacement) {
-            difference = crdt::diff_between(value_in(state_), value_in(patch.state<T>()));
-            state_ = patch.state<T>();
-        } else if (patch.delta != nullptr) {
-            if constexpr (expirable<T>) {
-                difference = state_.join_and_diff(patch.state<T>());
-            } else {
-                difference = crdt::join_and_diff(state_, patch.state<T>());
-            }
+    [[nodiscard]] static event_diff<value_type> between(const value_type& before, const value_type& after) {
+        if constexpr (crdt::lattice<value_type>) {
+            return crdt::diff_between(before, after);
+        } else {
+            return {before, after};
         }
-        if (patch.then) {
-            apply_cleanup(state_, *patch.then);
-        }
-        return difference;
     }
 
     T state_;
@@ -221,15 +234,41 @@ private:
     bool exists_ = false;
 };
 
+/// The owner of an event callback. One patch may cause several events, and any of them may end the subscription.
+template <class T>
+struct event_subscriber {
+    using callback = typename event_source<T>::callback;
+
+    /// start(guarded) subscribes to patches. `guarded` calls `notify` until the returned subscription ends.
+    template <class Start>
+    [[nodiscard]] static subscription make(callback notify, Start start) {
+        auto owner = std::make_shared<event_subscriber>();
+        owner->notify = std::move(notify);
+        owner->patches = start(callback([weak = std::weak_ptr(owner)](const auto& value, const auto& event) {
+            if (const auto alive = weak.lock()) {
+                alive->notify(value, event);
+            }
+        }));
+        return subscription(std::move(owner));
+    }
+
+    callback notify;
+    subscription patches;
+};
+
 /// Reports the later changes of one object, whose state is `present` at the cluster time `now`.
 template <class T>
 [[nodiscard]] subscription watch_object(change_feed& changes, const object_type& type, std::string key,
                                         const T& present, std::uint64_t now,
                                         typename event_source<T>::callback callback) {
-    return follow(changes,
-                  {.type = &type, .key = std::move(key), .wants_expiry = true, .snapshot = &snapshot_of<T>},
-                  [source = event_source<T>(present, now), callback = std::move(callback)](
-                      const shared_patch& patch) mutable { source.apply(*patch, callback); });
+    return event_subscriber<T>::make(std::move(callback), [&](auto guarded) {
+        return follow(
+            changes,
+            {.type = &type, .key = std::move(key), .wants_expiry = true, .snapshot = &snapshot_of<T>},
+            [source = event_source<T>(present, now), guarded](const shared_patch& patch) mutable {
+                source.apply(*patch, guarded);
+            });
+    });
 }
 
 /// Reports the present objects under a prefix, and their changes.
@@ -239,21 +278,22 @@ template <class T>
                                         std::function<void()> on_loaded) {
     using source_table =
         std::unordered_map<std::string, event_source<T>, crdt::detail::key_hash<std::string>>;
-    return follow(
-        changes,
-        {.type = &type,
-         .key = std::move(prefix),
-         .is_prefix = true,
-         .wants_expiry = true,
-         .snapshot = &snapshot_of<T>,
-         .on_loaded = std::move(on_loaded)},
-        [sources = source_table(), callback = std::move(callback)](const shared_patch& patch) mutable {
-            const auto found = sources.try_emplace(patch->key).first;
-            found->second.apply(*patch, callback);
-            if (found->second.is_bottom()) {
-                sources.erase(found);
-            }
-        });
+    return event_subscriber<T>::make(std::move(callback), [&](auto guarded) {
+        return follow(changes,
+                      {.type = &type,
+                       .key = std::move(prefix),
+                       .is_prefix = true,
+                       .wants_expiry = true,
+                       .snapshot = &snapshot_of<T>,
+                       .on_loaded = std::move(on_loaded)},
+                      [sources = source_table(), guarded](const shared_patch& patch) mutable {
+                          const auto found = sources.try_emplace(patch->key).first;
+                          found->second.apply(*patch, guarded);
+                          if (found->second.is_bottom()) {
+                              sources.erase(found);
+                          }
+                      });
+    });
 }
 
 } // namespace detail

@@ -1,6 +1,8 @@
-// Diffs of all built-in types, without nodes.
+// Diffs of all built-in types, and the events of nodes. They share a file, since the types take long to compile.
 #include "../../net/random_seed.hpp"
+#include "../node/sim_lab.hpp"
 #include "editing_trace.hpp"
+#include "event_history.hpp"
 #include "mirror.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -12,6 +14,8 @@
 namespace phoenix::replication::mirrors {
 
 namespace {
+
+using namespace std::chrono_literals;
 
 constexpr crdt::replica_id ann{1, 1};
 constexpr crdt::replica_id ben{2, 1};
@@ -30,6 +34,7 @@ struct watched {
 };
 
 /// Three replicas that edit and exchange data at random. Each has a shadow, which joins the same data with diffs.
+/// Unlike nodes, they also reorder the deltas of one writer.
 template <class T>
 class history {
 public:
@@ -102,6 +107,60 @@ private:
     std::array<watched<T>, 3> shadows_;
     std::vector<T> deltas_;
     std::uint64_t time_ = 0;
+};
+
+template <class T>
+event_copy watch_type(node& at, const std::function<void(change_kind)>& count) {
+    const auto copies = std::make_shared<std::array<mirror<T>, 2>>();
+    const auto apply = [copies, count](const T& value, const change_event<T>& event) {
+        count(event.kind);
+        mirror<T>& copy = copies->at(event.key == "a" ? 0 : 1);
+        copy.apply(event);
+        if (!copy.equals(value)) {
+            throw std::logic_error("expected an event that leads to the value of " + default_name<T>());
+        }
+    };
+    return {at.on_change<T>("", apply), [copies, &at](const std::string& key) {
+                return copies->at(key == "a" ? 0 : 1).equals(*at.open<T>(key));
+            }};
+}
+
+template <class T>
+void edit_object(node& at, const std::string& key, random_source& random, bool is_corruption) {
+    object<T> target = at.open<T>(key);
+    const auto edit = [&](T& state, const crdt::replica_id& writer) {
+        return random_edit(state, writer, random, at.stamp());
+    };
+    if (is_corruption) {
+        if (detail::end_of(*target) != 0) {
+            edit(const_cast<T&>(*target), {99, 1});
+        }
+        return;
+    }
+    target.update(edit);
+    if constexpr (expirable<stored_type<T>>) {
+        if (random.one_in(8)) {
+            target.expire_after(random.below(1000) * 1ms);
+        }
+    }
+}
+
+struct two_editors : testing::sim_lab {
+    two_editors() {
+        for (testing::sim_peer* const each : peers) {
+            each->add_types = [](type_registry& types) {
+                types.add<crdt::sequence<char>>();
+            };
+        }
+        all.run_for(1s);
+    }
+
+    [[nodiscard]] object<crdt::sequence<char>> page(std::size_t index) const {
+        return (*peers[index])->open<crdt::sequence<char>>("page");
+    }
+
+    const std::array<testing::sim_peer*, 2> peers{&add(options(1, {"10.0.0.2:7000"})),
+                                                  &add(options(2, {"10.0.0.1:7000"}))};
 };
 
 /// Builds a state with put(state, number). Returns the least CPU time for the diffs of a round of single edits.
@@ -218,7 +277,42 @@ BOOST_AUTO_TEST_CASE_TEMPLATE(a_copy_kept_from_diffs_equals_the_state, T, all_ty
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_text_kept_from_diffs_follows_real_editing_traces) {
+BOOST_AUTO_TEST_CASE(a_copy_kept_from_events_equals_the_object) {
+    const std::uint64_t seed = net::testing::random_seed();
+    BOOST_TEST_INFO_SCOPE("PHOENIX_TEST_SEED=" << seed);
+    [&]<class... T>(std::type_identity<std::tuple<T...>>) {
+        const std::array subjects{event_subject{&watch_type<T>, &edit_object<T>}...};
+        run_event_history([](type_registry& types) { (..., types.add<T>()); }, subjects, seed);
+    }(std::type_identity<all_types>());
+}
+
+BOOST_FIXTURE_TEST_CASE(news_names_no_removal, two_editors) {
+    using names = crdt::or_set<std::string>;
+    auto backends = (*peers[0])->open<names>("backends");
+    backends.update([](auto editor) {
+        editor.add("a");
+        editor.add("b");
+    });
+    page(0).update([](auto editor) { editor.insert(0, "Phonix"); });
+    all.run_for(1s);
+    std::vector<std::string> removed;
+    crdt::list_diff<char> typed;
+    const subscription first =
+        (*peers[1])->open<names>("backends").on_change([&](const auto&, const auto& event) {
+            removed = event.removed;
+        });
+    const subscription second =
+        page(1).on_change([&](const auto&, const auto& event) { typed.splices = event.splices; });
+    backends.update([](auto editor) { editor.remove("b"); });
+    page(0).update([](auto editor) { editor.insert(3, 'e'); });
+    all.run_for(1s);
+    BOOST_TEST(removed == std::vector<std::string>{"b"});
+    BOOST_REQUIRE(typed.splices.size() == 1U);
+    BOOST_TEST(typed.splices[0].position == 3U);
+    BOOST_TEST(typed.splices[0].inserted == "e");
+}
+
+BOOST_AUTO_TEST_CASE(a_text_kept_from_events_follows_real_editing_traces) {
     using text = crdt::sequence<char>;
     for (const char* name : {"sveltecomponent", "friendsforever"}) {
         BOOST_TEST_INFO_SCOPE(name);
@@ -226,7 +320,13 @@ BOOST_AUTO_TEST_CASE(a_text_kept_from_diffs_follows_real_editing_traces) {
         std::array<text, 2> authors;
         std::array<std::vector<text>, 2> deltas;
         std::array<std::size_t, 2> joined{};
-        watched<text> in_order;
+        two_editors lab;
+        std::array<mirror<text>, 2> copies;
+        std::vector<subscription> watching;
+        for (const std::size_t index : {0U, 1U}) {
+            watching.push_back(lab.page(index).on_change(
+                [&copies, index](const text&, const auto& event) { copies[index].apply(event); }));
+        }
         for (const auto& [author, seen, patches] : trace.transactions) {
             while (joined[author] < seen) {
                 authors[author].join(deltas[1 - author][joined[author]++]);
@@ -237,16 +337,26 @@ BOOST_AUTO_TEST_CASE(a_text_kept_from_diffs_follows_real_editing_traces) {
                 delta.join(authors[author].erase(writer, position, erased));
                 delta.join(authors[author].insert(writer, position, inserted));
             }
-            in_order.join(delta);
+            lab.page(author).update([&](text& state, const crdt::replica_id&) {
+                state.join(delta);
+                return delta;
+            });
+            if (deltas[author].size() % 8 == 0) {
+                lab.all.run_for(100us);
+            }
         }
-        BOOST_REQUIRE(in_order.state.text() == trace.final_text);
-        BOOST_TEST(in_order.copy.equals(in_order.state));
+        lab.all.run_for(1s);
+        for (const std::size_t index : {0U, 1U}) {
+            BOOST_REQUIRE(lab.page(index)->text() == trace.final_text);
+            BOOST_TEST(copies[index].equals(*lab.page(index)));
+            BOOST_TEST(!lab.peers[index]->has_said("callback failed"));
+        }
 
         watched<text> backwards;
         for (const std::vector<text>& all : deltas) {
             std::for_each(all.rbegin(), all.rend(), [&](const text& each) { backwards.join(each); });
         }
-        BOOST_TEST(backwards.copy.equals(in_order.state));
+        BOOST_TEST(backwards.copy.equals(*lab.page(0)));
     }
 }
 

@@ -1,15 +1,22 @@
-// Subscriptions: which callbacks a change triggers, in which order, and which part of the state they receive as new.
+// Subscriptions: which callbacks a change triggers, in which order, and with which events.
 #include <phoenix/crdt/grow_set.hpp>
 #include <phoenix/crdt/or_set.hpp>
 #include <phoenix/crdt/pn_counter.hpp>
 #include <phoenix/replication/object.hpp>
 #include <phoenix/replication/shard/store/change_feed.hpp>
+#include <phoenix/replication/types.hpp>
+
+#include "../../net/random_seed.hpp"
+#include "../event_log.hpp"
 
 #include <boost/test/unit_test.hpp>
 
 #include <algorithm>
+#include <list>
 #include <map>
 #include <memory>
+#include <random>
+#include <set>
 #include <stdexcept>
 #include <string>
 #include <vector>
@@ -21,6 +28,7 @@ BOOST_AUTO_TEST_SUITE(change_feed_test)
 namespace {
 
 using text_set = crdt::or_set<std::string>;
+using timed_set = set<std::string>;
 
 const crdt::replica_id self{1, 10};
 const crdt::replica_id other{2, 20};
@@ -73,6 +81,7 @@ struct bench {
         types.add<text_set>("set");
         types.add<crdt::pn_counter>("counter");
         types.add<bids>("bids");
+        types.add<timed_set>();
     }
 
     template <class T>
@@ -96,14 +105,48 @@ struct bench {
         changes.deliver([&](const std::exception_ptr&) { ++failures; }, at_most);
     }
 
+    /// Delivers everything that is due at this cluster time, and returns the events in `log`.
+    std::string events_at(std::uint64_t time) {
+        objects.set_wall_time(time);
+        for (changes.check_deadlines(); !changes.empty(); changes.check_deadlines()) {
+            deliver();
+        }
+        BOOST_TEST(failures == 0);
+        return log.take();
+    }
+
+    void add_until(const std::string& element, std::uint64_t deadline) {
+        open<timed_set>("banned").update([&](auto names) { names.add(element); });
+        open<timed_set>("banned").expire_at(deadline);
+    }
+
+    /// Removes a set, and collects it, which frees its index.
+    void erase(const std::string& key) {
+        if (open<text_set>(key).remove()) {
+            for (stored_object* const each : objects.sorted_pending()) {
+                objects.settle(*each);
+            }
+            objects.sweep_pending();
+            BOOST_REQUIRE(objects.collect(objects.find_object(types.at<text_set>(), key)->index()));
+        }
+    }
+
+    subscription watch_prefix(const std::string& prefix,
+                              const detail::event_source<text_set>::callback& callback,
+                              const std::function<void()>& on_loaded = {}) {
+        return detail::watch_prefix<text_set>(changes, types.at<text_set>(), prefix, callback, on_loaded);
+    }
+
     type_registry types;
     object_store objects{types, self};
     change_feed changes{objects};
     std::map<std::string, text_set> theirs;
     int failures = 0;
+    testing::event_log log;
 };
 
-std::string text_of(const text_set& set) {
+template <class Set>
+std::string text_of(const Set& set) {
     std::vector<std::string> sorted(set.begin(), set.end());
     std::ranges::sort(sorted);
     std::string text;
@@ -113,14 +156,39 @@ std::string text_of(const text_set& set) {
     return text;
 }
 
+/// The sets under a prefix, kept from events alone.
+struct prefix_mirror {
+    prefix_mirror(bench& of, std::string start)
+        : prefix(std::move(start)),
+          watching(
+              of.watch_prefix(prefix, std::bind_front(&prefix_mirror::apply, this), [this] { ++loads; })) {}
+
+    void apply(const text_set& /*all*/, const change_event<text_set>& event) {
+        const auto [found, is_new] = sets.try_emplace(std::string(event.key));
+        BOOST_REQUIRE(is_new == (event.kind == change_kind::added));
+        found->second.insert(event.added.begin(), event.added.end());
+        for (const std::string& each : event.removed) {
+            BOOST_REQUIRE(found->second.erase(each) == 1);
+        }
+        if (event.kind == change_kind::removed) {
+            BOOST_REQUIRE(sets.extract(found).mapped().empty());
+        }
+    }
+
+    std::string prefix;
+    std::map<std::string, std::set<std::string>> sets;
+    int loads = 0;
+    subscription watching;
+};
+
 } // namespace
 
 BOOST_FIXTURE_TEST_CASE(a_subscriber_gets_the_elements_that_are_new, bench) {
     join("guests", {"ann", "bob"});
     deliver();
     std::vector<std::string> told;
-    const auto watching = open<text_set>("guests").on_change([&](const text_set& all, const text_set& news) {
-        told.push_back(text_of(news) + " of " + std::to_string(all.size()));
+    const auto watching = open<text_set>("guests").on_change([&](const text_set& all, const auto& event) {
+        told.push_back(text_of(event.added) + " of " + std::to_string(all.size()));
     });
     // The whole set of the other node arrives, but only one of its elements is new.
     join("guests", {"carl"});
@@ -137,7 +205,7 @@ BOOST_FIXTURE_TEST_CASE(a_subscriber_gets_the_elements_that_are_new, bench) {
 
 BOOST_FIXTURE_TEST_CASE(subscribing_to_new_elements_does_not_remove_anything_from_the_pending_delta, bench) {
     add("guests", "ann");
-    const auto watching = open<text_set>("guests").on_change([](const text_set&, const text_set&) {});
+    const auto watching = open<text_set>("guests").on_change([](const text_set&, const auto&) {});
     add("guests", "bob");
     BOOST_CHECK_THROW(open<text_set>("guests").update([](auto&& set) {
         set.add("carl");
@@ -151,16 +219,17 @@ BOOST_FIXTURE_TEST_CASE(subscribing_to_new_elements_does_not_remove_anything_fro
     BOOST_TEST(text_of(crdt::decode<text_set>(pending.bytes())) == "ann bob carl dora");
 }
 
-BOOST_FIXTURE_TEST_CASE(subscribers_receive_whole_deltas_of_types_that_cannot_report_the_new_part, bench) {
+BOOST_FIXTURE_TEST_CASE(events_of_a_type_without_diffs_have_both_states, bench) {
     std::vector<std::size_t> sizes;
-    const auto watching =
-        open<bids>("lot").on_change([&](const bids&, const bids& news) { sizes.push_back(news.size()); });
+    const auto watching = open<bids>("lot").on_change([&](const bids&, const auto& event) {
+        sizes.insert(sizes.end(), {event.before.size(), event.after.size()});
+    });
     open<bids>("lot").update([](auto& all, auto&) { return all.bid("ann", 3); });
     objects.join(types.at<bids>().id(), "lot", crdt::encode(bids("bob", 4)));
     deliver();
     objects.join(types.at<bids>().id(), "lot", crdt::encode(bids("bob", 4)));
     deliver();
-    BOOST_TEST(sizes == (std::vector<std::size_t>{2, 1}), boost::test_tools::per_element());
+    BOOST_TEST(sizes == (std::vector<std::size_t>{0, 2}), boost::test_tools::per_element());
 }
 
 BOOST_FIXTURE_TEST_CASE(only_interested_subscribers_are_called, bench) {
@@ -190,11 +259,7 @@ BOOST_FIXTURE_TEST_CASE(ended_subscriptions_of_objects_that_never_change_are_dro
     for (int i = 0; i < 10'000; ++i) {
         open<text_set>(std::to_string(i)).on_change([](const text_set&) {}).end();
     }
-    std::size_t watched = 0;
-    for (int i = 0; i < 10'000; ++i) {
-        watched += objects.find_watch(types.at<text_set>(), std::to_string(i)) != nullptr ? 1 : 0;
-    }
-    BOOST_TEST(watched <= 64U);
+    BOOST_TEST(changes.topics() <= 64U);
 }
 
 BOOST_FIXTURE_TEST_CASE(deliver_calls_subscribers_in_the_order_of_the_latest_change_of_each_object, bench) {
@@ -269,6 +334,114 @@ BOOST_FIXTURE_TEST_CASE(subscribers_to_changes_from_other_nodes_are_not_called_f
     join("guests", {"bob"});
     deliver();
     BOOST_TEST(told == 1);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_prefix_begins_with_the_present_objects, bench) {
+    for (const char* const key : {"a", "a:", "a:1", "a:gone", "b:1"}) {
+        add(key, "ann");
+    }
+    open<text_set>("a:gone").remove();
+    open<crdt::pn_counter>("a:2").update([](auto count) { count.increment(); });
+    std::string present;
+    const subscription watching = watch_prefix("a:", log.recorder(true), [&] { present = log.take(); });
+    add("a:1", "bob");
+    BOOST_TEST(events_at(1) == "");
+    BOOST_TEST(present == "a: added +ann; a:1 added +ann +bob");
+    erase("a:1");
+    join("a:1", {"eve"});
+    add("b:1", "bob");
+    BOOST_TEST(events_at(2) == "a:1 removed -ann -bob; a:1 added +eve");
+}
+
+BOOST_FIXTURE_TEST_CASE(subscribers_of_prefixes_miss_nothing_that_happens_during_their_scans, bench) {
+    const std::uint64_t seed = net::testing::random_seed();
+    BOOST_TEST_INFO_SCOPE("PHOENIX_TEST_SEED=" << seed);
+    std::mt19937_64 random(seed);
+    constexpr std::uint64_t keys = 9000;
+    for (std::uint64_t key = 0; key < keys; ++key) {
+        add(std::to_string(key), "ann");
+    }
+    std::list<prefix_mirror> mirrors;
+    const auto step = [&] {
+        // The objects return at each other's indices, so they cross the cursors in both directions.
+        const std::string one = std::to_string(random() % 2000);
+        const std::string another = std::to_string(random() % keys);
+        erase(one);
+        erase(another);
+        deliver(random() % 40);
+        add(another, "bob");
+        add(random() % 4 == 0 ? "1" : one, std::to_string(random() % 100));
+        deliver(random() % 40);
+    };
+    for (const char* const prefix : {"", "1", "12", "1"}) {
+        mirrors.emplace_back(*this, prefix);
+        for (int steps = 0; steps < 20 || !changes.is_delivering(); ++steps) {
+            step();
+        }
+    }
+    while (std::ranges::count(mirrors, 0, &prefix_mirror::loads) > 0) {
+        step();
+    }
+    events_at(1);
+    for (const prefix_mirror& each : mirrors) {
+        std::map<std::string, std::set<std::string>> expected;
+        for (std::uint64_t number = 0; number < keys; ++number) {
+            const std::string key = std::to_string(number);
+            if (const auto* const found = objects.find<text_set>(key);
+                found != nullptr && key.starts_with(each.prefix)) {
+                expected[key] = {found->begin(), found->end()};
+            }
+        }
+        BOOST_TEST((each.sets == expected && each.loads == 1));
+    }
+}
+
+BOOST_FIXTURE_TEST_CASE(a_subscription_in_the_middle_of_a_round_gets_only_later_changes, bench) {
+    const subscription earlier = watch_prefix("", [](const auto&, const auto&) {});
+    add("first", "ann");
+    add("guests", "ann");
+    deliver(1);
+    add("guests", "bob");
+    const subscription later = open<text_set>("guests").on_change(log.recorder());
+    add("guests", "eve");
+    BOOST_TEST(events_at(1) == "changed +eve");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_join_without_an_effect_hides_no_later_change, bench) {
+    const subscription values = open<text_set>("guests").on_change([](const text_set&) {});
+    objects.join_state(types.at<text_set>().id(), "guests", crdt::encode(text_set()));
+    const subscription events = open<text_set>("guests").on_change(log.recorder());
+    add("guests", "ann");
+    BOOST_TEST(events_at(1) == "added +ann");
+}
+
+BOOST_FIXTURE_TEST_CASE(an_expired_object_returns_if_the_time_is_set_back, bench) {
+    add_until("ann", 100);
+    const subscription watching = open<timed_set>("banned").on_change(log.recorder());
+    int expiries = 0;
+    const subscription any =
+        changes.subscribe([&](const change& seen) { expiries += seen.is_expired ? 1 : 0; });
+    BOOST_TEST(events_at(99) == "");
+    BOOST_TEST(events_at(150) == "expired -ann");
+    BOOST_TEST(events_at(100) == "");
+    BOOST_TEST(events_at(99) == "added +ann");
+    BOOST_TEST(events_at(100) == "expired -ann");
+    BOOST_TEST(expiries == 2);
+}
+
+BOOST_FIXTURE_TEST_CASE(
+    a_write_after_an_unreported_deadline_is_two_events_unless_the_first_ends_the_subscription, bench) {
+    add_until("ann", 100);
+    const subscription watching = open<timed_set>("banned").on_change(log.recorder());
+    int calls = 0;
+    subscription once = open<timed_set>("banned").on_change([&](const auto&, const auto&) {
+        ++calls;
+        once.end();
+    });
+    objects.set_wall_time(100);
+    add_until("bob", 200);
+    BOOST_TEST(events_at(100) == "expired -ann; added +bob");
+    BOOST_TEST(calls == 1);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

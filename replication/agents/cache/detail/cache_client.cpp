@@ -116,6 +116,12 @@ void cache_client::finish_get(link_id link, const std::string& key, result<codec
         answer.value.size() <= shared_.options.value_bytes_max) {
         shared_.store.insert(key, {{answer.version, answer.value}, end, false});
     }
+    if (shared_.is_watched(key)) {
+        const cache_entry entry{answer.version, answer.value};
+        shared_.observer->found(key, answer.version != 0 ? &entry : nullptr,
+                                answer.ttl > net::nanoseconds(0) ? net::later(shared_.now(), answer.ttl)
+                                                                 : net::no_deadline);
+    }
 }
 
 net::task<result<>> cache_client::update(codec::cache_request request, net::nanoseconds timeout) {

@@ -25,6 +25,9 @@ public:
     /// Asks another node for an entry.
     [[nodiscard]] net::task<std::optional<cache_entry>> fetch(std::string key, net::nanoseconds timeout);
 
+    /// Like fetch(), but does not wait. Returns false if the owner cannot be asked now.
+    [[nodiscard]] bool prefetch(const std::string& key) { return share_get(key) != nullptr; }
+
     /// Sets the wait of the request.
     [[nodiscard]] net::task<result<>> update(codec::cache_request request, net::nanoseconds timeout);
 

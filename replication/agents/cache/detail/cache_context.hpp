@@ -5,6 +5,7 @@
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/loop.hpp>
+#include <phoenix/replication/agents/cache/cache_observer.hpp>
 #include <phoenix/replication/agents/cache/detail/cache_store.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/core/protocol.hpp>
@@ -55,6 +56,10 @@ struct cache_context {
         return node_id(best.second);
     }
 
+    [[nodiscard]] bool is_watched(std::string_view key) const {
+        return observer != nullptr && observer->watches(key);
+    }
+
     [[nodiscard]] wire_method method() const noexcept { return {"phoenix.cache", options.requests_max}; }
 
     /// Sends a message in order with the replies, so that a revocation follows the reply that has granted its lease.
@@ -74,6 +79,7 @@ struct cache_context {
     /// Ascending.
     std::vector<node_id> members;
     bool is_stopping = false;
+    cache_observer* observer = nullptr;
 };
 
 } // namespace phoenix::replication::agents::detail

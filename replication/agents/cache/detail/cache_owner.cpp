@@ -10,6 +10,14 @@ const cache_store::stored* cache_owner::find(net::monotonic_time now, std::strin
     return found != nullptr && found->is_own ? found : nullptr;
 }
 
+void cache_owner::report(net::monotonic_time now, std::string_view key) {
+    if (shared_.is_watched(key)) {
+        const cache_store::stored* const found = find(now, key);
+        shared_.observer->found(key, found != nullptr ? &found->entry : nullptr,
+                                found != nullptr ? found->expiry : net::no_deadline);
+    }
+}
+
 void cache_owner::read(net::monotonic_time now, call_id call, const codec::cache_request& request) {
     codec::cache_reply reply;
     if (const cache_store::stored* const found = find(now, request.key)) {
@@ -60,6 +68,7 @@ void cache_owner::update(net::monotonic_time now, call_id call, codec::cache_req
     for (const auto& [number, holder] : shared_.store.revoke(request.key)) {
         shared_.send(holder, codec::cache_revocation{.lease = number, .key = request.key});
     }
+    report(now, request.key);
     waiting_update applied{request.key, shared_.store.last_lease(), call, net::later(now, request.wait)};
     if (now >= stale_until(applied)) {
         return shared_.calls->reply(call, codec::cache_reply{});

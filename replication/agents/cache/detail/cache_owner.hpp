@@ -29,6 +29,9 @@ public:
 
     [[nodiscard]] std::size_t waiting_updates() const noexcept { return waiting_.size(); }
 
+    /// Passes the entry of a watched key to the observer.
+    void report(net::monotonic_time now, std::string_view key);
+
 private:
     struct waiting_update {
         std::string key;

@@ -44,6 +44,7 @@ void hosted_group::start(group_host& host, saved_state before) {
 
 void hosted_group::stop(const std::string& why) {
     host_ = nullptr;
+    leaders_.publish({.term = leaders_.status().term});
     end_requests(why);
 }
 
@@ -159,6 +160,8 @@ output& hosted_group::tick() {
 
 void hosted_group::notice_leader() {
     const member_id leader = core_->leader();
+    leaders_.publish(
+        {leader ? std::optional(leader.node) : std::nullopt, core_->vote().term, leader == core_->self()});
     const bool is_new_term = leader && std::exchange(led_term_, core_->vote().term) != core_->vote().term;
     if (leader == leader_seen_ && !is_new_term) {
         return;

@@ -12,6 +12,7 @@
 #include <phoenix/replication/raft/core/consensus.hpp>
 #include <phoenix/replication/raft/group/detail/applied_state.hpp>
 #include <phoenix/replication/raft/group/detail/group_history.hpp>
+#include <phoenix/replication/raft/group/detail/leader_feed.hpp>
 #include <phoenix/replication/raft/group/detail/proposal_queue.hpp>
 #include <phoenix/replication/raft/group/detail/read_queue.hpp>
 #include <phoenix/replication/raft/group/detail/service_context.hpp>
@@ -67,6 +68,8 @@ public:
     [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
 
     [[nodiscard]] service_context& context() const noexcept { return context_; }
+
+    [[nodiscard]] leader_feed& leaders() noexcept { return leaders_; }
 
     // --- Starting and stopping.
 
@@ -246,6 +249,7 @@ private:
     member_id leader_seen_;
     /// The time at which `leader_seen_` last changed.
     net::monotonic_time leader_seen_at_;
+    leader_feed leaders_{context_};
     std::map<member_id, net::monotonic_time> heard_at_;
     /// The earliest time at which the leader may propose another time entry.
     net::monotonic_time time_allowed_;

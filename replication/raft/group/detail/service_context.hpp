@@ -33,6 +33,8 @@ public:
     member_id self;
     /// Makes the node call the service's tick() at the end of this turn.
     const std::function<void()> request_tick;
+    /// See raft_service::set_scheduler().
+    std::function<void(std::function<void()>)> defer;
     peer_links links;
     cluster_view cluster;
     /// True if the directory has files that were set aside because of damage.

@@ -1,0 +1,273 @@
+#include <phoenix/replication/agents/core/field_watch.hpp>
+
+#include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/shard/store/change_feed.hpp>
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <utility>
+
+namespace phoenix::replication::agents::detail {
+
+namespace {
+
+/// The interval at which a watch checks whether the node holds the field's value again.
+constexpr std::chrono::milliseconds held_poll(20);
+
+/// A subscriber that is further behind skips to the latest value.
+constexpr std::size_t watch_backlog_bytes_max = 16UL * 1024 * 1024;
+constexpr std::size_t patch_overhead_bytes = 256;
+
+} // namespace
+
+subscription follow_field(const field_base& field, const patch_maker& maker, patch_callback callback,
+                          std::function<void()> on_loaded) {
+    return std::make_shared<field_watch>(field_access::bound_slot(field), maker, std::move(callback),
+                                         std::move(on_loaded))
+        ->start();
+}
+
+field_watch::field_watch(std::shared_ptr<field_slot> slot, const patch_maker& maker, patch_callback callback,
+                         std::function<void()> on_loaded)
+    : slot_(std::move(slot)), tiers_(slot_->tiers()), list_(tiers_.context.watches), maker_(maker),
+      callback_(std::move(callback)), on_loaded_(std::move(on_loaded)) {}
+
+subscription field_watch::start() {
+    list_.add(*slot_, *this);
+    // The watch outlives its subscription if the subscriber ends that in its callback.
+    subscription started(
+        std::shared_ptr<void>(this, [watch = shared_from_this()](void*) { watch->close(); }));
+    if (tiers_.cell.epoch().where != tier::cache) {
+        // In any tier, the cell may show a new epoch or late changes.
+        cell_changes_ = list_.changes().subscribe(*slot_->definition().stored, slot_->key(),
+                                                  [this](const change&) { shared_from_this()->update(); });
+        capture();
+    }
+    schedule();
+    return started;
+}
+
+void field_watch::close() noexcept {
+    is_open_ = false;
+    cell_changes_.end();
+    cell_patches_.end();
+    list_.remove(*slot_, *this);
+}
+
+// --- In a round.
+
+void field_watch::schedule() {
+    if (is_scheduled_) {
+        return;
+    }
+    list_.changes().defer([weak = weak_from_this()] {
+        if (const std::shared_ptr<field_watch> watch = weak.lock()) {
+            watch->is_scheduled_ = false;
+            watch->update();
+        }
+    });
+    is_scheduled_ = true;
+}
+
+void field_watch::update() {
+    if (tiers_.cell.epoch().where == tier::cache) {
+        poll_cache();
+    } else {
+        try {
+            slot_->try_adopt_epoch();
+        } catch (...) {
+            report_failure();
+        }
+        capture();
+    }
+    deliver();
+    if (is_open_ && on_loaded_ && !awaits_first_answer_) {
+        std::exchange(on_loaded_, nullptr)();
+    }
+}
+
+void field_watch::deliver() {
+    open_delta_ = nullptr;
+    queued_bytes_ = 0;
+    for (const replication::detail::shared_patch& patch : std::exchange(queue_, {})) {
+        try {
+            if (is_open_) {
+                callback_(patch);
+            }
+        } catch (...) {
+            report_failure();
+        }
+    }
+}
+
+void field_watch::report_failure() {
+    list_.changes().defer([failure = std::current_exception()] { std::rethrow_exception(failure); });
+}
+
+// --- Making patches.
+
+bool field_watch::is_held() const {
+    const field_cell& cell = tiers_.cell;
+    const bool is_handed_over = cell.is_adopted || !tiers_.local.has_changes();
+    switch (cell.epoch().where) {
+    case tier::local:
+        return cell.is_adopted;
+    case tier::consensus:
+        return is_handed_over && tiers_.context.group.is_readable();
+    default:
+        // Like the subscribers of objects, the watch follows a node that is still loading.
+        return is_handed_over && (cell.is_adopted || cell.is_marked());
+    }
+}
+
+void field_watch::capture() {
+    try {
+        tiers_.cell.refresh();
+        const tier where = tiers_.cell.epoch().where;
+        if (!is_held()) {
+            list_.wake_at(*this, tiers_.context.loop.now() + held_poll);
+        } else if (maker_.copy_cell != nullptr && (where == tier::crdt || where == tier::persistent)) {
+            follow_cell();
+        } else if (where != tier::cache) {
+            cell_patches_.end();
+            capture_value();
+        }
+    } catch (...) {
+        report_failure();
+    }
+}
+
+void field_watch::follow_cell() {
+    if (cell_patches_.is_active()) {
+        return;
+    }
+    revision_.reset();
+    const object_type& type = *slot_->definition().stored;
+    const stored_object* const cell = tiers_.cell.object();
+    object_patch& first = queue_patch(cell != nullptr ? maker_.copy_cell(*cell) : type.create_delta());
+    first.is_replacement = true;
+    first.last_time = tiers_.context.store.wall_time();
+    cell_patches_ = list_.changes().follow(
+        {.type = &type, .key = slot_->key(), .wants_expiry = true, .snapshot = maker_.copy_cell},
+        [this](const replication::detail::shared_patch& patch) {
+            queue_.push_back(patch);
+            shared_from_this()->deliver();
+        });
+}
+
+void field_watch::capture_value() {
+    const field_source source = tiers_.current().held();
+    std::uint64_t end = no_expiry;
+    bool has_expired = false;
+    if (source.at.where == tier::local) {
+        list_.wake_at(*this, tiers_.local.deadline());
+        end = to_cluster_time(tiers_.local.deadline());
+    } else if (source.at.where == tier::consensus) {
+        // The group's time may stand still, so only the group can end the TTL.
+        has_expired = source.at.is_empty && slot_->definition().declared.ttl();
+    } else if (const stored_object* const cell = tiers_.cell.object()) {
+        end = cell->deadline();
+        has_expired = end <= tiers_.context.store.wall_time();
+    }
+    if (revision_ != source.at) {
+        replace(&source, end, has_expired);
+        revision_ = source.at;
+    }
+}
+
+void field_watch::expire(tier where) {
+    if (revision_ && revision_->where == where) {
+        replace(nullptr, 0, true);
+        revision_.reset();
+    }
+}
+
+void field_watch::add_local(const void* delta) {
+    // After a gap, such as an update that has thrown, capture() copies the whole value.
+    if (!revision_ || revision_->where != tier::local || revision_->number + 1 != tiers_.local.revision()) {
+        return;
+    }
+    if (open_delta_ == nullptr) {
+        open_delta_ = static_cast<field_delta*>(queue_patch(maker_.copy(*slot_, nullptr, 0)).delta.get());
+    }
+    maker_.join(*open_delta_, delta);
+    open_delta_->end = to_cluster_time(tiers_.local.deadline());
+    ++revision_->number;
+}
+
+void field_watch::replace(const field_source* source, std::uint64_t end, bool has_expired) {
+    std::unique_ptr<field_delta> value = maker_.copy(*slot_, source, end);
+    if (queued_bytes_ > watch_backlog_bytes_max) {
+        queue_.clear();
+        queued_bytes_ = 0;
+    }
+    object_patch& patch = queue_patch(std::move(value));
+    patch.is_replacement = true;
+    // Each tier has its own clock. So the patch's time is either after all deadlines, or before all of them.
+    patch.first_time = has_expired ? no_expiry : 0;
+    queued_bytes_ += patch_overhead_bytes + (source != nullptr ? source->bytes.size() : 0);
+}
+
+object_patch& field_watch::queue_patch(std::unique_ptr<object_delta> delta) {
+    open_delta_ = nullptr;
+    const auto patch = std::make_shared<object_patch>();
+    patch->key = slot_->key();
+    patch->delta = std::move(delta);
+    queue_.push_back(patch);
+    return *patch;
+}
+
+std::uint64_t field_watch::to_cluster_time(net::monotonic_time time) const {
+    if (time == net::no_deadline) {
+        return no_expiry;
+    }
+    const auto left = std::chrono::ceil<std::chrono::microseconds>(tiers_.context.time_left(time));
+    return tiers_.context.store.wall_time() + static_cast<std::uint64_t>(left.count());
+}
+
+// --- The tier `cache`.
+
+void field_watch::poll_cache() {
+    field_context& context = tiers_.context;
+    const net::monotonic_time now = context.loop.now();
+    if (now >= expiry_) {
+        // The revision stays, so that an answer that is still on its way does not bring the value back.
+        replace(nullptr, 0, true);
+        expiry_ = net::no_deadline;
+    }
+    if (!next_request_ || now >= *next_request_) {
+        awaits_first_answer_ = !next_request_;
+        const bool is_asked = context.cache.refresh(slot_->key());
+        awaits_first_answer_ = awaits_first_answer_ && is_asked;
+        // Fields that were opened together must not ask together, since only so many requests may be open.
+        const net::nanoseconds pause = context.cache.lease() / (is_asked ? 4 : 32);
+        next_request_ =
+            now + pause + net::nanoseconds(context.loop.random() % static_cast<std::uint64_t>(pause.count()));
+    }
+    if (now >= confirmed_until_) {
+        set_cached(nullptr, net::no_deadline);
+    }
+    list_.wake_at(*this, std::min({*next_request_, expiry_, confirmed_until_}));
+}
+
+void field_watch::set_cached(const cache_entry* entry, net::monotonic_time expiry) {
+    const net::monotonic_time now = tiers_.context.loop.backend().now();
+    awaits_first_answer_ = false;
+    confirmed_until_ = entry != nullptr ? now + tiers_.context.cache.lease() : net::no_deadline;
+    const field_source source =
+        entry != nullptr ? field_source{{tier::cache, false, entry->version}, nullptr, entry->value}
+                         : field_source{{tier::cache}};
+    if (std::exchange(revision_, source.at) == source.at) {
+        return;
+    }
+    schedule();
+    try {
+        const bool has_expired = now >= std::exchange(expiry_, expiry);
+        replace(&source, to_cluster_time(expiry), has_expired);
+    } catch (...) {
+        report_failure();
+    }
+}
+
+} // namespace phoenix::replication::agents::detail

@@ -1,0 +1,97 @@
+// Views of the fields of agents.
+#include <phoenix/replication/agents/schema.hpp>
+
+#include "lab.hpp"
+
+namespace phoenix::replication::testing {
+
+BOOST_AUTO_TEST_SUITE(field_views)
+
+using agents::policy;
+
+struct viewed_state {
+    agents::field<int> scratch{policy::local};
+    agents::field<int> shared{policy::crdt};
+    agents::field<int> agreed{policy::consensus.with_factor(1)};
+    agents::field<int> cached{policy::cache};
+    agents::field<int> brief{policy::local.with_ttl(50ms)};
+    agents::field<counter> hits{policy::local.with_factor(1)};
+};
+
+struct field_lab {
+    using number = agents::field<int> viewed_state::*;
+
+    field_lab() {
+        thread.wait_until_caught_up();
+        thread.call([](node& self) { return self.bootstrap(); }).get();
+    }
+
+    static node_options lone_options() {
+        node_options options = options_of(1);
+        options.members = {1};
+        options.cache.lease = 50ms;
+        return options;
+    }
+
+    static net::task<result<>> assign(node& self, number member, int value) {
+        auto target = self.open_agent<viewed_state>("7").*member;
+        co_return co_await target.set(value);
+    }
+
+    static net::task<result<>> count_in(node& self, agents::tier where) {
+        auto hits = self.open_agent<viewed_state>("7").hits;
+        const result<> moved = co_await hits.promote(where);
+        moved.throw_if_failed();
+        [[maybe_unused]] const agents::field_status status = co_await hits.until_settled();
+        const auto increment = [](auto count) {
+            count.increment();
+        };
+        co_return co_await hits.update(increment);
+    }
+
+    void write(const std::function<net::task<result<>>(node&)>& update) {
+        thread.call(update).get().throw_if_failed();
+        thread.flush().throw_if_failed();
+    }
+
+    node_thread thread{lone_options(), agents::schema().add<viewed_state>("viewed"), quiet()};
+};
+
+BOOST_FIXTURE_TEST_CASE(a_flush_shows_the_update_of_a_field_in_every_tier, field_lab) {
+    for (const number member :
+         {&viewed_state::scratch, &viewed_state::shared, &viewed_state::agreed, &viewed_state::cached}) {
+        const view<int> early = thread.view_of(member, "7");
+        BOOST_TEST(!early.read().exists());
+        for (int next = 1; next <= 5; ++next) {
+            write([&](node& self) { return assign(self, member, next); });
+            const auto shown = early.read();
+            BOOST_TEST(*shown == next);
+        }
+        const view<int> late = thread.view_of(member, "7");
+        const auto shown = late.read();
+        BOOST_TEST(*shown == 5);
+    }
+    BOOST_TEST(
+        (error_of([&] { return thread.view_of(&viewed_state::shared, ""); }) == errc::invalid_options));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_view_follows_a_crdt_from_tier_to_tier, field_lab) {
+    const view<counter> hits = thread.view_of(&viewed_state::hits, "7");
+    int expected = 0;
+    for (const agents::tier where : {agents::tier::local, agents::tier::crdt, agents::tier::consensus}) {
+        write([&](node& self) { return count_in(self, where); });
+        ++expected;
+        BOOST_TEST(hits->value() == expected);
+    }
+}
+
+BOOST_FIXTURE_TEST_CASE(a_viewed_field_expires_while_its_node_is_busy, field_lab) {
+    const view<int> brief = thread.view_of(&viewed_state::brief, "7");
+    write([](node& self) { return assign(self, &viewed_state::brief, 1); });
+    const blockade busy(thread);
+    BOOST_TEST(eventually([&] { return !brief.read().exists(); }));
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::testing
