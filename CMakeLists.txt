@@ -22,6 +22,7 @@ option(PHOENIX_HEADER_CHECKS "Check that each header compiles alone" OFF)
 cmake_dependent_option(PHOENIX_QUICK_PROGRAMS "Barely optimize the benchmarks, and the programs whose speed no test measures" OFF
   "PHOENIX_EXAMPLES;PHOENIX_BENCHMARKS" OFF)
 option(PHOENIX_FEWER_SEEDS "Let ctest run only the first third of the seeds of each simulated scenario" OFF)
+option(PHOENIX_QUICK_SANITIZERS "Leave the scenarios, the tests of diffs and some checks out of a sanitized build" OFF)
 option(PHOENIX_WERROR "Treat warnings as errors" OFF)
 set(PHOENIX_SANITIZE "" CACHE STRING "Sanitizers, separated by commas, such as address,undefined; empty for none")
 if(PROJECT_IS_TOP_LEVEL)

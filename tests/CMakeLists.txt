@@ -25,6 +25,10 @@ if(PHOENIX_TESTS)
         list(APPEND folders phoenix_bench)
       endif()
       add_subdirectory(simulation)
+      if(PHOENIX_QUICK_SANITIZERS)
+        set_target_properties(phoenix_sim phoenix_odd_scenarios phoenix_sim_runner example_durable-log
+          example_simulate-mine PROPERTIES EXCLUDE_FROM_ALL ON)
+      endif()
     endif()
   endif()
   # -O0 saves 60 to 70 % of the compile time here. Only the libraries need a fuzzer's instrumentation.
