@@ -65,6 +65,7 @@ int main(int argc, char** argv) try {
         return new httplib::ThreadPool(4);
     };
     server.set_tcp_nodelay(true);
+    server.set_payload_max_length(1024);
     add_routes(server, node);
     if (!server.bind_to_port("127.0.0.1", std::stoi(argv[2]))) {
         throw std::runtime_error(std::string("cannot listen on port ") + argv[2]);

@@ -22,7 +22,7 @@ node_thread::node_thread(type_registry types, const node_options& options, threa
 
 node_thread::node_thread(thread_options thread,
                          const std::function<std::unique_ptr<node>(net::loop&)>& make_node)
-    : host_((thread.validate(), std::make_unique<detail::thread_host>(std::move(thread)))) {
+    : host_((thread.validate(), std::make_shared<detail::thread_host>(std::move(thread)))) {
     host_->start(make_node);
 }
 
@@ -41,6 +41,10 @@ void node_thread::stop() {
 
 void node_thread::request_stop() noexcept {
     host_->request_stop();
+}
+
+subscription node_thread::subscribe(const std::function<subscription(node&)>& start) {
+    return host_->subscribe(start);
 }
 
 result<> node_thread::flush(net::nanoseconds timeout) {

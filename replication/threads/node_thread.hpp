@@ -59,6 +59,9 @@ struct thread_options {
     net::nanoseconds stop_grace = std::chrono::seconds(5);
     /// Called on the node's thread before node::run(), for example to add services or to open keyspaces.
     std::function<void(node&)> before_run = {};
+    /// Called on the node's thread before the node is destroyed, even after a failure of the node or of `before_run`.
+    /// It must destroy the agents and other handles that the program has kept. An exception is logged.
+    std::function<void(node&)> after_run = {};
     /// Called on the node's thread for each queued write, or sum of increments, that has failed. It is logged, too.
     std::function<void(std::string_view key, const result<>& failure)> on_write_failure = {};
     net::loop_options loop = {};
@@ -118,9 +121,18 @@ public:
     /// if the call is refused at once. For Asio's completion tokens, use net::async_call().
     template <std::invocable<node&> Function, class Callback>
     void call(Function function, Callback callback) {
+        static_assert(!std::is_same_v<detail::call_value<Function>, subscription>,
+                      "a node's subscription must stay on its thread: use node_thread::subscribe()");
         submit(std::unique_ptr<detail::call_job>(
             new detail::typed_call<Function, Callback>(std::move(function), std::move(callback))));
     }
+
+    /// Calls start(node) on the node's thread, and keeps the subscription there until the returned one ends or the node
+    /// stops. Blocks, and throws errc::stopping or the exception of `start`.
+    ///
+    /// The result may end on any thread, and may outlive this object. On another thread than the node's, ending it
+    /// blocks until the callback can no longer run, so don't hold a lock that a callback needs.
+    subscription subscribe(const std::function<subscription(node&)>& start);
 
     // --- Views. Opening one blocks until the objects are copied, so open it once and keep it. Throws errc::stopping,
     // and like node::open().
@@ -140,11 +152,19 @@ public:
     }
 
     /// Views a field of any tier, as in `view_of(&worker_state::region, "7")`, and keeps it open. The result is a
-    /// view<T>. It shows the values that field::on_change() reports, so its reads are not linearizable. Also throws
-    /// like node::open_agent().
+    /// view<T>. It shows the values that field::on_change() reports, so its reads are not linearizable.
+    ///
+    /// First calls wait_until_caught_up() and field::read(timeout), so that the view starts with a value that a read
+    /// could return. Throws their errors, such as errc::unavailable without a quorum, and like call() and
+    /// node::open_agent().
     template <class State, class T>
-    [[nodiscard]] basic_view<pinned<T>> view_of(agents::field<T> State::* member, std::string agent_id) {
+    [[nodiscard]] basic_view<pinned<T>> view_of(agents::field<T> State::* member, std::string agent_id,
+                                                net::nanoseconds timeout = std::chrono::seconds(30)) {
         using copy = agents::detail::field_copy<T>;
+        wait_until_caught_up();
+        call([&](node& owner) {
+            return read_once(owner.open_agent<State>(agent_id).*member, timeout);
+        }).get();
         // The source has a handle of its own, so that a local field keeps its value while the view starts anew.
         return basic_view<pinned<T>>(
             open_view([member, id = std::move(agent_id), field = std::optional<agents::field<T>>()](
@@ -202,7 +222,7 @@ public:
     }
 
     /// Adds `amount`, which may be negative, to a counter. A thread's increments of a key are summed up until the node
-    /// collects them, which makes this much cheaper than update().
+    /// collects them, which makes this much cheaper than update(). The counter accepts or refuses the sum as a whole.
     template <crdt::delta_crdt Counter = counter>
     result<> increment(std::string_view key, std::int64_t amount = 1) {
         return submit(key, {&detail::apply_increment<Counter>, amount, detail::no_lifetime});
@@ -234,6 +254,15 @@ private:
                               [&sink](const detail::shared_patch& patch) { sink.add(patch); });
     }
 
+    template <class T>
+    [[nodiscard]] static net::task<> read_once(agents::field<T> field, net::nanoseconds timeout) {
+        const auto ignore = [](const T&) {
+            return true;
+        };
+        const result<bool> found = co_await field.read(ignore, consistency_level::local, timeout);
+        found.throw_if_failed();
+    }
+
     template <class T, class Use>
     result<> write(std::string key, Use use) {
         auto run = [use = std::move(use)](node& owner, const std::string& name) mutable {
@@ -248,7 +277,8 @@ private:
     result<> submit(std::string_view key, const detail::increment& added);
     [[nodiscard]] std::shared_ptr<const detail::view_state> open_view(detail::view_source source);
 
-    const std::unique_ptr<detail::thread_host> host_;
+    /// Subscriptions have weak references to it.
+    const std::shared_ptr<detail::thread_host> host_;
 };
 
 } // namespace phoenix::replication

@@ -6,6 +6,7 @@
 
 #include <atomic>
 #include <limits>
+#include <set>
 #include <stdexcept>
 #include <vector>
 
@@ -23,6 +24,17 @@ net::task<int> answer_after(net::nanoseconds time) {
 net::task<> append(std::string* to, char letter) {
     *to += letter;
     co_return;
+}
+
+net::task<> record_turn(std::set<net::monotonic_time>* turns) {
+    net::loop& loop = co_await net::this_loop();
+    turns->insert(loop.now());
+    std::this_thread::sleep_for(1ms);
+}
+
+net::task<> stop_loop() {
+    net::loop& loop = co_await net::this_loop();
+    loop.stop();
 }
 
 node_id id_of(node& self) {
@@ -200,6 +212,41 @@ BOOST_AUTO_TEST_CASE(only_the_first_increment_sets_the_deadline) {
     const std::uint64_t first = one.call(deadline).get();
     BOOST_TEST((one.increment("hits", 1, 2h) && one.flush()));
     BOOST_TEST((first != 0 && one.call(deadline).get() == first));
+}
+
+BOOST_AUTO_TEST_CASE(increments_that_cancel_out_are_no_failure) {
+    node_thread one(options_of(1), quiet());
+    {
+        const blockade busy(one);
+        BOOST_TEST((one.increment("hits", 1, 1h) && one.increment("hits", -1, 1h)));
+    }
+    BOOST_TEST(one.flush().is_ok());
+    BOOST_TEST(count_at(one, "hits") == 0);
+}
+
+BOOST_AUTO_TEST_CASE(the_node_gets_a_turn_after_each_slow_call) {
+    std::set<net::monotonic_time> turns;
+    node_thread one(options_of(1), quiet());
+    {
+        const blockade busy(one);
+        for (int call = 0; call < 16; ++call) {
+            one.call([&](node&) { return record_turn(&turns); }, [](const std::exception_ptr&) {});
+        }
+    }
+    one.stop();
+    BOOST_TEST(turns.size() == 16U);
+}
+
+BOOST_AUTO_TEST_CASE(all_calls_are_answered_if_one_of_them_stops_the_loop) {
+    int answers = 0;
+    {
+        node_thread one(options_of(1), quiet());
+        const blockade busy(one);
+        for (int call = 0; call < 200; ++call) {
+            one.call([](node&) { return stop_loop(); }, [&](const std::exception_ptr&) { ++answers; });
+        }
+    }
+    BOOST_TEST(answers == 200);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -1,7 +1,11 @@
 // Views of the fields of agents.
 #include <phoenix/replication/agents/schema.hpp>
 
+#include "../net/temporary_folder.hpp"
 #include "lab.hpp"
+
+#include <atomic>
+#include <optional>
 
 namespace phoenix::replication::testing {
 
@@ -90,6 +94,75 @@ BOOST_FIXTURE_TEST_CASE(a_viewed_field_expires_while_its_node_is_busy, field_lab
     write([](node& self) { return assign(self, &viewed_state::brief, 1); });
     const blockade busy(thread);
     BOOST_TEST(eventually([&] { return !brief.read().exists(); }));
+}
+
+BOOST_AUTO_TEST_CASE(a_view_starts_with_the_last_commit_after_a_restart) {
+    const net::testing::temporary_folder folder;
+    node_options options = field_lab::lone_options();
+    options.directory = folder.path();
+    options.durability.journal.segment_bytes = options.raft.log.journal.segment_bytes = 64UL * 1024;
+    const auto schema = agents::schema().add<viewed_state>("viewed");
+    {
+        node_thread first(options, schema, quiet());
+        first.wait_until_caught_up();
+        first.call([](node& self) { return self.bootstrap(); }).get();
+        for (int next = 1; next <= 3; ++next) {
+            const auto assign = [next](node& self) {
+                return field_lab::assign(self, &viewed_state::agreed, next);
+            };
+            BOOST_REQUIRE(first.call(assign).get());
+        }
+    }
+    node_thread second(options, schema, quiet());
+    const view<int> agreed = second.view_of(&viewed_state::agreed, "7");
+    const auto shown = agreed.read();
+    BOOST_TEST(*shown == 3);
+}
+
+BOOST_AUTO_TEST_CASE(a_view_of_a_consensus_field_is_refused_without_its_group) {
+    node_thread one(field_lab::lone_options(), agents::schema().add<viewed_state>("viewed"), quiet());
+    BOOST_TEST(error_of([&] { return one.view_of(&viewed_state::agreed, "7", 20ms); }) == errc::unavailable);
+}
+
+BOOST_AUTO_TEST_CASE(a_subscription_may_end_on_any_thread_or_outlive_its_node) {
+    std::atomic<int> calls = 0;
+    subscription lasting;
+    subscription once;
+    field_lab lab;
+    const auto watch = [&](const std::function<void(int)>& callback) {
+        return lab.thread.subscribe(
+            [&](node& self) { return self.open_agent<viewed_state>("7").scratch.on_change(callback); });
+    };
+    subscription brief = watch([&](int) { calls += 100; });
+    once = watch([&](int) {
+        once.end();
+        calls += 10;
+    });
+    lasting = watch([&](int) { ++calls; });
+    for (int next = 1; next <= 2; ++next) {
+        lab.write([&](node& self) { return field_lab::assign(self, &viewed_state::scratch, next); });
+        BOOST_TEST(eventually([&] { return calls % 10 == next; }));
+        brief.end();
+    }
+    lab.thread.stop();
+    BOOST_TEST(calls == 112);
+    BOOST_TEST(error_of([&] { return watch([](int) {}); }) == errc::stopping);
+}
+
+BOOST_AUTO_TEST_CASE(a_kept_agent_is_released_even_if_the_node_fails) {
+    node_options options = field_lab::lone_options();
+    options.directory = "/dev/null/data";
+    std::optional<agents::agent<viewed_state>> kept;
+    thread_options hooks = quiet();
+    hooks.before_run = [&](node& self) {
+        kept.emplace(self.open_agent<viewed_state>("7"));
+    };
+    hooks.after_run = [&](node&) {
+        kept.reset();
+    };
+    node_thread one(options, agents::schema().add<viewed_state>("viewed"), hooks);
+    BOOST_CHECK_THROW(one.wait_until_caught_up(), std::system_error);
+    BOOST_TEST(!kept);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

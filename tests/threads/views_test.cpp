@@ -1,4 +1,5 @@
 // Views: they show consistent and recent states, whatever their readers do, and never hold up the node.
+#include "../net/temporary_folder.hpp"
 #include "lab.hpp"
 
 #include <algorithm>
@@ -19,13 +20,23 @@ struct gauge {
     inline static std::atomic<bool> is_stalled;
     inline static std::atomic<bool> throws_once;
     inline static std::atomic<int> copies;
+    /// Each makes one operation on the node's thread throw.
+    inline static thread_local bool fails_to_copy;
+    inline static thread_local bool fails_after_join;
 
     struct census {
         census() noexcept { ++copies; }
 
         census(const census&) noexcept { ++copies; }
 
-        census& operator=(const census&) noexcept = default;
+        census& operator=(const census&) {
+            if (std::exchange(fails_to_copy, false)) {
+                throw std::bad_alloc();
+            }
+            return *this;
+        }
+
+        census& operator=(census&&) noexcept = default;
 
         ~census() { --copies; }
 
@@ -40,6 +51,9 @@ struct gauge {
             }
         }
         level = std::max(level, theirs.level);
+        if (std::exchange(fails_after_join, false)) {
+            throw std::bad_alloc();
+        }
     }
 
     [[nodiscard]] bool leq(const gauge& theirs) const { return level <= theirs.level; }
@@ -65,9 +79,19 @@ struct gauge_lab {
             .get();
     }
 
-    node_thread one{options_of(1), quiet({.view_backlog_max = 10, .before_run = [](node&) {
-                                              gauge::node_thread_id = std::this_thread::get_id();
-                                          }})};
+    thread_options counting_restarts() {
+        thread_options options{.view_backlog_max = 10};
+        options.before_run = [](node&) {
+            gauge::node_thread_id = std::this_thread::get_id();
+        };
+        options.loop.log.sink = [this](const net::log_record& each) {
+            restarts += each.message.starts_with("a view shows an outdated") ? 1 : 0;
+        };
+        return options;
+    }
+
+    std::atomic<int> restarts = 0;
+    node_thread one{options_of(1), counting_restarts()};
     std::optional<view<gauge>> seen = one.view_of<gauge>("gauge");
 };
 
@@ -168,6 +192,7 @@ BOOST_FIXTURE_TEST_CASE(a_stalled_view_neither_holds_up_the_node_nor_collects_ch
     gauge::is_stalled = false;
     BOOST_TEST(one.flush().is_ok());
     BOOST_TEST((*seen)->level == 500);
+    BOOST_TEST(restarts > 0);
 }
 
 BOOST_FIXTURE_TEST_CASE(a_view_recovers_from_an_exception, gauge_lab) {
@@ -184,6 +209,78 @@ BOOST_AUTO_TEST_CASE(a_view_of_an_unregistered_type_is_refused) {
     node_thread one(types, options_of(1), quiet());
     BOOST_TEST(error_of([&] { return one.view_of<texts>("texts"); }) == errc::unknown_type);
     BOOST_TEST(error_of([&] { return one.view_of_prefix<texts>(""); }) == errc::unknown_type);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_view_recovers_from_a_change_that_could_not_be_recorded, gauge_lab) {
+    raise(1);
+    const auto restore = [](node& self) {
+        gauge::fails_to_copy = true;
+        self.objects().restore(self.objects().types().at<gauge>().id(), "gauge", crdt::encode(gauge{2}));
+        return !gauge::fails_to_copy;
+    };
+    BOOST_TEST((one.call(restore).get() && one.flush()));
+    BOOST_TEST((*seen)->level == 2);
+
+    const auto join = [](node& self) {
+        gauge::fails_after_join = true;
+        self.objects().join_state(self.objects().types().at<gauge>().id(), "gauge", crdt::encode(gauge{3}));
+    };
+    BOOST_CHECK_THROW(one.call(join).get(), std::bad_alloc);
+    BOOST_TEST(one.flush().is_ok());
+    BOOST_TEST((*seen)->level == 3);
+}
+
+BOOST_FIXTURE_TEST_CASE(the_first_copy_of_a_large_view_does_not_count_as_a_backlog, gauge_lab) {
+    for (int key = 0; key < 100; ++key) {
+        BOOST_REQUIRE(one.increment(std::to_string(key)));
+    }
+    gauge::is_stalled = true;
+    raise(1);
+    auto opening = std::async(std::launch::async, [&] { return one.view_of_prefix<counter>(""); });
+    for (int round = 0; round < 5; ++round) {
+        BOOST_TEST((one.increment("hits") && !one.flush(20ms)));
+    }
+    gauge::is_stalled = false;
+    const prefix_view<counter> all = opening.get();
+    BOOST_TEST((one.flush() && all->get("hits").value() == 5));
+    BOOST_TEST(restarts == 0);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_flush_does_not_wait_for_a_broken_view_that_is_closed, gauge_lab) {
+    gauge::throws_once = true;
+    raise(1);
+    BOOST_TEST(eventually([] { return !gauge::throws_once; }));
+    seen.reset();
+    BOOST_TEST(one.flush().is_ok());
+}
+
+BOOST_AUTO_TEST_CASE(a_view_opens_only_once_the_directory_has_been_read) {
+    const net::testing::temporary_folder folder;
+    node_options options = options_of(1);
+    options.directory = folder.path();
+    options.durability.journal.segment_bytes = options.raft.log.journal.segment_bytes = 64UL * 1024;
+    for (int start = 0; start < 3; ++start) {
+        node_thread one(options, quiet());
+        BOOST_TEST((one.increment("hits") && put(one, "tea", "green") && one.flush()));
+        BOOST_TEST(one.view_of<counter>("hits")->value() == start + 1);
+    }
+    type_registry too_few;
+    too_few.add<counter>();
+    node_thread failing(too_few, options, quiet());
+    BOOST_TEST(error_of([&] { return failing.view_of<counter>("hits"); }) == errc::stopping);
+}
+
+BOOST_AUTO_TEST_CASE(the_destructor_of_a_thread_local_variable_may_read_and_write) {
+    node_thread one(options_of(1), quiet());
+    const view<counter> hits = one.view_of<counter>("hits");
+    const auto count = [&](void*) {
+        static_cast<void>(one.increment("hits", hits->value() + 1) && one.flush());
+    };
+    std::thread([&] {
+        thread_local const std::shared_ptr<void> at_exit(nullptr, count);
+        count(nullptr);
+    }).join();
+    BOOST_TEST(hits->value() == 3);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -82,7 +82,8 @@ void field_watch::update() {
         capture();
     }
     deliver();
-    if (is_open_ && on_loaded_ && !awaits_first_answer_) {
+    if (is_open_ && on_loaded_ &&
+        (tiers_.cell.epoch().where == tier::cache ? !awaits_first_answer_ : is_held())) {
         std::exchange(on_loaded_, nullptr)();
     }
 }

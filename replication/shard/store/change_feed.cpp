@@ -239,6 +239,7 @@ void change_feed::record(const stored_object& object, Record record) noexcept {
         record(touch(object));
     } catch (...) {
         lost_ = std::current_exception();
+        wake_();
     }
 }
 
@@ -390,6 +391,7 @@ void change_feed::begin_round() {
     is_delivering_ = true;
     due_.swap(next_);
     due_calls_.swap(deferred_);
+    std::ranges::reverse(due_calls_);
     std::ranges::sort(due_, std::greater(), &notification::sequence);
     while (!scans_.empty()) {
         const std::shared_ptr<scan> search = scans_.front().lock();
@@ -402,7 +404,7 @@ void change_feed::begin_round() {
 
 void change_feed::continue_scan(const std::shared_ptr<scan>& search) {
     // The subscriber skips this round's changes of the objects that are found now, because their copies include them.
-    due_calls_.emplace_back([this, weak = std::weak_ptr(search)] {
+    due_calls_.emplace(due_calls_.begin(), [this, weak = std::weak_ptr(search)] {
         if (const std::shared_ptr<scan> alive = weak.lock()) {
             alive->known_below = alive->cursor;
             if (alive->cursor != no_index) {
@@ -490,14 +492,6 @@ void change_feed::notify(const notification& next, const error_handler& failed) 
 }
 
 void change_feed::end_round(const error_handler& failed) {
-    for (const std::function<void()>& each : due_calls_) {
-        try {
-            each();
-        } catch (...) {
-            failed(std::current_exception());
-        }
-    }
-    due_calls_.clear();
     is_delivering_ = false;
     at_round_end_.call({}, failed);
     if (constexpr std::size_t kept_max = 4096; due_.capacity() > kept_max) {
@@ -508,6 +502,12 @@ void change_feed::end_round(const error_handler& failed) {
 void change_feed::deliver(const error_handler& failed, std::size_t count) {
     if (lost_ != nullptr) {
         failed(std::exchange(lost_, nullptr));
+        // Any copy may lack a patch. Recording which one would have needed memory, too.
+        for (std::size_t index = 0; index < objects_->indices(); ++index) {
+            if (const stored_object* const object = objects_->table().find_at(index)) {
+                replaced(*object);
+            }
+        }
     }
     if (empty()) {
         return;
@@ -522,9 +522,19 @@ void change_feed::deliver(const error_handler& failed, std::size_t count) {
             notify(next, failed);
         }
     } catch (...) {
-        failed(std::current_exception());
+        lost_ = std::current_exception();
+        wake_();
     }
-    if (due_.empty()) {
+    for (; due_.empty() && !due_calls_.empty() && count > 0; --count) {
+        const std::function<void()> call = std::move(due_calls_.back());
+        due_calls_.pop_back();
+        try {
+            call();
+        } catch (...) {
+            failed(std::current_exception());
+        }
+    }
+    if (due_.empty() && due_calls_.empty()) {
         end_round(failed);
     }
 }

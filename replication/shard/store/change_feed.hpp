@@ -82,7 +82,7 @@ public:
     /// cluster time was set back. Returns the microseconds of cluster time until the next call is due, if any is.
     std::optional<std::uint64_t> check_deadlines();
 
-    /// Delivers at most `count` notifications of one round. Passes exceptions from callbacks to `failed`.
+    /// Delivers at most `count` notifications and deferred calls of one round. Passes their exceptions to `failed`.
     void deliver(const error_handler& failed, std::size_t count = std::numeric_limits<std::size_t>::max());
 
     /// Continues with another store of the same types, which must outlive the feed instead of the present one. Queues
@@ -203,7 +203,7 @@ private:
     /// The value of `sequence_` at the last call of follow().
     std::uint64_t last_follow_ = 0;
 
-    /// The rest of the present round. The last notification is delivered first.
+    /// The rest of the present round. The last notification, and the last call, come first.
     std::vector<notification> due_;
     std::vector<std::function<void()>> due_calls_;
     bool is_delivering_ = false;
@@ -214,7 +214,8 @@ private:
     /// The latest cluster time at which an object in `expired_` has expired, or a later time.
     std::uint64_t last_expiry_ = 0;
 
-    /// If a notification was lost, the exception that caused the loss. deliver() reports and clears it.
+    /// If a notification was lost, the exception that caused the loss. deliver() reports and clears it, and gives all
+    /// followers fresh copies.
     std::exception_ptr lost_;
 };
 

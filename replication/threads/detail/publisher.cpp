@@ -104,6 +104,8 @@ void publisher::take(step& next) {
             view.backlog.fetch_sub(1, std::memory_order_relaxed);
             view.add(std::move(*patch));
         } else if (auto* const first = std::get_if<std::unique_ptr<view_copy>>(&next.action)) {
+            // This drops the patches that are not shown yet, so barriers must wait for the new copy.
+            broken_ += view.is_open && !std::exchange(view.is_broken, true) ? 1 : 0;
             view.begin(std::move(*first));
         } else if (std::holds_alternative<std::monostate>(next.action)) {
             view.abandon();

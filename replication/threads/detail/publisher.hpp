@@ -32,7 +32,7 @@ public:
         /// Fulfilled when readers may use the view.
         std::promise<void> opened;
         bool is_open = false;
-        /// True from an exception until the view is complete again.
+        /// True from an exception or a restart until the view is complete again.
         bool is_broken = false;
         /// Set after an exception, until the node has begun the view anew.
         std::atomic<bool> has_failed{false};

@@ -29,6 +29,11 @@ constexpr std::size_t failed_threads_max = 65'536;
     return std::make_exception_ptr(std::system_error(failure.error, failure.reason));
 }
 
+void log_callback_failure(net::loop& loop) noexcept {
+    loop.log(net::log_level::error, threads_component, "callback_failed",
+             "a callback failed: " + net::message_of(std::current_exception()));
+}
+
 } // namespace
 
 /// Permission to hand over work, which is granted until a stop begins.
@@ -92,6 +97,11 @@ void thread_host::run(const node_factory& make_node, std::promise<void>& started
     std::optional<net::loop> loop;
     std::unique_ptr<node> owned;
     std::optional<view_host> views;
+    const scope_exit at_end([&] {
+        if (views) {
+            release_handles(*loop, *owned);
+        }
+    });
     try {
         owned = make_node(loop.emplace(options_.loop));
         views.emplace(*loop, *owned, domain_, options_.view_backlog_max);
@@ -158,6 +168,19 @@ void thread_host::refuse_rest() {
     take_requests();
     for (; !waiting_.empty(); waiting_.pop_front()) {
         waiting_.front().second();
+    }
+}
+
+void thread_host::release_handles(net::loop& loop, node& owner) noexcept {
+    while (!subscriptions_.empty()) {
+        unsubscribe(subscriptions_.begin()->first);
+    }
+    try {
+        if (options_.after_run) {
+            options_.after_run(owner);
+        }
+    } catch (...) {
+        log_callback_failure(loop);
     }
 }
 
@@ -273,6 +296,20 @@ bool thread_host::ask(request work) {
     return static_cast<bool>(granted);
 }
 
+void thread_host::ask_and_wait(const request& work) {
+    const auto task = std::make_shared<std::packaged_task<void()>>([&] {
+        if (tasks_ == nullptr) {
+            refusal().throw_if_failed();
+        }
+        work();
+    });
+    std::future<void> done = task->get_future();
+    if (!ask([task] { (*task)(); })) {
+        refusal().throw_if_failed();
+    }
+    done.get();
+}
+
 bool thread_host::wait_for_views(net::nanoseconds timeout) {
     const auto shown = std::make_shared<std::promise<void>>();
     std::shared_future<void> done = shown->get_future();
@@ -332,19 +369,42 @@ std::shared_ptr<const view_state> thread_host::open_view(view_source source) {
     // The readers have a reference count of their own, from which the node learns that they are gone.
     const std::shared_ptr<const view_state> readers(std::make_shared<std::shared_ptr<view_state>>(view),
                                                     view.get());
-    const auto subscribe = std::make_shared<std::packaged_task<void()>>([&] {
-        if (tasks_ == nullptr) {
-            refusal().throw_if_failed();
-        }
-        views_->open(view, readers, std::move(source));
-    });
-    std::future<void> subscribed = subscribe->get_future();
-    if (!ask([subscribe] { (*subscribe)(); })) {
+    ask_and_wait([&] { views_->open(view, readers, std::move(source)); });
+    opened.get();
+    if (is_closed_) {
+        // The node may have ended before it had read its directory.
         refusal().throw_if_failed();
     }
-    subscribed.get();
-    opened.get();
     return readers;
+}
+
+subscription thread_host::subscribe(const std::function<subscription(node&)>& start) {
+    expect_other_thread("subscribing through a node_thread");
+    std::uint64_t number = 0;
+    ask_and_wait([&] {
+        number = ++last_subscription_;
+        subscriptions_.emplace(number, start(*node_));
+    });
+    return subscription(std::shared_ptr<void>(&subscriptions_, [weak = weak_from_this(), number](void*) {
+        if (const std::shared_ptr<thread_host> host = weak.lock()) {
+            host->unsubscribe(number);
+        }
+    }));
+}
+
+void thread_host::unsubscribe(std::uint64_t number) noexcept {
+    const auto end = [&] {
+        // The callback may own further subscriptions, so it is destroyed outside the map.
+        const auto ended = subscriptions_.extract(number);
+    };
+    if (thread_number() == own_thread_) {
+        return end();
+    }
+    try {
+        ask_and_wait(end);
+    } catch (const std::system_error&) {
+        ended_.wait();
+    }
 }
 
 // --- Carrying out work.
@@ -403,27 +463,30 @@ net::task<> thread_host::drain() {
         while (queue_.empty()) {
             co_await net::sleep_for(handover_pause);
         }
+        while (is_slice_over()) {
+            co_await net::next_turn();
+        }
         const std::size_t tasks = tasks_->size();
         queue_.run_one();
-        if (is_slice_over()) {
-            co_await net::next_turn();
-        } else if (tasks_->size() > tasks) {
+        if (tasks_->size() > tasks) {
             // The new task begins before the next job.
             co_await net::yield();
         }
     }
-    while (!sums_.empty()) {
-        execute(sums_.back());
-        sums_.pop_back();
-        if (is_slice_over()) {
+    for (; !sums_.empty(); sums_.pop_back()) {
+        while (is_slice_over()) {
             co_await net::next_turn();
         }
+        execute(sums_.back());
     }
 }
 
 bool thread_host::is_slice_over() noexcept {
-    constexpr std::uint32_t jobs_per_check = 8;
-    return ++jobs_ % jobs_per_check == 0 && loop_->backend().now() - loop_->now() > job_slice;
+    const net::monotonic_time now = loop_->backend().now();
+    if (std::exchange(turn_, loop_->now()) != loop_->now()) {
+        slice_end_ = now + job_slice;
+    }
+    return now > slice_end_;
 }
 
 void thread_host::execute(std::unique_ptr<call_job> call) {
@@ -468,7 +531,7 @@ void thread_host::answer(call_job& call, std::exception_ptr error) noexcept {
     try {
         call.answer(std::move(error));
     } catch (...) {
-        log_callback_failure();
+        log_callback_failure(*loop_);
     }
 }
 
@@ -515,13 +578,8 @@ void thread_host::report(const std::string& key, std::uint64_t thread, const res
             options_.on_write_failure(key, failure);
         }
     } catch (...) {
-        log_callback_failure();
+        log_callback_failure(*loop_);
     }
-}
-
-void thread_host::log_callback_failure() noexcept {
-    loop_->log(net::log_level::error, threads_component, "callback_failed",
-               "a callback failed: " + net::message_of(std::current_exception()));
 }
 
 } // namespace phoenix::replication::detail

@@ -26,7 +26,7 @@
 namespace phoenix::replication::detail {
 
 /// node_thread documents the public functions.
-class thread_host {
+class thread_host : public std::enable_shared_from_this<thread_host> {
 public:
     using node_factory = std::function<std::unique_ptr<node>(net::loop&)>;
 
@@ -45,6 +45,7 @@ public:
     result<> submit(std::string_view key, const increment& added);
     result<> flush(net::nanoseconds timeout);
     [[nodiscard]] std::shared_ptr<const view_state> open_view(view_source source);
+    subscription subscribe(const std::function<subscription(node&)>& start);
 
 private:
     class entry;
@@ -61,6 +62,10 @@ private:
     result<> enqueue(Work& work);
     /// Runs `work` after all earlier calls and writes. Returns false if a stop has begun.
     [[nodiscard]] bool ask(request work);
+    /// Like ask(), but blocks until `work` has run. Throws its exception, or errc::stopping.
+    void ask_and_wait(const request& work);
+    /// Blocks until the subscription has ended.
+    void unsubscribe(std::uint64_t number) noexcept;
     /// Precondition: the caller has an `entry`.
     void signal() noexcept;
     /// Returns false after the timeout.
@@ -75,6 +80,7 @@ private:
     [[nodiscard]] net::task<> pump();
     /// Runs the jobs that are in the queue now, and then `sums_`.
     [[nodiscard]] net::task<> drain();
+    /// The first call in a turn begins a slice.
     [[nodiscard]] bool is_slice_over() noexcept;
     void take_requests();
     void execute(std::unique_ptr<call_job> call);
@@ -84,9 +90,10 @@ private:
     void execute(const std::string& key, std::uint64_t thread, Write write);
     void execute(const increment_buffer::sum& sum);
     void report(const std::string& key, std::uint64_t thread, const result<>& failure);
-    void log_callback_failure() noexcept;
     /// Answers everything that a failure of the node has left behind.
     void refuse_rest();
+    /// Destroys the user's handles, which must not outlive the node.
+    void release_handles(net::loop& loop, node& owner) noexcept;
 
     const thread_options options_;
     const std::shared_ptr<view_domain> domain_ = std::make_shared<view_domain>();
@@ -125,7 +132,11 @@ private:
     std::vector<increment_buffer::sum> sums_;
     /// Requests, each with the round of `increments_` that must be complete first.
     std::deque<std::pair<std::uint64_t, request>> waiting_;
-    std::uint32_t jobs_ = 0;
+    std::map<std::uint64_t, subscription> subscriptions_;
+    std::uint64_t last_subscription_ = 0;
+    /// The loop's time in the turn of the last job, and the end of that turn's slice.
+    net::monotonic_time turn_;
+    net::monotonic_time slice_end_;
 
     std::shared_future<void> ended_;
     std::thread thread_;

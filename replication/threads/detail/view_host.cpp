@@ -28,18 +28,25 @@ public:
     }
 
     void add(shared_patch patch) override {
-        host_.queue({view_, std::move(patch)});
         // The feed pauses only between rounds, so that readers keep a consistent state. One large round is no reason.
-        if (std::exchange(round_, host_.rounds_) != host_.rounds_ && is_complete_ &&
-            view_->backlog > host_.backlog_max_) {
-            host_.outgoing_.steps.pop_back();
-            return pause("its changes arrive faster than they can be published");
+        if (std::exchange(round_, host_.rounds_) != host_.rounds_ && is_complete_) {
+            const std::size_t backlog = view_->backlog;
+            least_backlog_ = std::min(least_backlog_, backlog);
+            if (backlog - least_backlog_ > host_.backlog_max_) {
+                return pause("its changes arrive faster than they can be published");
+            }
+        }
+        try {
+            host_.queue({view_, std::move(patch)});
+        } catch (...) {
+            return pause(net::message_of(std::current_exception()));
         }
         view_->backlog.fetch_add(1, std::memory_order_relaxed);
     }
 
     void complete() override {
         is_complete_ = true;
+        least_backlog_ = view_->backlog;
         host_.queue({view_, publisher::completion()});
         set_restarting(false);
     }
@@ -91,6 +98,8 @@ private:
     const view_source source_;
     /// The last round with a patch.
     std::uint64_t round_ = 0;
+    /// The minimum since complete(). The limit applies on top of it, or else a large view could restart without end.
+    std::size_t least_backlog_ = 0;
     bool is_complete_ = false;
     bool is_restarting_ = false;
     subscription subscription_;

@@ -444,6 +444,18 @@ BOOST_FIXTURE_TEST_CASE(
     BOOST_TEST(calls == 1);
 }
 
+BOOST_FIXTURE_TEST_CASE(deferred_calls_are_delivered_in_slices_and_in_order, bench) {
+    std::string order;
+    const subscription rounds = changes.on_round_end([&] { order += '.'; });
+    for (const char letter : {'a', 'b', 'c'}) {
+        changes.defer([&order, letter] { order += letter; });
+    }
+    deliver(2);
+    BOOST_TEST(order == "ab");
+    deliver(2);
+    BOOST_TEST(order == "abc.");
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication
