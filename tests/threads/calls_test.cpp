@@ -132,6 +132,13 @@ BOOST_AUTO_TEST_CASE(the_thread_of_the_node_may_write_but_not_wait_for_itself) {
     BOOST_TEST(eventually([&] { return count_at(one, "hits") == 1; }));
 }
 
+BOOST_AUTO_TEST_CASE(a_write_may_be_queued_before_the_node_runs) {
+    node_thread one(options_of(1), quiet({.before_run = [&one](node&) {
+                        one.increment("hits").throw_if_failed();
+                    }}));
+    BOOST_TEST((one.flush() && count_at(one, "hits") == 1));
+}
+
 BOOST_AUTO_TEST_CASE(a_full_queue_refuses_calls_and_writes_but_no_flush) {
     node_thread one(options_of(1), quiet({.queue_capacity = 8}));
     std::size_t accepted = 0;

@@ -103,7 +103,8 @@ private:
     /// The number of threads that are handing over work. The loop exists until it is 0 after `is_closed_` was set.
     std::atomic<std::size_t> entered_{0};
     std::atomic<bool> is_closed_{false};
-    std::atomic<bool> is_signalled_{false};
+    /// True while pump() is sure to look for work again, as it is before its first pass.
+    std::atomic<bool> is_signalled_{true};
     /// True while a timer ensures the next collection of increments.
     std::atomic<bool> is_collecting_{false};
     std::atomic<bool> has_requests_{false};
