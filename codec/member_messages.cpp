@@ -1,6 +1,7 @@
 #include <phoenix/codec/member_messages.hpp>
 
 #include <phoenix/codec/detail/flat.hpp>
+#include <phoenix/codec/detail/format_columns.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -81,6 +82,7 @@ frame encode(const members& message, const limits& bounds) {
     std::vector<flat_member> flat;
     lists_writer<std::uint64_t> types;
     lists_writer<std::uint64_t> skipped;
+    lists_writer<std::uint64_t> marks;
     std::vector<vector_entry> uncovered;
     std::vector<std::uint32_t> exclusions;
     for (const member& each : message.rows) {
@@ -94,14 +96,21 @@ frame encode(const members& message, const limits& bounds) {
         }
         types.add(each.types);
         skipped.add(each.skipped);
+        require_types("members.marks", each.marks, bounds);
+        marks.add(each.marks);
         check_uncovered(each);
         uncovered.insert(uncovered.end(), each.uncovered.begin(), each.uncovered.end());
     }
     check_members(flat, types.view(), skipped.view(), bounds);
+    if (marks.values.empty()) {
+        marks.ends.clear();
+    }
+    const format_columns formats(message.formats);
     message_builder out(members::kind, bounds,
                         (sizeof(flat_member) + 8) * flat.size() +
                             8 * (types.values.size() + skipped.values.size()) +
-                            sizeof(vector_entry) * uncovered.size() + 4 * exclusions.size());
+                            sizeof(vector_entry) * uncovered.size() + 4 * exclusions.size() +
+                            4 * marks.ends.size() + 8 * marks.values.size() + formats.size_in_bytes());
     const auto flat_rows = out.rows<wire::Member>(flat);
     const auto flat_type_ends = out.column(types.ends);
     const auto flat_types = out.column(types.values);
@@ -109,8 +118,15 @@ frame encode(const members& message, const limits& bounds) {
     const auto flat_skipped = out.column(skipped.values);
     const auto flat_uncovered = out.rows<wire::UncoveredEntry>(uncovered);
     const auto flat_exclusions = out.column(exclusions);
+    const auto mark_ends = out.column(marks.ends);
+    const auto flat_marks = out.column(marks.values);
+    const auto texts = out.column(formats.texts.values);
+    const auto text_ends = out.column(formats.texts.ends);
+    const auto versions = out.column(formats.versions);
+    const auto stages = out.column(formats.stages);
     return out.finish(wire::CreateMembers(out.flat(), flat_rows, flat_type_ends, flat_types,
-                                          flat_skipped_ends, flat_skipped, flat_uncovered, flat_exclusions));
+                                          flat_skipped_ends, flat_skipped, flat_uncovered, flat_exclusions,
+                                          mark_ends, flat_marks, texts, text_ends, versions, stages));
 }
 
 members members::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -125,7 +141,13 @@ members members::read(std::span<const std::byte> payload, const limits& bounds) 
     if (!exclusions.empty()) {
         require_rows("members.exclusions", found.size(), exclusions.size());
     }
+    const type_lists marks{column("members.mark_ends", flat.mark_ends()),
+                           column("members.marks", flat.marks())};
+    if (!marks.ends.empty()) {
+        check_lists("members.marks", "members.mark_ends", marks, found.size(), bounds);
+    }
     members message;
+    message.formats = read_formats(flat);
     message.rows.reserve(found.size());
     for (std::size_t row = 0; row < found.size(); ++row) {
         const flat_member& each = found[row];
@@ -139,6 +161,9 @@ members members::read(std::span<const std::byte> payload, const limits& bounds) 
         made.key_bytes_max = each.key_bytes_max;
         made.types = owned(types[row]);
         made.skipped = owned(skipped[row]);
+        if (!marks.ends.empty()) {
+            made.marks = owned(marks[row]);
+        }
         made.is_dismissed = (each.flags & dismissed_flag) != 0;
         made.is_named = (each.flags & named_flag) != 0;
         made.exclusion = exclusions.empty() ? 0 : exclusions[row];

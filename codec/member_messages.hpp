@@ -5,6 +5,7 @@
 //   const frame sent = encode(known, bounds);
 #pragma once
 
+#include <phoenix/codec/data_format.hpp>
 #include <phoenix/codec/identity.hpp>
 #include <phoenix/codec/message.hpp>
 
@@ -43,6 +44,8 @@ struct member {
     bool is_named = false;
     /// A counter that is odd while the other members collect garbage without waiting for this one. Never decreases.
     std::uint32_t exclusion = 0;
+    /// Hashes of facts about the formats of this incarnation, ascending (docs/reference/wire.md, "Formats").
+    std::vector<std::uint64_t> marks = {};
 
     friend bool operator==(const member&, const member&) = default;
 };
@@ -52,6 +55,8 @@ struct members {
 
     /// Sorted by node, without duplicates.
     std::vector<member> rows = {};
+    /// Some or all of the formats that the cluster uses.
+    std::vector<data_format> formats = {};
 
     [[nodiscard]] static members read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const members&, const members&) = default;

@@ -2,6 +2,7 @@
 
 #include <phoenix/codec/compressor.hpp>
 #include <phoenix/codec/detail/flat.hpp>
+#include <phoenix/codec/detail/format_columns.hpp>
 
 #include <fmt/format.h>
 
@@ -130,9 +131,10 @@ frame encode(const welcome& message, const limits& bounds) {
     const admission_terms& terms = message.terms;
     require_types("welcome.written_type_ids", terms.written_types, bounds);
     require_types("welcome.shared_type_ids", terms.shared.types, bounds);
+    const format_columns formats(message.formats);
     message_builder out(
         welcome::kind, bounds,
-        message.software.size() + names.values.size() + 12 * message.types.size() +
+        message.software.size() + formats.size_in_bytes() + names.values.size() + 12 * message.types.size() +
             8 * (message.type_ids.size() + terms.written_types.size() + terms.shared.types.size()));
     const auto software = out.text(message.software);
     const auto flat_names = out.column(names.values);
@@ -141,12 +143,16 @@ frame encode(const welcome& message, const limits& bounds) {
     const auto type_ids = out.column(message.type_ids);
     const auto written = out.column(terms.written_types);
     const auto shared = out.column(terms.shared.types);
+    const auto texts = out.column(formats.texts.values);
+    const auto text_ends = out.column(formats.texts.ends);
+    const auto versions = out.column(formats.versions);
+    const auto stages = out.column(formats.stages);
     return out.finish(wire::CreateWelcome(
         out.flat(), software, message.features, message.frame_bytes_max, message.window_bytes, flat_names,
         flat_ends, flat_fingerprints, message.entries_max, message.key_bytes_max, message.object_bytes_max,
         type_ids, message.compressions, message.compression_window_bytes, terms.flags, written, shared,
         terms.shared.object_bytes_max, terms.shared.frame_bytes_max, terms.shared.entries_max,
-        terms.shared.key_bytes_max));
+        terms.shared.key_bytes_max, texts, text_ends, versions, stages));
 }
 
 welcome welcome::read(std::span<const std::byte> payload, const limits& bounds) {
@@ -180,6 +186,7 @@ welcome welcome::read(std::span<const std::byte> payload, const limits& bounds) 
                                 .frame_bytes_max = flat.shared_frame_bytes_max(),
                                 .entries_max = flat.shared_entries_max(),
                                 .key_bytes_max = flat.shared_key_bytes_max()}};
+    message.formats = read_formats(flat);
     message.types.reserve(types.fingerprints.size());
     for (std::size_t i = 0; i < types.fingerprints.size(); ++i) {
         message.types.push_back({std::string(types.name(i)), types.fingerprints[i]});

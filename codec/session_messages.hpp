@@ -6,6 +6,7 @@
 // docs/reference/wire.md specifies the handshake and the contents of a proof.
 #pragma once
 
+#include <phoenix/codec/data_format.hpp>
 #include <phoenix/codec/identity.hpp>
 #include <phoenix/codec/message.hpp>
 
@@ -149,6 +150,8 @@ struct welcome {
     /// The largest compression window that the sender accepts. At least 4 KiB, if it accepts `packed` frames.
     std::uint32_t compression_window_bytes = 0;
     admission_terms terms = {};
+    /// All versions that the sender can read; empty if it does not describe its data.
+    std::vector<data_format> formats = {};
 
     [[nodiscard]] static welcome read(std::span<const std::byte> payload, const limits& bounds);
     friend bool operator==(const welcome&, const welcome&) = default;

@@ -108,8 +108,14 @@ void node::add(service& added) {
 }
 
 raft::group node::open_group(const std::string& name, const std::shared_ptr<raft::state_machine>& machine) {
+    PHOENIX_ASSERT(machine != nullptr, "a state machine is not null");
+    impl_->formats().declare(services_->groups().format_of(name, *machine));
     services_->keep(machine);
     return services_->groups().open(name, *machine);
+}
+
+net::task<result<>> node::finalize_upgrade(net::nanoseconds timeout) {
+    return impl_->upgrades().finalize(timeout);
 }
 
 raft::kv node::open_kv(const std::string& name) {

@@ -154,6 +154,8 @@ struct node_options {
     /// Admits newcomers that lack a type that all members have, or that have lower limits. Such a node restricts the
     /// writes of all members until it is upgraded or forgotten (docs/reference/guarantees.md, "Newcomers").
     bool admits_restrictive_nodes = false;
+    /// Calls node::finalize_upgrade() as soon as all members run the new release, which leaves no time for a rollback.
+    bool finalizes_upgrades = false;
     /// Set this for a member list on which the nodes agree: see node::members().
     std::optional<member_options> raft_members = {};
     /// If not 0, the nodes with the ids 1 to this number (at most 32) create that list and every Raft group, as soon as
@@ -244,6 +246,13 @@ public:
     /// group.
     [[nodiscard]] net::task<> bootstrap(net::nanoseconds timeout = raft::default_timeout);
 
+    /// Switches the cluster to the new versions of all types, fields and open Raft groups (docs/guides/upgrading.md).
+    /// Afterwards, the previous release is refused. Call this on any node, any number of times. The outcome is
+    /// - `ok` once all members have converted their data, so that the next release needs no conversion;
+    /// - `rejected` if a member lacks a new version (errc::unsupported_type) or does not answer, or if this node is not ready;
+    /// - `unconfirmed` if the upgrade is finalized, but the conversion takes longer than `timeout`. It goes on by itself.
+    [[nodiscard]] net::task<result<>> finalize_upgrade(net::nanoseconds timeout = std::chrono::minutes(1));
+
     /// True until this node has caught up or is stopped. Objects can be changed during this time, too. Becomes true
     /// again if the node has missed removals that the other nodes have collected (docs/reference/guarantees.md). In
     /// that case, writes throw errc::reloading until a peer has all earlier changes of this node.
@@ -302,6 +311,7 @@ public:
     /// Opens a Raft group, before or during run(). It stays open as long as the node exists. Open it on all members,
     /// with machines in the same initial state. Until then, a node keeps the group's data on disk, but counts as a
     /// member that is down. Throws errc::invalid_options if the group is open already.
+    /// Throws errc::schema_mismatch if the cluster is known to use a snapshot version that the machine lacks.
     [[nodiscard]] raft::group open_group(const std::string& name,
                                          const std::shared_ptr<raft::state_machine>& machine);
 

@@ -14,6 +14,7 @@
 #include <phoenix/replication/transport/link_compression.hpp>
 #include <phoenix/replication/transport/mesh_status.hpp>
 #include <phoenix/replication/transport/security_options.hpp>
+#include <phoenix/replication/upgrade_status.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -144,6 +145,8 @@ struct node_status {
     delta_counters delta;
     mesh_counters sessions;
     client_counts clients;
+    /// The conversions of this release that the cluster still needs, by name (node::finalize_upgrade).
+    std::vector<upgrade_status> upgrades;
 };
 
 } // namespace phoenix::replication

@@ -49,7 +49,7 @@ const schema::kind& schema::kind_of(std::type_index type) const {
 }
 
 void schema::insert(std::string name, const field_base& member, detail::field_traits traits,
-                    void (*define)(detail::field_definition&)) {
+                    void (*define)(detail::field_definition&), const detail::any_field_version* version) {
     auto made = std::make_shared<detail::field_definition>();
     made->name = std::move(name);
     made->index = fields_.size();
@@ -63,14 +63,36 @@ void schema::insert(std::string name, const field_base& member, detail::field_tr
     if (traits.has_strategy) {
         made->declared = made->declared.with_conflicts(conflict_strategy::custom);
     }
+    made->format = "field " + made->name;
+    if (version != nullptr) {
+        if (version->number < 2) {
+            throw_error(errc::invalid_options,
+                        fmt::format("the field {}: expected a version of at least 2, found {}", made->name,
+                                    version->number));
+        }
+        made->values.version = version->number;
+        made->values.conversion = version->conversion;
+    }
     define(*made);
     try {
-        made->stored = &made->cells->register_in(types_, cell_type_name(*made, traits.is_crdt));
+        const std::string cells = cell_type_name(*made, traits.is_crdt);
+        if (version != nullptr && version->register_cells) {
+            version->register_cells(types_, cells);
+        }
+        made->stored = &made->cells->register_in(types_, cells, traits.is_crdt ? made->values.version : 1);
     } catch (const std::system_error&) {
         throw_error(errc::invalid_options,
                     fmt::format("the field {}: another type has the name {}, too: give one of them a `static "
                                 "constexpr std::string_view type_name`",
                                 made->name, made->type));
+    }
+    if (traits.is_crdt && (made->stored->version() != made->values.version ||
+                           (made->stored->previous_id() != 0) != made->values.conversion.has_value())) {
+        throw_error(
+            errc::invalid_options,
+            fmt::format(
+                "the field {}: expected the same version and conversion for all fields of the type {}",
+                made->name, made->type));
     }
     fields_.push_back(std::move(made));
 }

@@ -12,8 +12,8 @@
 //
 // Nodes identify a field by the kind and the member's name, such as "worker.settings", and a type by its unqualified
 // name. So members can be added and reordered. A renamed member is a new, empty field. A renamed type keeps its data if
-// it declares `static constexpr std::string_view type_name` with the old name. A memberwise struct becomes another type
-// when the types of its members change. To extend a value in place, give it a write() and a read() that know versions.
+// it declares `static constexpr std::string_view type_name` with the old name. A memberwise struct may gain members
+// at its end. Other changes of a type need a new version (version.hpp).
 #pragma once
 
 #include <phoenix/replication/agents/agent.hpp>
@@ -25,7 +25,11 @@
 
 #include <concepts>
 #include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <initializer_list>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <type_traits>
@@ -34,6 +38,23 @@
 #include <vector>
 
 namespace phoenix::replication::agents {
+
+namespace detail {
+
+struct any_field_version {
+    std::uint32_t number = 1;
+    std::optional<field_conversion> conversion;
+    /// Registers the cells of a CRDT with their conversion; otherwise empty.
+    std::function<void(type_registry&, const std::string& name)> register_cells;
+};
+
+} // namespace detail
+
+/// The result of version(), in version.hpp.
+template <class State>
+struct field_version : detail::any_field_version {
+    std::function<const field_base*(const State&)> member;
+};
 
 class schema {
 public:
@@ -50,9 +71,10 @@ public:
     explicit schema(type_registry own_types = {}) : types_(std::move(own_types)) {}
 
     /// Adds a struct of fields. `name` consists of 1 to 64 letters, digits, '_' and '-'. Throws errc::invalid_options
-    /// if the name is invalid, if the name or the struct was added before, or if a runtime_policy is impossible.
+    /// if the name is invalid, if the name or the struct was added before, or if a runtime_policy or a version is impossible.
+    /// Fields that `versions` does not list have version 1.
     template <class State>
-    schema& add(const std::string& name) {
+    schema& add(const std::string& name, std::initializer_list<field_version<State>> versions = {}) {
         static_assert(std::is_aggregate_v<State>,
                       "a state must be a plain struct of fields, without constructors or private members");
         check_kind(name, typeid(State));
@@ -60,7 +82,7 @@ public:
         const std::shared_ptr<State> layout(new State(State{}));
         const std::size_t first = fields_.size();
         [&]<std::size_t... Index>(std::index_sequence<Index...>) {
-            (add_field<State, Index>(name, boost::pfr::get<Index>(*layout)), ...);
+            (add_field<State, Index>(name, boost::pfr::get<Index>(*layout), *layout, versions), ...);
         }(std::make_index_sequence<detail::member_count<State>()>());
         kinds_.push_back({name, typeid(State), first, layout});
         return *this;
@@ -77,20 +99,25 @@ public:
 
 private:
     template <class State, std::size_t Index, class Member>
-    void add_field(const std::string& kind_name, Member& member) {
+    void add_field(const std::string& kind_name, Member& member, const State& layout,
+                   std::initializer_list<field_version<State>> versions) {
         static_assert(std::derived_from<Member, field_base>,
                       "each member of a state must be a field: write field<T> name{policy::local}");
         if constexpr (detail::valid_field<Member>) {
             using value = typename Member::value_type;
             detail::field_access::position(member) = Index;
+            const detail::any_field_version* version = nullptr;
+            for (const field_version<State>& each : versions) {
+                version = each.member(layout) == &member ? &each : version;
+            }
             insert(kind_name + "." + detail::member_name<State, Index>(), member,
-                   detail::traits_of<value>(false), &detail::define<value>);
+                   detail::traits_of<value>(false), &detail::define<value>, version);
         }
     }
 
     void check_kind(const std::string& name, std::type_index type) const;
     void insert(std::string name, const field_base& member, detail::field_traits traits,
-                void (*define)(detail::field_definition&));
+                void (*define)(detail::field_definition&), const detail::any_field_version* version);
 
     type_registry types_;
     std::vector<kind> kinds_;

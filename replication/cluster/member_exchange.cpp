@@ -2,6 +2,7 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/format_rules.hpp>
 #include <phoenix/replication/core/number_max.hpp>
 
 #include <fmt/format.h>
@@ -20,7 +21,7 @@ constexpr std::size_t page_words = 64;
 constexpr std::uint64_t listing_step_max = 1U << 16U;
 
 [[nodiscard]] std::size_t size_of(const codec::member& row) noexcept {
-    return 8 + row.types.size() + row.skipped.size() + 3 * row.uncovered.size();
+    return 8 + row.types.size() + row.skipped.size() + row.marks.size() + 3 * row.uncovered.size();
 }
 
 /// Returns the limits that a row specifies. A limit of 0 is replaced by its default.
@@ -90,8 +91,9 @@ void member_exchange::check_rows(std::span<const codec::member> rows) const {
         const auto known = members_.rows().find(node_id(each.node));
         nodes += known == members_.rows().end() ? 1 : 0;
         if (known != members_.rows().end() && known->second.incarnation == each.incarnation &&
-            std::max(joined_size(known->second.types, each.types),
-                     joined_size(known->second.skipped, each.skipped)) > frames_.types_max) {
+            std::max({joined_size(known->second.types, each.types),
+                      joined_size(known->second.skipped, each.skipped),
+                      joined_size(known->second.marks, each.marks)}) > frames_.types_max) {
             throw_error(errc::limit_exceeded,
                         fmt::format("adding types of node {}: expected at most {} (frames.types_max)",
                                     each.node, frames_.types_max));
@@ -145,6 +147,9 @@ void member_exchange::receive(net::monotonic_time /*now*/, link_id link, const c
         discount(from, each);
     }
     apply(message.rows);
+    if (!message.formats.empty()) {
+        members_.formats().merge(message.formats, fmt::format("node {}", from.node));
+    }
 }
 
 void member_exchange::discount(link_state& from, codec::member& row) const {
@@ -170,6 +175,7 @@ void member_exchange::discount(link_state& from, codec::member& row) const {
         row.object_bytes_max = row.frame_bytes_max = row.entries_max = row.key_bytes_max = 0;
         if (row.node != from.node) {
             row.skipped.clear();
+            row.marks.clear();
         }
     }
 }
@@ -189,6 +195,9 @@ void member_exchange::tick(net::monotonic_time /*now*/, protocol_output& out) {
     for (auto& [id, link] : links_) {
         if (link.changes_sent != members_.changes().count()) {
             send_changes(id, link, out);
+        }
+        if (link.formats_sent != members_.formats().changes()) {
+            send_formats(id, link, out);
         }
     }
 }
@@ -220,6 +229,32 @@ void member_exchange::send_changes(link_id link, link_state& to, protocol_output
         flush();
     }
     to.changes_sent = members_.changes().count();
+}
+
+void member_exchange::send_formats(link_id link, link_state& to, protocol_output& out) {
+    const format_catalog& formats = members_.formats();
+    const std::size_t bytes_max = members_.limits_for(to.node, frames_).frame_bytes_max / 2;
+    codec::members page;
+    std::size_t used = 0;
+    for (codec::data_format& each : formats.rows()) {
+        if (!formats.declared().contains(each.name)) {
+            continue;
+        }
+        if (wire_bytes_of({&each, 1}) > bytes_max) {
+            each.shape.clear();
+        }
+        const std::size_t bytes = wire_bytes_of({&each, 1});
+        if (used > 0 && used + bytes > bytes_max) {
+            out.send(link, codec::encode(std::exchange(page, {}), frames_));
+            used = 0;
+        }
+        used += bytes;
+        page.formats.push_back(std::move(each));
+    }
+    if (used > 0) {
+        out.send(link, codec::encode(page, frames_));
+    }
+    to.formats_sent = formats.changes();
 }
 
 void member_exchange::check() const noexcept {

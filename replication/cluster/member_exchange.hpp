@@ -58,9 +58,11 @@ private:
         node_id node = 0;
         std::uint64_t changes_sent = 0;
         std::uint64_t incarnation = 0;
+        std::uint64_t formats_sent = 0;
     };
 
     void send_changes(link_id link, link_state& to, protocol_output& out);
+    void send_formats(link_id link, link_state& to, protocol_output& out);
     /// Checks rows from a peer. A wrong limit could stop all writes, since all members write within the lowest limits.
     /// Throws std::system_error.
     void check_rows(std::span<const codec::member> rows) const;

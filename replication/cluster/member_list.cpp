@@ -46,6 +46,7 @@ void join(codec::member& known, const codec::member& row) {
     } else if (row.incarnation == known.incarnation) {
         merge_into(known.types, row.types);
         merge_into(known.skipped, row.skipped);
+        merge_into(known.marks, row.marks);
         // Known limits of one process differ only by a relay's mistake. One that is too low would stop writes.
         known.object_bytes_max = std::max(known.object_bytes_max, row.object_bytes_max);
         known.frame_bytes_max = std::max(known.frame_bytes_max, row.frame_bytes_max);
@@ -281,6 +282,35 @@ bool member_list::has_all_for(node_id from, node_id to) const noexcept {
            std::ranges::none_of(source->second.skipped, [&](std::uint64_t type) {
                return std::ranges::binary_search(target->second.types, type);
            });
+}
+
+bool member_list::has_mark(node_id node, std::uint64_t mark) const noexcept {
+    const auto found = rows_.find(node);
+    return found != rows_.end() && std::ranges::binary_search(found->second.marks, mark);
+}
+
+bool member_list::is_marked_by_any(std::uint64_t mark) const noexcept {
+    return std::ranges::any_of(rows_, [&](const auto& each) {
+        return std::ranges::binary_search(each.second.marks, mark) && is_listed(each.first);
+    });
+}
+
+bool member_list::hash_alike(std::string_view format) const {
+    const auto found = formats_.declared().find(format);
+    if (found == formats_.declared().end()) {
+        return true;
+    }
+    const format_declaration& own = found->second;
+    if (is_marked_by_any(format_mark::converts(own.name, own.version + 1))) {
+        return false;
+    }
+    if (!own.hashes_depend_on_shape) {
+        return true;
+    }
+    const std::uint64_t mark = format_mark::hashes(own.name, own.shape);
+    return std::ranges::all_of(rows_, [&](const auto& each) {
+        return each.second.marks.empty() || has_mark(each.first, mark) || !is_listed(each.first);
+    });
 }
 
 void member_list::check() const noexcept {

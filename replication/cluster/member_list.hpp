@@ -17,11 +17,13 @@
 #include <phoenix/codec/member_messages.hpp>
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
+#include <phoenix/replication/cluster/format_catalog.hpp>
 #include <phoenix/replication/core/change_log.hpp>
 
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <string_view>
 #include <vector>
 
 namespace phoenix::replication {
@@ -103,6 +105,17 @@ public:
     /// then be incomplete.
     [[nodiscard]] bool has_all_for(node_id from, node_id to) const noexcept;
 
+    /// True if a node, or any listed node, has announced a format_mark.
+    [[nodiscard]] bool has_mark(node_id node, std::uint64_t mark) const noexcept;
+    [[nodiscard]] bool is_marked_by_any(std::uint64_t mark) const noexcept;
+
+    /// False if some listed nodes run releases that hash equal objects of this declared format differently.
+    [[nodiscard]] bool hash_alike(std::string_view format) const;
+
+    [[nodiscard]] format_catalog& formats() noexcept { return formats_; }
+
+    [[nodiscard]] const format_catalog& formats() const noexcept { return formats_; }
+
     [[nodiscard]] const std::map<node_id, codec::member>& rows() const noexcept { return rows_; }
 
     [[nodiscard]] const change_log<node_id>& changes() const noexcept { return changes_; }
@@ -125,6 +138,7 @@ private:
     /// Ascending.
     std::vector<node_id> configured_;
     std::map<node_id, codec::member> rows_;
+    format_catalog formats_;
     change_log<node_id> changes_;
     std::uint64_t arrivals_ = 0;
     std::uint64_t number_ = 0;

@@ -20,6 +20,7 @@
 
 namespace phoenix::replication {
 
+class format_catalog;
 class member_source;
 
 /// The operations on a node's links and members. Only the source may use those that change the members or the writes.
@@ -64,6 +65,9 @@ public:
     /// Like the functions of the same names in `protocol`, for all protocols of the node.
     virtual void set_leaving(leaving_step step) = 0;
     [[nodiscard]] virtual std::string leaving_obstacle() const = 0;
+
+    /// The formats of the program's data, to which a service may add its own.
+    [[nodiscard]] virtual format_catalog& formats() noexcept = 0;
 
     /// True if the node keeps its objects on disk.
     [[nodiscard]] virtual bool keeps_data() const noexcept = 0;

@@ -40,7 +40,7 @@ constexpr replication_error_row replication_errors[] = {
     {errc::reloading, "the node is about to load again"},
     {errc::level_not_met, "the consistency level was not met"},
     {errc::conflict, "conflict with a concurrent change"},
-    {errc::schema_mismatch, "the schemas of the members differ"},
+    {errc::schema_mismatch, "the schemas differ"},
     {errc::outcome_expired, "the outcome is no longer known"},
     {errc::not_leader, "this node is not the leader"},
     {errc::queued, "the operation is queued"},

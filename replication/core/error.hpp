@@ -31,7 +31,7 @@ enum class errc : int {
     reloading, ///< the node must reload its data, and refuses new writes until its earlier ones have reached a peer
     level_not_met,    ///< too few members have acknowledged a write or a read in time
     conflict,         ///< a concurrent change stands in the way, or the condition of an update does not hold
-    schema_mismatch,  ///< the members declare a field differently
+    schema_mismatch,  ///< two releases of the program declare a type, a field or a group differently
     outcome_expired,  ///< a Raft group has forgotten whether it has applied a proposal
     not_leader,       ///< another node leads the Raft group, or none does
     queued,           ///< an operation waits for the operations on which it depends

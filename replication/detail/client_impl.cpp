@@ -9,6 +9,7 @@
 #include <phoenix/net/with_scope.hpp>
 #include <phoenix/replication/core/scope_exit.hpp>
 #include <phoenix/replication/detail/node_impl.hpp>
+#include <phoenix/replication/detail/upgrade_coordinator.hpp>
 #include <phoenix/replication/transport/backoff.hpp>
 #include <phoenix/replication/transport/socket_transport.hpp>
 
@@ -189,6 +190,16 @@ net::task<> client_impl::expect_objects() {
     if (received_frames_ == 0) {
         link_->end(session_closed(close_reason::too_slow, "the member sends no objects: it may be loading"));
     }
+}
+
+std::vector<codec::data_format> client_impl::offered_formats() const {
+    format_catalog own;
+    declare_types(own, types_);
+    std::vector<codec::data_format> formats = own.offers();
+    for (codec::data_format& each : formats) {
+        each.stage = codec::format_stage::readable;
+    }
+    return formats;
 }
 
 void client_impl::end_link() noexcept {

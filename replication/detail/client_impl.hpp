@@ -89,6 +89,8 @@ private:
 
     [[nodiscard]] std::uint64_t kept_time() const override { return 0; }
 
+    [[nodiscard]] std::vector<codec::data_format> offered_formats() const override;
+
     net::loop& loop_;
     const type_registry types_;
     const client_options options_;

@@ -94,7 +94,14 @@ node_impl::node_impl(net::loop& owner, type_registry types, const node_options& 
       clients_(shard_.objects(), *this, options.delta.frames, options.session.client_bytes_max),
       rpc_(std::make_shared<rpc_service>(owner, options.id, options.delta.frames)),
       protocols_(owner, options.id), memory_(memory_shares_of(options)),
-      admits_restrictive_nodes_(options.admits_restrictive_nodes) {
+      admits_restrictive_nodes_(options.admits_restrictive_nodes),
+      upgrades_(owner, list_, shard_, *this, options.finalizes_upgrades) {
+    declare_types(formats(), types_);
+    formats().on_change([this] {
+        shard_.publish_capabilities();
+        members_changed();
+        upgrades_.formats_changed();
+    });
     collectors_.push_back(
         metrics_.add_collector([this](telemetry::metric_writer& out) { write_metrics(out); }));
     members_.set_incarnation_check(std::bind_front(&ack_guard::check_incarnation, &shard_.guard()));
@@ -203,6 +210,7 @@ net::task<> node_impl::serve(net::scope& children, node_impl* self) {
     self->shard_.start(children);
     children.spawn(self->rpc_.service()->run());
     children.spawn(self->mesh_.run());
+    children.spawn(self->upgrades_.run());
     co_await self->stop_requested_.wait();
     self->shard_.begin_stop();
     self->presence_->stop();
@@ -251,6 +259,11 @@ named_peers node_impl::expected_peers() const {
 }
 
 std::string node_impl::loading_obstacle() const {
+    for (const auto& [node, why] : mesh_.mismatches()) {
+        if (has_weight(node)) {
+            return fmt::format("its release is incompatible with that of node {}: {}", node, why);
+        }
+    }
     if (!needs_open_peer()) {
         return {};
     }
@@ -543,11 +556,9 @@ codec::admission_terms node_impl::terms_for(node_id node, handshake::side side) 
     }
     terms.flags |= is_member ? 0 : admission_terms::checks_receiver;
     for (const auto& type : types_.all()) {
-        for (const std::uint64_t id : {type->id(), type->previous_id()}) {
-            if (std::ranges::binary_search(terms.shared.types, id)) {
-                terms.written_types.push_back(id);
-                break;
-            }
+        const std::uint64_t id = shard_.objects().version_of(*type);
+        if (std::ranges::binary_search(terms.shared.types, id)) {
+            terms.written_types.push_back(id);
         }
     }
     std::ranges::sort(terms.written_types);
@@ -617,15 +628,19 @@ bool node_impl::is_held_back(node_id node) const noexcept {
     return found != nullptr && held_back_.contains(protocol_host::link_of(*found));
 }
 
+bool node_impl::has_weight(node_id refuser) const {
+    // Newcomers do not know the members, so they cannot tell whether they are a majority.
+    if (has_past_ && linked_members_outvote(shard_.progress(), refuser)) {
+        return false;
+    }
+    // The refusal of a node that was removed since has no weight.
+    const auto row = list_.rows().find(refuser);
+    return row == list_.rows().end() || row->second.listing % 2 == 0;
+}
+
 bool node_impl::needs_open_peer() const {
     if (source_ == nullptr) {
-        // Newcomers do not know the members, so they cannot tell whether they are a majority.
-        if (refused_by_ == 0 || (has_past_ && linked_members_outvote(shard_.progress(), refused_by_))) {
-            return false;
-        }
-        // The refusal of a node that was removed since has no weight.
-        const auto row = list_.rows().find(refused_by_);
-        return row == list_.rows().end() || row->second.listing % 2 == 0;
+        return refused_by_ != 0 && has_weight(refused_by_);
     }
     const member_list& members = list_;
     // A supervisor may start the other initial members only once this one has opened.
@@ -698,6 +713,7 @@ node_status node_impl::status(status_scope scope) const {
         now.gc.watermark = {};
     }
     now.sessions = mesh_.counters();
+    now.upgrades = upgrades_.status();
     now.clients = {clients_.clients(), clients_.applied_writes(), clients_.rejected_writes()};
     return now;
 }

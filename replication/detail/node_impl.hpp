@@ -13,6 +13,7 @@
 #include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/cluster_lag.hpp>
 #include <phoenix/replication/detail/status_rows.hpp>
+#include <phoenix/replication/detail/upgrade_coordinator.hpp>
 #include <phoenix/replication/keyspace/domain_settings.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/node_status.hpp>
@@ -67,6 +68,10 @@ public:
     [[nodiscard]] shard& data() noexcept { return shard_; }
 
     [[nodiscard]] client_server& clients() noexcept { return clients_; }
+
+    [[nodiscard]] format_catalog& formats() noexcept override { return list_.formats(); }
+
+    [[nodiscard]] upgrade_coordinator& upgrades() noexcept { return upgrades_; }
 
     [[nodiscard]] rpc& calls() noexcept { return rpc_; }
 
@@ -134,6 +139,11 @@ private:
     [[nodiscard]] std::uint64_t kept_time() const override;
 
     [[nodiscard]] codec::admission_terms terms_for(node_id node, handshake::side side) const override;
+
+    [[nodiscard]] std::vector<codec::data_format> offered_formats() const override {
+        return list_.formats().offers();
+    }
+
     /// See codec::admission_terms::is_established.
     [[nodiscard]] bool is_established() const noexcept;
 
@@ -182,6 +192,8 @@ private:
     [[nodiscard]] bool is_held_back(node_id node) const noexcept;
     /// True if this node seems to be outside a cluster with an agreed list, and so must not finish loading alone.
     [[nodiscard]] bool needs_open_peer() const;
+    /// True if a node's refusal of this one suggests that the cluster is on that node's side.
+    [[nodiscard]] bool has_weight(node_id refuser) const;
 
     // --- client_host
     [[nodiscard]] bool can_serve_clients() const noexcept override {
@@ -240,6 +252,7 @@ private:
     memory_status memory_;
     identity_watch identity_{shard_.delta().options().acks.repeat_interval};
     const bool admits_restrictive_nodes_;
+    upgrade_coordinator upgrades_;
     /// True if the disk had members or changes of an earlier process.
     bool has_past_ = false;
     /// Null unless the member list is agreed.

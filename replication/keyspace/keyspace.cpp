@@ -94,7 +94,8 @@ net::task<result<keyspace::bytes>> keyspace::read_object(const object_type& type
         co_return result<>::rejected(fresh.error, fresh.reason);
     }
     const bool is_previous = request.target != type.id() && !reply.state.empty();
-    co_return result<bytes>::ok(is_previous ? type.from_previous(reply.state) : std::move(reply.state));
+    co_return result<bytes>::ok(is_previous ? type.conversion()->from_previous(reply.state)
+                                            : std::move(reply.state));
 }
 
 const type_registry& keyspace::types() const {

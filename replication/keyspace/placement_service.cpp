@@ -102,8 +102,8 @@ void placement_service::attach(const node_context& node) {
 void placement_service::observe_node(net::monotonic_time now) {
     detail::service_state& shared = parts_->shared;
     const member_list& list = others_->members();
-    const std::tuple condition(list.changes().count(), others_->known_nodes(), *node_self_, others_->phase(),
-                               shared.node.is_fenced(), parts_->leaving);
+    const std::tuple condition(list.changes().count() + list.formats().changes(), others_->known_nodes(),
+                               *node_self_, others_->phase(), shared.node.is_fenced(), parts_->leaving);
     if (parts_->observed == condition) {
         return;
     }
@@ -128,6 +128,17 @@ void placement_service::observe_node(net::monotonic_time now) {
     shared.members_without.clear();
     for (const std::uint64_t type : shared.node.types.ids()) {
         shared.members_without[type] = list.find_without(type);
+    }
+    shared.pending_types.clear();
+    shared.mixed_types.clear();
+    for (const auto& type : shared.node.types.all()) {
+        const std::string format = format_catalog::name_of_type(type->name());
+        if (list.formats().is_pending(format)) {
+            shared.pending_types.insert(type->id());
+        }
+        if (!list.hash_alike(format)) {
+            shared.mixed_types.insert(type->id());
+        }
     }
     for (auto& [id, space] : parts_->spaces) {
         space.machine.reassign(now, was_alone);

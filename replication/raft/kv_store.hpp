@@ -2,7 +2,7 @@
 // commands.
 //
 //   struct tallies final : raft::kv_store<std::int64_t> {
-//       tallies() : kv_store("tallies, version 1") {}
+//       tallies() : kv_store("tallies") {}
 //       std::vector<std::byte> apply(const raft::command& next) override {
 //           ++edit(name, next.index);
 //           set_deadline(name, next.time + 1min);
@@ -33,6 +33,8 @@ template <class Value>
 class kv_store : public state_machine {
 public:
     struct record {
+        using wrapped_type = Value;
+
         Value value = {};
         /// The index of the last command that edited the value.
         log_index revision = {};
@@ -105,7 +107,7 @@ public:
     }
 
 protected:
-    /// `format` names the encoding of the state, and its version.
+    /// `format` identifies the snapshots, and must be the same in all releases that read them.
     explicit kv_store(std::string format) : format_(std::move(format)) {}
 
     /// Returns a value for the command at `index` to change. Inserts a default value if the key is missing.

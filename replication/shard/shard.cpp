@@ -94,6 +94,9 @@ net::task<> shard::close_full_batches() {
 }
 
 void shard::before_tick() {
+    if (is_loading() && (objects_.pending() > 0 || delta_.last_own_batch() > 0)) [[unlikely]] {
+        members_.list().formats().use();
+    }
     if (disk_) {
         disk_->tick();
         if (durable_.is_sync_wanted()) {
@@ -146,7 +149,14 @@ void shard::log_skipped_types(const crdt::replica_id& sender) {
 
 void shard::members_changed() {
     const member_list& members = members_.list();
-    objects_.select_versions([&](std::uint64_t type) { return members.find_without(type); });
+    objects_.select_versions([&](std::uint64_t type) { return members.find_without(type); },
+                             [&](const object_type& type) {
+                                 return members.formats().is_pending(
+                                     format_catalog::name_of_type(type.name()));
+                             });
+    objects_.set_mixed_types([&](const object_type& type) {
+        return !members.hash_alike(format_catalog::name_of_type(type.name()));
+    });
     const codec::limits lowest = members.lowest_limits(delta_.options().frames);
     objects_.limit_keys(lowest.key_bytes_max);
     objects_.set_delta_bytes_max(lowest.object_bytes_max);
@@ -214,6 +224,7 @@ void shard::advance_life() {
 }
 
 void shard::end_loading() {
+    members_.list().formats().use();
     clocks_.judge(loop_.now());
     has_loaded_.set();
     std::string missing = host_.missing_peers();
@@ -262,7 +273,7 @@ void shard::end_stopping() {
     }
     if (delta_.has_truncated_changes()) {
         loop_.log(net::log_level::warning, node_component, "undelivered_version",
-                  "stopping with changes that a member's version of their type cannot express: they may be "
+                  "stopping with changes that the previous version of their type cannot express: they may be "
                   "lost with this node",
                   {{"node", self().node}});
     }
@@ -383,7 +394,8 @@ void shard::publish_capabilities() {
                     .entries_max = accepted.entries_max,
                     .key_bytes_max = accepted.key_bytes_max,
                     .types = objects_.types().ids(),
-                    .skipped = objects_.skipped_types()});
+                    .skipped = objects_.skipped_types(),
+                    .marks = members_.list().formats().marks()});
 }
 
 void shard::freeze() noexcept {

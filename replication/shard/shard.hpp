@@ -196,6 +196,8 @@ public:
 
     [[nodiscard]] bool has_disk() const noexcept { return disk_.has_value(); }
 
+    [[nodiscard]] bool has_outdated_files() const noexcept { return disk_ && disk_->has_outdated_files(); }
+
     [[nodiscard]] const durable_vectors& durable() const noexcept { return durable_; }
 
     [[nodiscard]] notifier& subscribers() noexcept { return subscribers_; }

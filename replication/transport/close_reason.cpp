@@ -42,6 +42,8 @@ std::string to_string(close_reason reason) {
         return "too many admin clients";
     case close_reason::restrictive:
         return "missing types or lower limits";
+    case close_reason::incompatible:
+        return "incompatible releases";
     }
     return "unknown reason";
 }

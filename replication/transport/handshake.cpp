@@ -1,6 +1,7 @@
 #include <phoenix/replication/transport/handshake.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/replication/core/format_rules.hpp>
 #include <phoenix/replication/core/options_check.hpp>
 #include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/transport/admission.hpp>
@@ -185,6 +186,9 @@ std::vector<codec::frame> handshake::take_proof(const codec::frame& frame) {
     if (at_.terms_for && !peer_.is_admin_client()) {
         terms_ = at_.terms_for(peer_.replica.node);
     }
+    if (at_.formats && peer_.replica.node != codec::admin_node) {
+        formats_ = at_.formats();
+    }
     std::vector<codec::frame> answers;
     if (side_ == side::acceptor) {
         has_proved_ = true;
@@ -203,6 +207,7 @@ std::vector<codec::frame> handshake::parting(const handshake_refused& why) const
 
 std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
     auto theirs = codec::decode<codec::welcome>(frame.payload(), options_.frames);
+    check_formats(theirs);
     check_admission(theirs);
     peer_.software = std::move(theirs.software);
     peer_.features = theirs.features;
@@ -218,6 +223,17 @@ std::vector<codec::frame> handshake::take_welcome(const codec::frame& frame) {
                           .types = std::move(theirs.type_ids)};
     expected_ = expected::nothing;
     return {};
+}
+
+void handshake::check_formats(const codec::welcome& theirs) {
+    const format_holder local{describe(options_.self.node), formats_};
+    const format_holder remote{describe(peer_.replica.node), theirs.formats};
+    const bool is_established = theirs.terms.has(codec::admission_terms::is_established);
+    const std::string why = is_established ? find_mismatch(remote, local) : find_mismatch(local, remote);
+    if (!why.empty()) {
+        mismatch_ = is_established ? why : "";
+        throw handshake_refused(close_reason::incompatible, why);
+    }
 }
 
 void handshake::check_admission(const codec::welcome& theirs) {
@@ -259,6 +275,10 @@ codec::welcome handshake::welcome() const {
     mine.compressions = options_.compressions;
     mine.compression_window_bytes = options_.compression_window_bytes;
     mine.terms = terms_;
+    // If the formats do not fit, the peer checks them when they arrive with the members.
+    if (wire_bytes_of(formats_) <= options_.frames.frame_bytes_max / 2) {
+        mine.formats = formats_;
+    }
     return mine;
 }
 

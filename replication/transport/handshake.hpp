@@ -105,6 +105,8 @@ public:
         const certified_channel* channel = nullptr;
         /// Returns the conditions for a link with an authenticated node (admission.hpp). If empty, there are none.
         std::function<codec::admission_terms(node_id node)> terms_for = {};
+        /// Returns the formats of this side's data (core/format_rules.hpp). If empty, they are not compared.
+        std::function<std::vector<codec::data_format>()> formats = {};
     };
 
     /// `highest_incarnation_of(node)` returns the latest known incarnation of a node, or 0. `admit(peer)` may
@@ -150,6 +152,9 @@ public:
         return is_refused_by_cluster_;
     }
 
+    /// The reason why an established peer's formats are incompatible with this side's; otherwise empty.
+    [[nodiscard]] const std::string& mismatch() const noexcept { return mismatch_; }
+
 private:
     enum class expected : std::uint8_t { hello, proof, welcome, nothing };
 
@@ -165,6 +170,7 @@ private:
     void check_certificate(const codec::hello& theirs) const;
     void agree_on_protection(const codec::hello& theirs);
     void check_admission(const codec::welcome& theirs);
+    void check_formats(const codec::welcome& theirs);
 
     [[nodiscard]] std::uint64_t hello_features() const noexcept;
     [[nodiscard]] digest256 transcript() const;
@@ -193,6 +199,8 @@ private:
     bool uses_secret_ = true;
     session_peer peer_;
     codec::admission_terms terms_;
+    std::vector<codec::data_format> formats_;
+    std::string mismatch_;
     std::optional<bool> is_refused_by_cluster_;
 };
 

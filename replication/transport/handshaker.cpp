@@ -22,6 +22,8 @@ namespace {
 /// cluster name has thousands of bytes. With such a name, all handshakes fail.
 constexpr std::uint32_t unauthenticated_frame_bytes_max = 4096;
 
+constexpr std::size_t mismatches_max = 64;
+
 [[nodiscard]] codec::limits unauthenticated_limits(codec::limits bounds) {
     bounds.frame_bytes_max = std::min(bounds.frame_bytes_max, unauthenticated_frame_bytes_max);
     return bounds;
@@ -123,6 +125,11 @@ net::task<greeting> handshaker::greet(frame_stream& frames, handshake::side side
         met.peer = with.state->peer().replica;
         met.is_proven = with.state->is_authenticated();
         was_refused_ = with.state->is_refused_by_cluster().value_or(was_refused_);
+        if (met.welcomed) {
+            mismatches_.erase(met.peer.node);
+        } else if (!with.state->mismatch().empty() && mismatches_.size() < mismatches_max) {
+            mismatches_[met.peer.node] = with.state->mismatch();
+        }
     }
     met.refusal = failure_as<handshake_refused>(met.failure);
     met.is_self = met.refusal && met.refusal->reason() == close_reason::own_node &&
@@ -179,6 +186,9 @@ net::task<> handshaker::exchange_frames(attempt& with) {
         codec::admission_terms terms = view_.terms_for(node, side);
         terms.flags |= was_refused_ ? codec::admission_terms::was_refused : 0;
         return terms;
+    };
+    at.formats = [this] {
+        return view_.offered_formats();
     };
     loop_.random_bytes(at.nonce);
     with.incarnation = who_.self.incarnation;

@@ -24,7 +24,10 @@
 #include <exception>
 #include <functional>
 #include <list>
+#include <map>
 #include <optional>
+#include <string>
+#include <vector>
 
 namespace phoenix::replication {
 
@@ -45,6 +48,9 @@ public:
     [[nodiscard]] virtual codec::admission_terms terms_for(node_id /*node*/, handshake::side /*side*/) const {
         return {};
     }
+
+    /// See handshake::moment::formats.
+    [[nodiscard]] virtual std::vector<codec::data_format> offered_formats() const { return {}; }
 };
 
 struct greeting {
@@ -94,6 +100,9 @@ public:
     /// Number of accepted connections whose handshakes are in progress.
     [[nodiscard]] std::size_t strangers() const noexcept { return unauthenticated_.size(); }
 
+    /// The established nodes whose last handshake has shown incompatible formats, with the reasons.
+    [[nodiscard]] const std::map<node_id, std::string>& mismatches() const noexcept { return mismatches_; }
+
 private:
     class unauthenticated_peer {
     public:
@@ -132,6 +141,7 @@ private:
     std::list<unauthenticated_peer*> unauthenticated_;
     /// See codec::admission_terms::was_refused.
     bool was_refused_ = false;
+    std::map<node_id, std::string> mismatches_;
 };
 
 } // namespace phoenix::replication

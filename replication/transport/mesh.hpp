@@ -32,6 +32,7 @@
 #include <phoenix/replication/transport/session_opener.hpp>
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -65,6 +66,11 @@ public:
     /// Returns the latest refused connection from each node, unless that node has had a session since then. Lists at
     /// most `refusal_list::size_max` nodes. Either side may have refused the other.
     [[nodiscard]] std::vector<refusal_status> refusals() const { return state_.refusals.all(); }
+
+    /// See handshaker::mismatches().
+    [[nodiscard]] const std::map<node_id, std::string>& mismatches() const noexcept {
+        return handshaker_.mismatches();
+    }
 
     /// True if refusals() lists the node.
     [[nodiscard]] bool is_refused(node_id node) const noexcept { return state_.refusals.contains(node); }

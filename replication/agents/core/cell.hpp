@@ -14,6 +14,7 @@
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/replication/agents/policy.hpp>
+#include <phoenix/replication/shard/store/type_conversion.hpp>
 
 #include <algorithm>
 #include <compare>
@@ -62,6 +63,8 @@ class cell {
     static constexpr bool can_expire = crdt::removable<State>;
 
 public:
+    using wrapped_type = State;
+
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
     /// The argument of the function that object_store::edit() calls.
@@ -118,6 +121,14 @@ public:
         } else {
             return never;
         }
+    }
+
+    /// Returns a cell of another version with its state converted by crdt::convert().
+    template <class From, class Function>
+    [[nodiscard]] static cell converted(const cell<From>& from, const Function& function) {
+        cell made = with_body(replication::detail::convert_state<body>(from.body_, function));
+        made.mark_ = from.mark_;
+        return made;
     }
 
     // --- The requirements of expirable, retiring and foldable. The store calls them.
@@ -236,6 +247,9 @@ public:
     }
 
 private:
+    template <crdt::delta_crdt>
+    friend class cell;
+
     [[nodiscard]] static cell with_body(body delta) {
         cell made;
         made.body_ = std::move(delta);

@@ -19,6 +19,14 @@ namespace phoenix::replication::agents::detail {
 using encoded_state = std::vector<std::byte>;
 using encoded_view = std::span<const std::byte>;
 
+[[nodiscard]] inline encoded_view view_of(std::string_view text) noexcept {
+    return std::as_bytes(std::span(text));
+}
+
+[[nodiscard]] inline std::string_view text_of(encoded_view bytes) noexcept {
+    return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
+}
+
 template <class State>
 [[nodiscard]] State decode_state(encoded_view bytes) {
     return bytes.empty() ? State() : crdt::decode<State>(bytes);
@@ -35,7 +43,8 @@ public:
     virtual ~cell_type() = default;
 
     /// Registers the type unless it is registered already. Returns its entry.
-    virtual const object_type& register_in(type_registry& types, std::string name) const = 0;
+    virtual const object_type& register_in(type_registry& types, std::string name,
+                                           std::uint32_t version) const = 0;
 
     [[nodiscard]] virtual summary summarize(const stored_object& object) const = 0;
 
@@ -57,10 +66,11 @@ public:
         return static_cast<const typed_object<cell<State>>&>(object).state();
     }
 
-    const object_type& register_in(type_registry& types, std::string name) const override {
+    const object_type& register_in(type_registry& types, std::string name,
+                                   std::uint32_t version) const override {
         if (types.find<cell<State>>() == nullptr) {
             // Fields with different policies share the type. Each field refuses a full disk by itself.
-            types.add<cell<State>>(std::move(name), 1, durability::memory);
+            types.add<cell<State>>(std::move(name), version, durability::memory);
         }
         return types.at<cell<State>>();
     }

@@ -5,6 +5,23 @@
 
 namespace phoenix::replication::agents::detail {
 
+namespace {
+
+/// The store undoes a change that the previous version of a type cannot express.
+template <class Change>
+void refuse_if_unsupported(const Change& change) {
+    try {
+        change();
+    } catch (const std::system_error& e) {
+        if (e.code() != errc::unsupported_type) {
+            throw;
+        }
+        throw refusal(e.code(), e.what());
+    }
+}
+
+} // namespace
+
 void field_cell::learn(const tier_epoch& seen) noexcept {
     if (seen != epoch_ && (!is_recorded_ || seen > epoch_)) {
         epoch_ = seen;
@@ -72,6 +89,13 @@ field_source field_cell::raft_value() const {
     if (found == nullptr) {
         return {{tier::consensus}};
     }
+    if (!found->state.empty() && found->type == field_.stored->previous_id() && field_.values.conversion) {
+        if (converted_version_ != found->version) {
+            converted_ = field_.values.conversion->up(text_of(found->state));
+            converted_version_ = found->version;
+        }
+        return {{tier::consensus, false, found->version}, nullptr, view_of(converted_)};
+    }
     if (!found->state.empty() && found->type != field_.stored->id()) {
         slot_.throw_wrong_type();
     }
@@ -101,7 +125,7 @@ bool field_cell::apply(field_operation& change, bool is_awaited) {
     const std::uint64_t now = ttl || summary_.deadline != never ? context_.store.wall_time() : 0;
     const std::uint64_t deadline = ttl ? now + static_cast<std::uint64_t>(ttl->count()) : never;
     context_.store.table().locate(*field_.stored, key(), index_);
-    change.apply_to_cell({context_.store, object_, now, deadline});
+    refuse_if_unsupported([&] { change.apply_to_cell({context_.store, object_, now, deadline}); });
     if (object_ != nullptr) {
         seen_change_ = object_->changed();
         summary_.deadline = deadline;
@@ -113,7 +137,7 @@ bool field_cell::apply(field_operation& change, bool is_awaited) {
 
 void field_cell::join(encoded_view state, const std::optional<tier_epoch>& mark) {
     check_store();
-    field_.cells->join(context_.store, key(), state, mark);
+    refuse_if_unsupported([&] { field_.cells->join(context_.store, key(), state, mark); });
     refresh();
 }
 

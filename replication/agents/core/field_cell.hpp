@@ -69,6 +69,9 @@ private:
     std::size_t index_ = no_index;
     std::uint64_t seen_change_ = 0;
     cell_type::summary summary_{std::nullopt, never};
+    /// The group's state of a CRDT, converted from the previous version, and its raft_field::version.
+    mutable encoded_value converted_;
+    mutable std::uint64_t converted_version_ = 0;
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -6,6 +6,7 @@
 #include <phoenix/replication/agents/core/raft_fields.hpp>
 #include <phoenix/replication/agents/exchange/commit_exchange.hpp>
 #include <phoenix/replication/agents/exchange/schema_exchange.hpp>
+#include <phoenix/replication/cluster/format_catalog.hpp>
 #include <phoenix/replication/consistency_level.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/result.hpp>
@@ -53,6 +54,8 @@ struct field_context {
     const schema_exchange& schema;
     commit_exchange& commits;
     bool has_disk = false;
+    /// Null until the service is attached.
+    const format_catalog* formats = nullptr;
 
     /// The open fields, by key. A slot removes itself when it is destroyed.
     std::map<std::string, std::weak_ptr<field_slot>, std::less<>> slots = {};

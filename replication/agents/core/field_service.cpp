@@ -6,6 +6,7 @@
 #include <phoenix/net/sleep.hpp>
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/replication/agents/core/value_register.hpp>
+#include <phoenix/replication/cluster/member_source.hpp>
 #include <phoenix/replication/raft/core/consensus.hpp>
 
 #include <fmt/format.h>
@@ -34,8 +35,13 @@ constexpr std::size_t agent_id_bytes_max = 256;
         if (each->declared.conflicts() == conflict_strategy::custom) {
             rules += ", strategy " + each->values.strategy.name;
         }
-        all.push_back(
-            {each->name, each->type, std::move(rules), each->declared.consistency() == tier::local});
+        const bool is_local = each->declared.consistency() == tier::local;
+        // The handshake does not compare the shapes of local fields, so they must be equal for a promotion.
+        std::string type = each->values.version > 1
+                               ? fmt::format("{}{}", field_description::version_prefix, each->values.version)
+                           : is_local ? each->shape
+                                      : each->type;
+        all.push_back({each->name, std::move(type), std::move(rules), is_local});
     }
     return all;
 }
@@ -64,8 +70,14 @@ field_service::~field_service() {
     PHOENIX_ASSERT(context_.slots.empty(), "agents are destroyed before their node", context_.slots.size());
 }
 
+void field_service::attach(const node_context& node) {
+    conflict_server_.serve(node.calls);
+    context_.formats = &node.host.formats();
+    converter_.declare(schema_, node.host.formats());
+}
+
 net::task<> field_service::run() {
-    co_await net::when_all(watch_members(), confirm_moves());
+    co_await net::when_all(watch_members(), confirm_moves(), converter_.run());
 }
 
 // --- Slots.

@@ -4,6 +4,7 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/replication/agents/agent_service.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
+#include <phoenix/replication/agents/core/field_converter.hpp>
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>
@@ -29,7 +30,7 @@ public:
 
 private:
     // --- service
-    void attach(const node_context& node) override { conflict_server_.serve(node.calls); }
+    void attach(const node_context& node) override;
 
     std::vector<protocol*> protocols() override { return {&cache_, &announcements_, &commits_}; }
 
@@ -83,6 +84,9 @@ private:
     commit_exchange commits_;
     conflict_server conflict_server_;
     field_context context_;
+    field_converter converter_{context_, [this](std::string_view key) {
+                                   return open_key(key);
+                               }};
 };
 
 } // namespace phoenix::replication::agents::detail

@@ -6,6 +6,21 @@
 
 namespace phoenix::replication::agents::detail {
 
+encoded_value field_conversion::down_exactly(std::string_view latest) const {
+    std::string cause;
+    try {
+        if (encoded_value previous = down(latest); up(previous) == latest) {
+            return previous;
+        }
+    } catch (const std::exception& e) {
+        cause = fmt::format(" ({})", e.what());
+    }
+    throw refusal(errc::unsupported_type,
+                  fmt::format("the previous version cannot express this value{}: upgrade all members, and "
+                              "call node::finalize_upgrade() first",
+                              cause));
+}
+
 field_slot::field_slot(field_context& context, const field_definition& field, std::string_view agent)
     : context_(context), field_(field), key_(key_of(field.name, agent)),
       tiers_(std::make_unique<field_tiers>(context, *this)) {}
@@ -28,6 +43,10 @@ crdt::byte_writer& field_slot::buffer() noexcept {
 
 crdt::timestamp field_slot::stamp() {
     return where() == tier::consensus ? tiers_->consensus.stamp() : context_.store.stamp();
+}
+
+bool field_slot::is_pending() const noexcept {
+    return context_.formats->is_pending(field_.format);
 }
 
 bool field_slot::has_copies() const {

@@ -33,9 +33,24 @@ struct field_context;
 /// A value in the form of crdt::write_value().
 using encoded_value = std::string;
 
+/// The conversions of a field's plain value, or of its encoded state if it is a CRDT.
+struct field_conversion {
+    std::string previous_shape;
+    std::function<encoded_value(std::string_view)> up;
+    std::function<encoded_value(std::string_view)> down;
+
+    /// Like `down`, but throws `refusal` if the previous version cannot express the value.
+    [[nodiscard]] encoded_value down_exactly(std::string_view latest) const;
+};
+
 /// The type and the strategy of a field, in terms of bytes.
 struct value_rules {
+    std::uint32_t version = 1;
+    std::optional<field_conversion> conversion;
+    // --- Only for a plain value.
+    /// The values of written_value::type for the two versions. The second is 0 without a conversion.
     std::uint64_t type = 0;
+    std::uint64_t previous_type = 0;
     conflict_strategy kind = conflict_strategy::last_writer;
     /// True if the type is crdt::conflict::value.
     bool has_semantics = false;
@@ -58,10 +73,12 @@ struct field_definition {
     policy declared;
     /// The name of the field's C++ type (reflection.hpp).
     std::string type;
+    /// The name and the shape in the format_catalog.
+    std::string format;
+    std::string shape;
     /// The type of the field's cells, and its entry in the node's type registry.
     std::unique_ptr<const cell_type> cells;
     const object_type* stored = nullptr;
-    /// Only for a plain value.
     value_rules values;
     std::unique_ptr<field_slot> (*make_slot)(field_context&, const field_definition&,
                                              std::string_view agent) = nullptr;
@@ -192,6 +209,9 @@ public:
     [[nodiscard]] node_id node() const noexcept;
     [[nodiscard]] crdt::timestamp stamp();
 
+    /// True if the previous version of the field must still be written.
+    [[nodiscard]] bool writes_previous() const noexcept { return field_.values.conversion && is_pending(); }
+
     /// In the tier `consensus`: true if a cell may hold data that only the tombstones in the group's state keep out.
     [[nodiscard]] bool has_copies() const;
 
@@ -215,6 +235,7 @@ private:
     /// True if the present tier can be used without until_ready().
     [[nodiscard]] bool is_ready();
     [[nodiscard]] net::task<> until_ready(net::monotonic_time deadline);
+    [[nodiscard]] bool is_pending() const noexcept;
     void adopt_epoch();
     void check_declaration() const;
     void check_level(const consistency_level& wanted) const;

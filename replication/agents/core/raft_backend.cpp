@@ -175,10 +175,17 @@ std::vector<std::byte> raft_backend::write_command_for(field_operation* change) 
         // Each committed state is derived from the one before it, so all nodes can write as the same replica.
         next = change->apply_to_raft(before, {0, cell_.epoch().number});
     }
+    encoded_view state = next ? encoded_view(*next) : source.bytes;
+    const std::uint64_t type = context_.store.version_of(*field_.stored);
+    encoded_value previous;
+    if (type != field_.stored->id() && !state.empty()) {
+        previous = field_.values.conversion->down_exactly(text_of(state));
+        state = view_of(previous);
+    }
     const std::chrono::microseconds ttl = field_.declared.ttl().value_or(std::chrono::milliseconds(0));
-    return raft_fields::encode(write_command{
-        cell_.key(), slot_.node(), cell_.epoch(), source.at.number, static_cast<std::uint64_t>(ttl.count()),
-        field_.stored->id(), next ? encoded_view(*next) : source.bytes, stamp_, has_copies()});
+    return raft_fields::encode(write_command{cell_.key(), slot_.node(), cell_.epoch(), source.at.number,
+                                             static_cast<std::uint64_t>(ttl.count()), type, state, stamp_,
+                                             has_copies()});
 }
 
 void raft_backend::mark_cell() {

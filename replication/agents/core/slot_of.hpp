@@ -6,6 +6,7 @@
 #include <phoenix/replication/agents/core/policy_rules.hpp>
 #include <phoenix/replication/agents/core/value_slot.hpp>
 #include <phoenix/replication/core/reflection.hpp>
+#include <phoenix/replication/core/shape.hpp>
 
 #include <concepts>
 #include <memory>
@@ -103,10 +104,16 @@ template <class Use, class Value = std::invoke_result_t<Use&, const field_source
     }
 }
 
+template <class T>
+[[nodiscard]] std::string field_shape() {
+    return replication::detail::shape_of<T>(!mergeable<T>);
+}
+
 /// Completes a definition whose name, policy and `values.strategy` are set.
 template <class T>
 void define(field_definition& field) {
     field.type = type_name<T>();
+    field.shape = field_shape<T>();
     field.make_slot = [](field_context& context, const field_definition& of,
                          std::string_view agent) -> std::unique_ptr<field_slot> {
         return std::unique_ptr<field_slot>(new slot_of<T>(context, of, agent));

@@ -53,7 +53,10 @@ struct write_history {
 };
 
 struct written_value {
-    /// A hash of the name of the value's type.
+    /// The `writer` of a value that was only converted to a new version. Any concurrent write prevails over it.
+    static constexpr node_id converter = 0;
+
+    /// A hash of the value's outermost type and of its version. It also applies to the ancestors.
     std::uint64_t type = 0;
     node_id writer = 0;
     encoded_value bytes;
@@ -70,6 +73,19 @@ struct written_value {
 };
 
 using value_register = crdt::causal_register<written_value>;
+
+struct register_write {
+    crdt::dot by;
+    crdt::timestamp time;
+    written_value value;
+};
+
+/// Returns the concurrent writes that count, in the latest version.
+[[nodiscard]] std::vector<register_write> effective_writes(const value_register& stored,
+                                                           const value_rules& rules);
+
+/// Converts a write to the previous version. Throws `refusal` if that cannot express it.
+[[nodiscard]] written_value to_previous(written_value latest, const value_rules& rules);
 
 struct resolved_value {
     /// Empty if the register is. While a conflict is unresolved, the latest write.

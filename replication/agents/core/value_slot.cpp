@@ -3,12 +3,14 @@
 #include <phoenix/crdt/conflict/semantic.hpp>
 #include <phoenix/crdt/conflict/vector_clock.hpp>
 #include <phoenix/replication/agents/core/value_register.hpp>
+#include <phoenix/replication/core/type_id.hpp>
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <cstring>
 #include <iterator>
+#include <tuple>
 
 namespace phoenix::replication::agents::detail {
 
@@ -25,12 +27,30 @@ auto with_register(const field_source& source, Use&& use) {
     return use(decode_state<value_register>(source.bytes));
 }
 
-/// A cache entry is the hash of the type's name, followed by the value. Returns nothing for another type.
-[[nodiscard]] std::optional<std::string_view> cached_value(encoded_view entry, std::uint64_t type) {
-    if (entry.size() < sizeof(type) || crdt::byte_reader(entry).read_fixed64() != type) {
+/// A cache entry is a written_value::type, followed by the value. Returns nothing for another type.
+[[nodiscard]] std::optional<encoded_value> cached_value(encoded_view entry, const value_rules& rules) {
+    if (entry.size() < sizeof(rules.type)) {
         return std::nullopt;
     }
-    return std::string_view(reinterpret_cast<const char*>(entry.data()), entry.size()).substr(sizeof(type));
+    const std::uint64_t type = crdt::byte_reader(entry).read_fixed64();
+    const std::string_view bytes = text_of(entry).substr(sizeof(type));
+    if (rules.conversion && type == rules.previous_type) {
+        return rules.conversion->up(bytes);
+    }
+    return type == rules.type ? std::optional(encoded_value(bytes)) : std::nullopt;
+}
+
+/// Returns the written_value::type for a shape. It stays the same if structs are renamed or gain members.
+[[nodiscard]] std::uint64_t value_type_of(const std::string& shape, std::uint32_t version) {
+    const std::size_t bracket = shape.find_first_of("<{");
+    return type_id(bracket != shape.npos && shape[bracket] == '{' ? "struct" : shape.substr(0, bracket),
+                   version);
+}
+
+/// Returns a write in the version that is in use.
+[[nodiscard]] written_value in_written_version(written_value&& latest, const field_slot& slot) {
+    return slot.writes_previous() ? to_previous(std::move(latest), slot.definition().values)
+                                  : std::move(latest);
 }
 
 [[nodiscard]] const char* data_type_for(crdt::conflict::value::kind what) noexcept {
@@ -60,11 +80,23 @@ auto with_register(const field_source& source, Use&& use) {
 
 } // namespace
 
+const encoded_value& source_of(std::string_view chosen, const crdt::conflict::context<encoded_value>& about,
+                               encoded_value (*known_part)(std::string_view)) {
+    const auto rank = [&](const crdt::conflict::sibling<encoded_value>& each) {
+        const encoded_value known = known_part(each.value);
+        return std::tuple(known == chosen, each.value.size() > known.size(), each.time, each.by.replica);
+    };
+    return std::ranges::max_element(about.siblings, {}, rank)->value;
+}
+
 void any_value_slot::define(field_definition& field) {
     namespace conflict = crdt::conflict;
     value_rules& rules = field.values;
     field.cells = std::make_unique<value_cells>();
-    rules.type = crdt::bytes_hash(field.type);
+    rules.type = value_type_of(field.shape, rules.version);
+    if (rules.conversion) {
+        rules.previous_type = value_type_of(rules.conversion->previous_shape, rules.version - 1);
+    }
     rules.kind = field.declared.conflicts();
     rules.show = [show = std::move(rules.show)](const encoded_value& bytes) {
         try {
@@ -105,12 +137,12 @@ void any_value_slot::any_operation::check(const overwritten& old) {
 template <class Register>
 written_value any_value_slot::any_operation::replace(const Register& stored) {
     const value_rules& rules = slot_.definition().values;
-    if (is_blind() && stored.size() <= 1 && !rules.needs_ancestor()) {
+    if (is_blind() && stored.size() <= 1 && !rules.needs_ancestor() && !rules.conversion) {
         return {rules.type, slot_.node(), encoded_value(rewrite(std::nullopt)), nullptr};
     }
     const resolved_value before = resolve(stored, rules, slot_.key());
     check({stored, before});
-    return next_write(stored, rules, before, slot_.node(), rewrite(before.bytes));
+    return in_written_version(next_write(stored, rules, before, slot_.node(), rewrite(before.bytes)), slot_);
 }
 
 void any_value_slot::any_operation::apply_to_cell(const cell_change& context) {
@@ -138,8 +170,14 @@ encoded_state any_value_slot::any_operation::apply_to_raft(encoded_view bytes,
 }
 
 encoded_state any_value_slot::any_operation::apply_to_cached(encoded_view entry) {
-    const std::uint64_t type = slot_.definition().values.type;
-    const std::string_view value = rewrite(cached_value(entry, type));
+    const value_rules& rules = slot_.definition().values;
+    std::uint64_t type = rules.type;
+    std::string_view value = rewrite(cached_value(entry, rules));
+    encoded_value previous;
+    if (slot_.writes_previous()) {
+        type = rules.previous_type;
+        value = previous = rules.conversion->down_exactly(value);
+    }
     encoded_state made(sizeof(type) + value.size());
     std::memcpy(made.data(), &type, sizeof(type));
     std::ranges::copy(std::as_bytes(std::span(value)), made.begin() + sizeof(type));
@@ -151,8 +189,7 @@ encoded_state any_value_slot::any_operation::apply_to_cached(encoded_view entry)
 std::optional<encoded_value> any_value_slot::bytes_at(const field_source& source) const {
     const value_rules& rules = definition().values;
     if (source.at.where == tier::cache) {
-        const std::optional<std::string_view> found = cached_value(source.bytes, rules.type);
-        return found ? std::optional(encoded_value(*found)) : std::nullopt;
+        return cached_value(source.bytes, rules);
     }
     resolved_value found =
         with_register(source, [&](const auto& stored) { return resolve(stored, rules, key()); });
@@ -180,9 +217,9 @@ std::optional<field_conflict> any_value_slot::conflict(const field_source& sourc
 }
 
 std::vector<encoded_value> any_value_slot::siblings_at(const field_source& source) const {
-    return with_register(source, [](const value_register& stored) {
+    return with_register(source, [this](const value_register& stored) {
         std::vector<encoded_value> all;
-        for (const auto& each : stored.siblings()) {
+        for (const register_write& each : effective_writes(stored, definition().values)) {
             all.push_back(each.value.bytes);
         }
         return all;
@@ -212,13 +249,12 @@ private:
             throw refusal(errc::conflict,
                           "the conflict has changed since the ticket was issued: list it again");
         }
-        if (write_ >= stored.size()) {
+        const std::vector<register_write> writes = effective_writes(stored, slot_.definition().values);
+        if (write_ >= writes.size()) {
             throw refusal(errc::invalid_request,
-                          fmt::format("expected one of the conflict's {} writes", stored.size()));
+                          fmt::format("expected one of the conflict's {} writes", writes.size()));
         }
-        const auto writes = stored.siblings();
-        kept_ = chosen_ ? *chosen_
-                        : (*std::next(writes.begin(), static_cast<std::ptrdiff_t>(write_))).value.bytes;
+        kept_ = chosen_ ? *chosen_ : writes[write_].value.bytes;
     }
 
     [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
@@ -253,7 +289,8 @@ encoded_state any_value_slot::export_local(const crdt::replica_id& writer, crdt:
     if (const std::optional<encoded_value> bytes = local_bytes()) {
         const value_rules& rules = definition().values;
         const resolved_value before = resolve(stored, rules, key());
-        (void)stored.set(writer, next_write(stored, rules, before, node(), *bytes), changed_at);
+        (void)stored.set(writer, in_written_version(next_write(stored, rules, before, node(), *bytes), *this),
+                         changed_at);
     }
     return crdt::encode(stored);
 }

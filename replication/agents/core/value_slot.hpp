@@ -1,6 +1,7 @@
 // The slot of a field that holds a plain value. Its replicated state is a value_register.
 #pragma once
 
+#include <phoenix/crdt/kept.hpp>
 #include <phoenix/replication/agents/core/field_slot.hpp>
 
 #include <cstddef>
@@ -29,14 +30,28 @@ template <crdt::byte_value T>
     return encoded_value(to_bytes(value, buffer));
 }
 
-/// Throws crdt::decode_error.
+/// Skips unknown members. Throws crdt::decode_error.
 template <crdt::byte_value T>
 [[nodiscard]] T from_bytes(std::string_view bytes) {
-    crdt::byte_reader in(std::as_bytes(std::span(bytes)));
+    crdt::byte_reader in(view_of(bytes), crdt::unknown_members::skip);
     T value = crdt::read_value<T>(in);
     in.expect_end();
     return value;
 }
+
+/// Encodes a value, together with the unknown members of the bytes from which it was derived.
+template <crdt::byte_value T>
+[[nodiscard]] encoded_value with_unknown_members(const T& value, std::string_view source) {
+    auto held = from_bytes<crdt::value_slot<T>>(source);
+    crdt::update_slot<T>(held, [&](T& known) { known = value; });
+    return to_bytes(held);
+}
+
+/// Returns the write from which a strategy's result takes its unknown members: the one that the strategy has chosen,
+/// or else the latest one that has any.
+[[nodiscard]] const encoded_value& source_of(std::string_view chosen,
+                                             const crdt::conflict::context<encoded_value>& about,
+                                             encoded_value (*known_part)(std::string_view));
 
 /// Adapts a strategy for values to their bytes.
 template <crdt::byte_value T>
@@ -52,8 +67,17 @@ template <crdt::byte_value T>
                 decoded.ancestor = decoded.current = from_bytes<T>(about.ancestor.value());
                 const conflict::outcome<T> found = conflict::decide(typed, decoded);
                 using result = conflict::outcome<encoded_value>;
-                return found ? result::resolved(to_bytes(found.result()), found.why())
-                             : result::unresolved(found.why());
+                if (!found) {
+                    return result::unresolved(found.why());
+                }
+                encoded_value chosen = to_bytes(found.result());
+                if constexpr (!crdt::canonical_value<T>) {
+                    const auto known_part = [](std::string_view bytes) {
+                        return to_bytes(from_bytes<T>(bytes));
+                    };
+                    chosen = with_unknown_members(found.result(), source_of(chosen, about, known_part));
+                }
+                return result::resolved(std::move(chosen), found.why());
             }};
 }
 
@@ -137,8 +161,9 @@ public:
         }
 
         [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> before) override {
-            T value = before ? static_cast<value_slot&>(slot_).decode(*before) : T();
-            function_(value);
+            using held = crdt::value_slot<T>;
+            held value = before ? static_cast<value_slot&>(slot_).template decode<held>(*before) : held();
+            crdt::update_slot<T>(value, function_);
             return to_bytes(value, slot_.buffer());
         }
 
@@ -154,6 +179,7 @@ public:
     private:
         void apply_locally(const crdt::replica_id& /*writer*/) override {
             static_cast<value_slot&>(slot_).local_ = std::move(value_);
+            static_cast<value_slot&>(slot_).local_source_.clear();
         }
 
         [[nodiscard]] std::string_view rewrite(std::optional<std::string_view> /*before*/) override {
@@ -187,23 +213,32 @@ public:
     }
 
 private:
-    [[nodiscard]] T decode(std::string_view bytes) const {
+    template <class Value = T>
+    [[nodiscard]] Value decode(std::string_view bytes) const {
         try {
-            return from_bytes<T>(bytes);
+            return from_bytes<Value>(bytes);
         } catch (const crdt::decode_error&) {
             throw_wrong_type();
         }
     }
 
     [[nodiscard]] std::optional<encoded_value> local_bytes() const override {
+        if constexpr (!crdt::canonical_value<T>) {
+            if (local_ && !local_source_.empty()) {
+                return with_unknown_members(*local_, local_source_);
+            }
+        }
         return local_ ? std::optional(to_bytes(*local_)) : std::nullopt;
     }
 
     void set_local_bytes(const std::optional<encoded_value>& bytes) override {
         local_ = bytes ? std::optional<T>(decode(*bytes)) : std::nullopt;
+        local_source_ = bytes && !crdt::canonical_value<T> ? *bytes : encoded_value();
     }
 
     std::optional<T> local_;
+    /// The bytes from which `local_` was taken at a demotion, for their unknown members. Empty after set().
+    encoded_value local_source_;
     std::optional<T> decoded_;
     field_source::revision decoded_at_;
 };

@@ -43,9 +43,14 @@ struct declaration_pair {
         return (own == nullptr || own->is_local) && (other == nullptr || other->is_local);
     }
 
+    [[nodiscard]] bool have_same_type() const noexcept {
+        return own->type == other->type || own->type.starts_with(field_description::version_prefix) ||
+               other->type.starts_with(field_description::version_prefix);
+    }
+
     [[nodiscard]] bool differs() const noexcept {
-        return own == nullptr || other == nullptr || own->is_local != other->is_local ||
-               own->type != other->type || own->policy != other->policy;
+        return own == nullptr || other == nullptr || own->is_local != other->is_local || !have_same_type() ||
+               own->policy != other->policy;
     }
 };
 

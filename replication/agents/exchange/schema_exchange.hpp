@@ -28,6 +28,9 @@ namespace phoenix::replication::agents {
 
 /// The declaration of a field. Nodes compare the texts byte by byte.
 struct field_description {
+    /// A type such as "version 2" matches any other. The handshake has compared the versions and their shapes.
+    static constexpr std::string_view version_prefix = "version ";
+
     /// The kind of the agent and the name of the field, such as "worker.settings".
     std::string name;
     std::string type;

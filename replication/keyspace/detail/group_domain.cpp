@@ -44,7 +44,11 @@ group_domain::group_domain(const service_state& shared, const crdt::replica_id& 
 }
 
 void group_domain::apply_members() {
-    objects_.select_versions([this](std::uint64_t type) { return shared_.find_without(type); });
+    objects_.select_versions(
+        [this](std::uint64_t type) { return shared_.find_without(type); },
+        [this](const object_type& type) { return shared_.pending_types.contains(type.id()); });
+    objects_.set_mixed_types(
+        [this](const object_type& type) { return shared_.mixed_types.contains(type.id()); });
     objects_.limit_keys(shared_.key_bytes_max);
 }
 

@@ -26,9 +26,9 @@ struct service_state {
         return found != members_without.end() ? found->second : node_id();
     }
 
-    /// Returns the id of the previous version of the type while a member needs it; otherwise that of the latest.
+    /// Returns the id of the previous version of the type until its upgrade is finalized; otherwise that of the latest.
     [[nodiscard]] std::uint64_t common_version(const object_type& type) const noexcept {
-        return type.previous_id() != 0 && find_without(type.id()) != 0 ? type.previous_id() : type.id();
+        return pending_types.contains(type.id()) ? type.previous_id() : type.id();
     }
 
     [[nodiscard]] wire_method method() const noexcept { return {"phoenix.keyspace", options.requests_max}; }
@@ -48,6 +48,9 @@ struct service_state {
     /// Ascending. This node is missing if it is not a member.
     std::vector<node_id> members;
     std::map<std::uint64_t, node_id> members_without;
+    /// The ids of the types whose upgrades are not finalized, and of those that members hash differently.
+    std::set<std::uint64_t> pending_types;
+    std::set<std::uint64_t> mixed_types;
     /// The versions of types that at least one member knows.
     std::set<std::uint64_t> member_types;
     /// The longest key that all members accept.

@@ -342,10 +342,10 @@ void consensus::written(net::monotonic_time now, std::uint64_t write) {
     check();
 }
 
-void consensus::compact(net::monotonic_time now, snapshot_point point) {
+void consensus::compact(net::monotonic_time now, snapshot_point point, bool keeps_tail) {
     const log_index needed = leading_ ? leading_->needed_from(now) : log_.last();
     log_index keep_after = log_.last();
-    for (std::size_t bytes = 0; keep_after > log_.base(); keep_after = keep_after.previous()) {
+    for (std::size_t bytes = 0; keeps_tail && keep_after > log_.base(); keep_after = keep_after.previous()) {
         const bool is_trailing = log_.last().value - keep_after.value < options_.trailing_entries &&
                                  bytes < options_.trailing_bytes_max;
         if (!is_trailing && (keep_after <= needed || bytes >= options_.retained_bytes_max)) {

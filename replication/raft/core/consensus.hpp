@@ -102,7 +102,8 @@ public:
     void written(net::monotonic_time now, std::uint64_t write);
 
     /// Reports that this member has saved a snapshot at `point`. Removes entries that are no longer needed.
-    void compact(net::monotonic_time now, snapshot_point point);
+    /// Unless `keeps_tail`, removes even those that would spare a lagging member the snapshot.
+    void compact(net::monotonic_time now, snapshot_point point, bool keeps_tail = true);
 
     /// Marks this member as unfit to lead, because its state is incomplete or it cannot apply entries. An unfit member
     /// campaigns only after a long time without a leader, and hands over leadership as soon as it can.

@@ -127,6 +127,24 @@ group raft_service::open(const std::string& name, state_machine& machine) {
     return group(*opened->second);
 }
 
+format_declaration raft_service::format_of(const std::string& name, const state_machine& machine) {
+    const auto [oldest, latest] = machine.snapshot_versions();
+    if (oldest == 0 || latest < oldest || latest - oldest > 1) {
+        throw_error(errc::invalid_options,
+                    fmt::format("opening the Raft group {}: expected one snapshot version or two successive "
+                                "ones, from 1 on, found {} to {}",
+                                name, oldest, latest));
+    }
+    format_declaration format{.name = "group " + name, .version = latest};
+    if (oldest < latest) {
+        format.previous_shape.emplace();
+        format.convert = [this, id = crdt::bytes_hash(name)] {
+            return groups_.contains(id) && groups_.at(id)->finalize_upgrade();
+        };
+    }
+    return format;
+}
+
 bool raft_service::is_running() const noexcept {
     return runner_ != nullptr && runner_->is_running();
 }
@@ -183,6 +201,10 @@ net::task<> raft_service::until_needed() {
 }
 
 net::task<> raft_service::run_groups() {
+    if (!options().directory.empty()) {
+        // The node first checks that this release can read its directory. Otherwise, no file may change.
+        co_await context_->cluster.until_tick();
+    }
     if (!options().parent.empty()) {
         co_await create_subfolder(options().parent, options().directory);
     }

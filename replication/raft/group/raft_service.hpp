@@ -12,6 +12,7 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/cluster/format_catalog.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/raft/group/detail/service_settings.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
@@ -40,6 +41,9 @@ public:
     /// Opens a group, which starts in a later turn. `machine` must outlive run(), and be in the same initial state on
     /// all nodes. Throws errc::invalid_options if the group is already open.
     [[nodiscard]] group open(const std::string& name, state_machine& machine);
+
+    /// Describes the snapshots of a group that is about to be opened. Throws errc::invalid_options for invalid versions.
+    [[nodiscard]] format_declaration format_of(const std::string& name, const state_machine& machine);
 
     /// Takes part in the groups until the task is cancelled. This node then hands over the groups that it leads.
     /// Throws errc::storage_in_use, and the errors of net::file.

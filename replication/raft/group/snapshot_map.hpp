@@ -12,6 +12,7 @@
 
 #include <phoenix/config.hpp>
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/replication/core/shape.hpp>
 #include <phoenix/replication/raft/log/snapshot_parts.hpp>
 
 #include <cstddef>
@@ -21,6 +22,7 @@
 #include <memory>
 #include <optional>
 #include <ranges>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -117,6 +119,14 @@ private:
         void preserve(const Key& key, const Value* value) {
             if ((!passed_ || *passed_ < key) && !before_.contains(key)) {
                 before_.emplace(key, value != nullptr ? std::optional(*value) : std::nullopt);
+            }
+        }
+
+        [[nodiscard]] std::string shape() const override {
+            if constexpr (requires { typename Value::wrapped_type; }) {
+                return replication::detail::shape_of<typename Value::wrapped_type>();
+            } else {
+                return replication::detail::shape_of<Value>();
             }
         }
 

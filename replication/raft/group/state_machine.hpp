@@ -21,6 +21,7 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <span>
@@ -35,6 +36,12 @@ struct command {
     std::chrono::microseconds time;
     /// Valid until apply() returns.
     std::span<const std::byte> data;
+};
+
+/// The versions of its snapshots that a state machine reads and writes: one, or two successive ones, from 1 on.
+struct version_range {
+    std::uint32_t oldest = 1;
+    std::uint32_t latest = 1;
 };
 
 class state_machine {
@@ -80,6 +87,20 @@ public:
 
     /// Adds a part that stream_parts() has written. The parts arrive in order, and no command is applied meanwhile.
     virtual void restore_part(crdt::byte_reader& /*in*/) {}
+
+    // --- For later releases (docs/guides/upgrading.md).
+
+    /// The result must not change.
+    [[nodiscard]] virtual version_range snapshot_versions() const { return {}; }
+
+    /// Returns the version that snapshot() and stream_parts() must write, and that restore() and restore_part() are
+    /// reading. node::finalize_upgrade() raises it at the same entry on all members, so apply() may depend on it, too.
+    [[nodiscard]] std::uint32_t snapshot_version() const noexcept { return snapshot_version_; }
+
+private:
+    friend class applied_state;
+
+    std::uint32_t snapshot_version_ = 1;
 };
 
 } // namespace phoenix::replication::raft

@@ -4,6 +4,7 @@
 #include <phoenix/crdt/core/byte_stream.hpp>
 
 #include <cstddef>
+#include <string>
 
 namespace phoenix::replication::raft {
 
@@ -20,6 +21,9 @@ public:
     /// Writes the next part to `out`, which is empty. Writes nothing after the last part. Equal states must produce
     /// identical sequences of parts.
     virtual void write_next(crdt::byte_writer& out) = 0;
+
+    /// Describes the encoding of the parts. Members with different shapes do not compare their states.
+    [[nodiscard]] virtual std::string shape() const { return {}; }
 };
 
 } // namespace phoenix::replication::raft

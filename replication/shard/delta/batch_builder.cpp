@@ -132,19 +132,20 @@ void batch_builder::check_truncation(const stored_object& object) {
     object.write_pending(encoded);
     const std::unique_ptr<stored_object> delta = type.create(object.key());
     delta->join(encoded.bytes(), nullptr);
-    if (!type.fits_previous(*delta)) {
+    if (!type.conversion()->fits_previous(*delta)) {
         truncated_.push_back(&type);
         context_.out.log(net::log_level::warning, "change_truncated",
-                         fmt::format("a change needs version {} of the type \"{}\", which a member lacks: "
-                                     "this node confirms no writes until all members are upgraded",
+                         fmt::format("a change needs version {} of the type \"{}\", which is not in use yet: "
+                                     "this node confirms no writes until the upgrade is finalized",
                                      type.version(), type.name()),
                          {{"key", std::string(object.key())}, {"type", type.name()}});
     }
 }
 
 void batch_builder::unsent_published() {
-    std::erase_if(truncated_,
-                  [this](const object_type* each) { return context_.objects.is_current_everywhere(*each); });
+    std::erase_if(truncated_, [this](const object_type* each) {
+        return context_.objects.version_of(*each) == each->id();
+    });
 }
 
 void batch_builder::end_batch(net::monotonic_time now, closing& run, std::size_t end) {

@@ -26,7 +26,7 @@ batch_sender::batch_sender(delta_context& context, peer_link& to, std::uint64_t 
     : context_(context), to_(to),
       window_bytes_max_(std::min<std::uint64_t>(window_bytes, context.options.window_bytes)),
       accepted_(lowered(context.options.frames, capabilities)),
-      readable_(context.objects.types(), capabilities.types) {}
+      readable_(context.objects, capabilities.types) {}
 
 void batch_sender::find_unsent() {
     context_.joined.vector.visit_changes(unsent_revision_,

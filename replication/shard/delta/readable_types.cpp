@@ -4,8 +4,8 @@
 
 namespace phoenix::replication {
 
-readable_types::readable_types(const type_registry& own, const std::vector<std::uint64_t>& ids) {
-    for (const auto& each : own.all()) {
+readable_types::readable_types(const object_store& own, const std::vector<std::uint64_t>& ids) : own_(&own) {
+    for (const auto& each : own.types().all()) {
         const bool has_latest = std::ranges::binary_search(ids, each->id());
         const bool has_previous = std::ranges::binary_search(ids, each->previous_id());
         if (each->previous_id() != 0 && has_latest != has_previous) {
@@ -22,7 +22,10 @@ bool readable_types::needs_other_version(std::uint64_t id) const noexcept {
 
 std::uint64_t readable_types::version_of(const object_type& type) const noexcept {
     const auto found = std::ranges::find(partly_, &type, &row::type);
-    return found != partly_.end() ? found->id : type.id();
+    if (found != partly_.end()) {
+        return found->id;
+    }
+    return own_ != nullptr ? own_->version_of(type) : type.id();
 }
 
 } // namespace phoenix::replication

@@ -1,11 +1,11 @@
 // The versions of this node's types that a peer can read.
 //
-//   const readable_types theirs(objects.types(), capabilities.types);
+//   const readable_types theirs(objects, capabilities.types);
 //   if (theirs.needs_other_version(entry.type)) { ... }       // the peer would skip this entry of a batch
 //   object_store::write_state(object, theirs.version_of(object.type()), out);
 #pragma once
 
-#include <phoenix/replication/shard/store/type_registry.hpp>
+#include <phoenix/replication/shard/store/object_store.hpp>
 
 #include <cstdint>
 #include <vector>
@@ -17,12 +17,13 @@ public:
     readable_types() = default;
 
     /// `ids` lists all type versions that the peer can read, in ascending order. It is empty if they are unknown.
-    readable_types(const type_registry& own, const std::vector<std::uint64_t>& ids);
+    /// `own` must outlive this object.
+    readable_types(const object_store& own, const std::vector<std::uint64_t>& ids);
 
     /// True if the peer cannot read the version with this id, but can read another version of the same type.
     [[nodiscard]] bool needs_other_version(std::uint64_t id) const noexcept;
 
-    /// Returns the id of the latest version that the peer can read. If it can read none, returns type.id().
+    /// Returns the id of the version that the store has selected, unless the peer can read only another one.
     [[nodiscard]] std::uint64_t version_of(const object_type& type) const noexcept;
 
     /// True if, for each type, the peer can read either all versions or none.
@@ -35,6 +36,7 @@ private:
         std::uint64_t id;
     };
 
+    const object_store* own_ = nullptr;
     std::vector<row> partly_;
 };
 

@@ -51,7 +51,8 @@ codec::frame transfer_source::next(const object_store& objects, const codec::lim
         const std::uint64_t type = readable_.version_of(object.type());
         const std::unique_ptr<stored_object> part = writers_ ? object.part_of(*writers_) : nullptr;
         object_store::write_state(part ? *part : object, type, states);
-        if (type != object.type().id() && !object.type().fits_previous(object)) {
+        if (readable_.needs_other_version(object.type().id()) &&
+            !object.type().conversion()->fits_previous(object)) {
             left_out_.insert(object.type().id());
         }
         if (!is_accepted(object.key().size(), states.size() - begin, limits)) {

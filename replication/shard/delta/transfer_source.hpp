@@ -36,7 +36,7 @@ class transfer_source {
 public:
     /// Sends the objects that changed after change number `since`. The peer already has the objects at indices
     /// below `reached.index`, so those objects are sent only if they changed after `reached.until`. Each object is
-    /// encoded in the latest version of its type that the peer can read, according to `readable`.
+    /// encoded in the version of its type that `readable` chooses.
     transfer_source(std::uint64_t id, const object_store& objects, std::uint64_t since,
                     const transfer_mark& reached = {}, readable_types readable = {});
 

@@ -146,6 +146,15 @@ void persistence::append_members() {
     append();
 }
 
+void persistence::append_formats_if_changed() {
+    const format_catalog& formats = members_.list().formats();
+    if (formats_seen_ != formats.changes()) [[unlikely]] {
+        formats_seen_ = formats.changes();
+        journal_->append(members_record,
+                         codec::encode(codec::members{.formats = formats.rows()}, any_limits()).bytes());
+    }
+}
+
 void persistence::append_held_if_due() {
     const delta_options& limits = delta_.options();
     if (batches_since_held_ <= limits.buffer_batches_max / 8 &&
@@ -182,6 +191,7 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
             early_.push_back({origin, batch});
             return;
         }
+        append_formats_if_changed();
         pieces_.clear();
         for (const codec::frame& each : batch.frames) {
             pieces_.push_back(each.bytes());
@@ -207,6 +217,9 @@ void persistence::batch_joined(const crdt::replica_id& origin, const logged_batc
 void persistence::tick() {
     if (!journal_) {
         return;
+    }
+    if (!is_interrupted_) {
+        append_formats_if_changed();
     }
     append_held_if_due();
     if (clocks_.record() != clock_seen_ && accepts_changes()) {
@@ -298,6 +311,7 @@ void persistence::journal_progressed() {
     if (journal_->interruptions() != interruptions_seen_) {
         interruptions_seen_ = journal_->interruptions();
         has_gap_ = is_interrupted_ = true;
+        formats_seen_ = 0;
         present_ = {durable_.entries(), {}};
         next_.reset();
         if (std::exchange(overflows_seen_, journal_->overflows()) == journal_->overflows()) {
@@ -383,7 +397,7 @@ bool persistence::needs_snapshot() const noexcept {
         return false;
     }
     const std::uint64_t grown = journal_->bytes() - std::min(journal_base_, journal_->bytes());
-    const bool is_due = has_gap_ || (journal_->is_full() && grown > 0) ||
+    const bool is_due = has_gap_ || has_outdated_files() || (journal_->is_full() && grown > 0) ||
                         grown > std::max(options_.snapshot_after_bytes, snapshot_raw_bytes_);
     // Even if the journal cannot continue, a snapshot must not replace batches that may be durable only on this disk.
     return is_due && has_all_durable();
@@ -441,6 +455,8 @@ net::task<> persistence::write_snapshot() {
     for (const auto& [node, row] : delta_.acks().members().rows()) {
         content.members.push_back(row);
     }
+    content.formats = members_.list().formats().rows();
+    const std::uint64_t outdated = outdated_changes();
     content.watermarks = delta_.marks().all();
     content.unsent = delta_.unsent().parts();
     next_ = coverage{content.has, {}};
@@ -455,6 +471,7 @@ net::task<> persistence::write_snapshot() {
     snapshot_bytes_ = snapshot_head_bytes + written.bytes;
     snapshot_raw_bytes_ = snapshot_head_bytes + written.raw_bytes;
     snapshot_id_ = head.id;
+    outdated_rewritten_ = outdated;
     ++snapshots_;
     if (next_) {
         for (const auto& [origin, number] : has) {
@@ -489,6 +506,7 @@ net::task<crdt::version_vector> persistence::end_snapshot() {
         append_members();
         append_clock();
     }
+    append_formats_if_changed();
     co_await journal_->until_durable(journal_->last());
     co_return covered;
 }

@@ -115,6 +115,11 @@ public:
     /// True from the decision to write a snapshot until it is complete.
     [[nodiscard]] bool is_writing_snapshot() const noexcept { return snapshot_due_.is_set(); }
 
+    /// True if the directory may have the previous version of a finalized upgrade. The next snapshot removes it.
+    [[nodiscard]] bool has_outdated_files() const noexcept {
+        return outdated_changes() != outdated_rewritten_;
+    }
+
     /// The batches that this node would have after a crash.
     [[nodiscard]] const tracked_vector& durable() const noexcept { return durable_; }
 
@@ -158,6 +163,13 @@ private:
     void batch_joined(const crdt::replica_id& origin, const logged_batch& batch) noexcept override;
     [[nodiscard]] journal_owner owner() const noexcept;
     void append_members();
+    /// The formats must precede all data that depends on them.
+    void append_formats_if_changed();
+
+    [[nodiscard]] std::uint64_t outdated_changes() const noexcept {
+        return members_.list().formats().upgrades() + objects_.outdated_changes();
+    }
+
     /// Records which batches other members hold, often enough for a replay to learn it before its log overflows.
     void append_held_if_due();
     void append_clock();
@@ -212,6 +224,9 @@ private:
     std::uint64_t overflows_seen_ = 0;
     std::uint64_t transfers_seen_ = 0;
     std::uint64_t members_seen_ = 0;
+    std::uint64_t formats_seen_ = 0;
+    /// The value of outdated_changes() at the start of the last complete snapshot.
+    std::uint64_t outdated_rewritten_ = 0;
     /// The batches in the journal after its last `held_record`, and their size.
     std::size_t batches_since_held_ = 0;
     std::size_t bytes_since_held_ = 0;

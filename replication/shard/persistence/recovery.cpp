@@ -41,6 +41,10 @@ net::task<recovered_data> recovery::run() {
     }
     expect_own(found_.journal.owner);
     expect_known_types();
+    // A release that is refused changes no file.
+    if (head) {
+        co_await renew_snapshot_head(snapshot_path(directory_, head->id), *head);
+    }
     if (!covered_.leq(delta_.joined())) {
         restore_leftovers(covered_);
     }
@@ -58,7 +62,8 @@ net::task<recovered_data> recovery::run() {
 
 net::task<> recovery::restore_snapshot(const snapshot_head& head) {
     const std::string path = snapshot_path(directory_, head.id);
-    snapshot_content content = co_await read_snapshot(path, head, objects_, &delta_.buffers());
+    snapshot_content content =
+        co_await read_snapshot(path, head, objects_, members_.list().formats(), &delta_.buffers());
     if (content.is_complete) {
         delta_.restore_vector(content.has);
         for (crdt::version_vector& each : content.watermarks) {
@@ -76,7 +81,6 @@ net::task<> recovery::restore_snapshot(const snapshot_head& head) {
         delta_.unsent().restore(loop_.now(), std::move(content.unsent));
     }
     covered_ = std::move(content.covered);
-    co_await renew_snapshot_head(path, head);
     found_.snapshot_id = head.id;
     found_.snapshot_bytes = head.bytes;
     found_.snapshot_raw_bytes = head.raw_bytes;
@@ -107,7 +111,11 @@ void recovery::restore(const record& found) {
             from_wire(codec::decode<codec::behind>(frames.front(), any_limits()).has));
         delta_.unsent().trim();
     } else if (found.kind == members_record) {
-        restore_members(codec::decode<codec::members>(frames.front(), any_limits()).rows);
+        const auto page = codec::decode<codec::members>(frames.front(), any_limits());
+        if (!page.formats.empty()) {
+            members_.list().formats().restore(page.formats, directory_);
+        }
+        restore_members(page.rows);
     }
 }
 
@@ -166,11 +174,11 @@ void recovery::expect_known_types() const {
             std::ranges::find(former_types_, type) != former_types_.end()) {
             throw_error(
                 errc::unknown_type,
-                fmt::format("reading {}: it contains changes of the type with id {}, which this program has "
+                fmt::format("reading {}: it contains changes of {}, which this program has "
                             "not registered. Register the type with type_registry::add or in a schema, even "
                             "if the program "
                             "no longer opens it, or start with an empty directory",
-                            directory_, type_to_string(type)));
+                            directory_, members_.list().formats().describe_type(type)));
         }
     }
 }

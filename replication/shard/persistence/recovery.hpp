@@ -56,6 +56,7 @@ public:
 
     /// Throws errc::unreadable_data if the data is damaged and there are no peers, errc::unknown_type if it contains
     /// objects of a type that is not registered, and errc::invalid_options if it belongs to another cluster.
+    /// Throws errc::schema_mismatch if it has an incompatible shape or version.
     [[nodiscard]] net::task<recovered_data> run();
 
 private:

@@ -7,6 +7,7 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
+#include <phoenix/replication/core/type_id.hpp>
 #include <phoenix/replication/shard/delta/batch_frames.hpp>
 #include <phoenix/replication/shard/delta/transfer_source.hpp>
 #include <phoenix/replication/shard/delta/transfer_target.hpp>
@@ -26,7 +27,7 @@ namespace phoenix::replication {
 
 namespace {
 
-constexpr std::uint32_t snapshot_format = 4;
+constexpr std::uint32_t snapshot_format = 5;
 constexpr net::nanoseconds between_reports = std::chrono::seconds(1);
 constexpr auto head_kind = record_kind{0x534E4150};
 
@@ -65,8 +66,8 @@ struct head_payload {
 }
 
 [[nodiscard]] net::task<> write_objects(block_writer& to, std::uint64_t id, const object_store& objects,
-                                        codec::limits limits) {
-    transfer_source source(id, objects, 0);
+                                        const readable_types& versions, codec::limits limits) {
+    transfer_source source(id, objects, 0, {}, versions);
     protocol_output log;
     for (std::uint64_t frames = 1; !source.is_over(); ++frames) {
         const codec::frame next = source.next(objects, limits, log);
@@ -92,13 +93,13 @@ struct head_payload {
 }
 
 [[nodiscard]] net::task<> write_interval(block_writer& to, const delta_interval& interval,
-                                         codec::limits limits) {
+                                         const readable_types& versions, codec::limits limits) {
     codec::transfer_begin begin;
     begin.transfer = interval.first;
     begin.has.push_back({to_wire(interval.origin), interval.last});
     begin.objects = interval.deltas->size();
     co_await write_snapshot_frame(to, codec::encode(begin, limits));
-    co_await write_objects(to, interval.first, *interval.deltas, limits);
+    co_await write_objects(to, interval.first, *interval.deltas, versions, limits);
 }
 
 } // namespace
@@ -117,6 +118,7 @@ net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, sn
     block_writer frames(file, snapshot_head_bytes, head.id, algorithm);
     codec::members members;
     members.rows = std::move(content.members);
+    members.formats = std::move(content.formats);
     co_await write_snapshot_frame(frames, codec::encode(members, vectors));
     for (const crdt::version_vector& mark : content.watermarks) {
         const std::vector<codec::frame> pages = encode_watermark(mark, vectors);
@@ -130,12 +132,13 @@ net::task<snapshot_head> write_snapshot(std::string path, snapshot_head head, sn
     begin.latest = {content.latest.wall_us, content.latest.logical};
     begin.objects = objects.size();
     co_await write_snapshot_frame(frames, codec::encode(begin, vectors));
-    co_await write_objects(frames, head.id, objects, limits_of_objects(limits));
+    const readable_types versions(objects, {});
+    co_await write_objects(frames, head.id, objects, versions, limits_of_objects(limits));
     for (const unsent_part& each : content.unsent) {
         if (const auto* const batch = std::get_if<logged_batch>(&each)) {
             co_await write_batch(frames, *batch);
         } else if (const auto* const interval = std::get_if<delta_interval>(&each)) {
-            co_await write_interval(frames, *interval, limits_of_objects(limits));
+            co_await write_interval(frames, *interval, versions, limits_of_objects(limits));
         }
     }
     co_await frames.flush();
@@ -221,15 +224,17 @@ namespace {
 /// Reads the frames of a snapshot, and joins their objects into the store.
 class snapshot_reader {
 public:
-    snapshot_reader(object_store& objects, const codec::limits& limits, std::uint64_t id,
-                    crdt::buffer_allocator* buffers)
-        : objects_(objects), limits_(limits), buffers_(buffers), target_(id, link_id{}, {}) {}
+    snapshot_reader(object_store& objects, format_catalog& formats, std::string directory,
+                    const codec::limits& limits, std::uint64_t id, crdt::buffer_allocator* buffers)
+        : objects_(objects), formats_(formats), directory_(std::move(directory)), limits_(limits),
+          buffers_(buffers), target_(id, link_id{}, {}) {}
 
     void take(const codec::received_frame& frame) {
         switch (frame.kind()) {
         case codec::frame_kind::members: {
             const auto page = codec::decode<codec::members>(frame, limits_);
             content.members.insert(content.members.end(), page.rows.begin(), page.rows.end());
+            formats_.restore(page.formats, directory_);
             return;
         }
         case codec::frame_kind::watermark:
@@ -265,15 +270,25 @@ public:
             content.has.merge(target_.finish(codec::decode<codec::transfer_end>(frame, limits_)));
             has_ended_ = true;
             break;
-        case codec::frame_kind::batch:
-            return take_batch(frame, codec::batch_view::read(frame.payload(), limits_).head(), true);
+        case codec::frame_kind::batch: {
+            const auto view = codec::batch_view::read(frame.payload(), limits_);
+            for (const codec::entry& each : view.entries()) {
+                note_unsent_type(each.type);
+            }
+            return take_batch(frame, view.head(), true);
+        }
         case codec::frame_kind::batch_part: {
             const auto [head, part] = codec::decode<codec::batch_part>(frame, limits_);
+            note_unsent_type(part.type);
             return take_batch(frame, head, part.offset + part.bytes.size() == part.total);
         }
         case codec::frame_kind::behind:
             content.covered = from_wire(codec::decode<codec::behind>(frame, limits_).has);
             content.is_complete = true;
+            if (has_retired_version_) {
+                // Peers would skip these changes. They get the objects instead.
+                content.unsent.clear();
+            }
             break;
         default:
             throw_error(errc::protocol_violation,
@@ -325,26 +340,40 @@ private:
         }
     }
 
+    void note_unsent_type(std::uint64_t id) {
+        if (objects_.types().find(id) != nullptr) {
+            return;
+        }
+        for (const auto& type : objects_.types().all()) {
+            const std::uint32_t retired = type->version() - (type->previous_id() != 0 ? 2 : 1);
+            has_retired_version_ = has_retired_version_ || type_id(type->name(), retired) == id;
+        }
+    }
+
     /// Throws errc::unknown_type if the type is not registered. Skipping the type is not safe: its objects would be
     /// missing from the next snapshot.
     void expect_known(std::uint64_t type) const {
         if (objects_.types().find(type) == nullptr) {
             throw_error(
                 errc::unknown_type,
-                fmt::format("reading a snapshot: it contains objects of the type with id {}, which this "
+                fmt::format("reading a snapshot: it contains objects of {}, which this "
                             "program has not registered. Register the type with type_registry::add, even if "
                             "the program no longer opens it, or start with an empty folder",
-                            type));
+                            formats_.describe_type(type)));
         }
     }
 
     object_store& objects_;
+    format_catalog& formats_;
+    const std::string directory_;
     const codec::limits& limits_;
     crdt::buffer_allocator* buffers_;
     transfer_target target_;
     /// The store into which `target_` joins: first the node's own, and then that of each interval.
     object_store* destination_ = &objects_;
     bool has_ended_ = false;
+    /// True if an unsent batch has an earlier version of a type, which this release no longer reads.
+    bool has_retired_version_ = false;
     logged_batch batch_;
     codec::vector_entry batch_name_{};
     std::uint64_t total_ = 0;
@@ -379,11 +408,11 @@ net::task<bool> visit_frames(std::string path, snapshot_head head, frame_visitor
 }
 
 net::task<snapshot_content> read_snapshot(std::string path, snapshot_head head, object_store& objects,
-                                          crdt::buffer_allocator* buffers) {
+                                          format_catalog& formats, crdt::buffer_allocator* buffers) {
     const codec::limits limits = any_limits();
     net::loop& here = co_await net::this_loop();
     net::monotonic_time next_report = net::later(here.now(), between_reports);
-    snapshot_reader reader(objects, limits, head.id, buffers);
+    snapshot_reader reader(objects, formats, directory_of(path), limits, head.id, buffers);
     const frame_visitor visit = [&](const codec::received_frame& frame) {
         reader.take(frame);
         if (here.now() >= next_report) {

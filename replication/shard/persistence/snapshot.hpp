@@ -4,7 +4,7 @@
 //
 //   const std::optional<snapshot_head> head = co_await read_snapshot_head(path);
 //   if (head) {
-//       const snapshot_content found = co_await read_snapshot(path, *head, objects);
+//       const snapshot_content found = co_await read_snapshot(path, *head, objects, formats);
 //   }
 //
 // A snapshot is a state transfer in a file: a head of 4 KiB, followed by the frames of a transfer
@@ -25,6 +25,7 @@
 #include <phoenix/crdt/hybrid_clock.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/task.hpp>
+#include <phoenix/replication/cluster/format_catalog.hpp>
 #include <phoenix/replication/shard/delta/unsent_changes.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
 #include <phoenix/replication/storage/block_file.hpp>
@@ -44,6 +45,8 @@ struct snapshot_content {
     /// The node's latest timestamp when the snapshot was begun.
     crdt::timestamp latest;
     std::vector<codec::member> members;
+    /// Only for writing: read_snapshot() passes them to the catalog.
+    std::vector<codec::data_format> formats;
     /// The batches whose removals the node may have collected (shard/progress/watermarks.hpp).
     std::vector<crdt::version_vector> watermarks;
     /// A version vector that covers every change in the objects. It exceeds `has` if the objects changed while the
@@ -93,9 +96,10 @@ using frame_visitor = std::function<void(const codec::received_frame&)>;
                                            on_damage reaction);
 
 /// Joins the objects of a snapshot into a store. Throws errc::unknown_type if the store does not know a type.
+/// First restores `formats`, which may throw errc::schema_mismatch.
 /// The memory of large objects comes from `buffers`, if that is not null.
 [[nodiscard]] net::task<snapshot_content> read_snapshot(std::string path, snapshot_head head,
-                                                        object_store& objects,
+                                                        object_store& objects, format_catalog& formats,
                                                         crdt::buffer_allocator* buffers = nullptr);
 
 } // namespace phoenix::replication

@@ -26,7 +26,7 @@ struct latest_version {
     latest_version(const object_type& type, std::uint64_t id, const crdt::byte_source& received)
         : bytes(received) {
         if (id != type.id()) [[unlikely]] {
-            bytes = converted = type.from_previous(received);
+            bytes = converted = type.conversion()->from_previous(received);
         }
     }
 
@@ -123,10 +123,16 @@ std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view
         return std::nullopt;
     }
     const latest_version latest(*type, id, delta);
+    note_version(*type, id);
+    std::uint64_t before = 0;
     const stored_object* const changed = change_from_bytes(*type, key, [&](stored_object& object) {
+        before = object.changed();
         object.join(latest.bytes.base, delta_of(object));
         return true;
     });
+    if (id != type->id()) [[unlikely]] {
+        undo_.add(*changed, before, latest.bytes.base);
+    }
     if (delta_observer_ != nullptr) [[unlikely]] {
         delta_observer_->joined(*changed, latest.bytes.base);
     }
@@ -151,6 +157,7 @@ std::optional<std::size_t> object_store::join_state(std::uint64_t id, std::strin
         return std::nullopt;
     }
     const latest_version latest(*type, id, state);
+    note_version(*type, id);
     return notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
         return object.join_if_new(latest.bytes, delta_of(object));
     }));
@@ -254,7 +261,7 @@ bool object_store::can_change(const object_type& type, std::string_view key) con
 }
 
 void object_store::update_restriction() noexcept {
-    is_restricted_ = is_frozen() || is_reloading_ || is_disk_full_ || versions_.is_any_unknown() ||
+    is_restricted_ = is_frozen() || is_reloading_ || is_disk_full_ || versions_.is_any_limited() ||
                      !absence_error_.empty();
 }
 
@@ -295,12 +302,33 @@ void object_store::check_change(const object_type& type, std::string_view key) c
     }
 }
 
-bool object_store::is_current_everywhere(const object_type& type) const noexcept {
-    return versions_.id_of(type) == type.id() && versions_.unknown_to(type) == 0;
+std::unique_ptr<tentative_change> object_store::begin_restricted_change(const object_type& type,
+                                                                        std::string_view key) {
+    if (!can_change(type, key)) {
+        check_change(type, key);
+    }
+    return versions_.id_of(type) != type.id()
+               ? std::make_unique<tentative_change>(*this, undo_, find_or_create(type, key))
+               : nullptr;
 }
 
-void object_store::select_versions(const wire_versions::member_search& find_without) {
-    const std::vector<const object_type*> upgraded = versions_.select(find_without);
+void object_store::set_mixed_types(const wire_versions::type_filter& is_mixed) {
+    mixed_types_.clear();
+    for (const auto& type : types_.all()) {
+        if (is_mixed(*type)) {
+            mixed_types_.push_back(type.get());
+        }
+    }
+}
+
+bool object_store::is_current_everywhere(const object_type& type) const noexcept {
+    return versions_.id_of(type) == type.id() && versions_.unknown_to(type) == 0 &&
+           std::ranges::count(mixed_types_, &type) == 0;
+}
+
+void object_store::select_versions(const wire_versions::member_search& find_without,
+                                   const wire_versions::type_filter& is_pending) {
+    const std::vector<const object_type*> upgraded = versions_.select(find_without, is_pending);
     update_restriction();
     std::erase_if(upgraded_, [&](const object_type* each) {
         return versions_.id_of(*each) != each->id() || std::ranges::count(upgraded, each) > 0;
@@ -308,6 +336,8 @@ void object_store::select_versions(const wire_versions::member_search& find_with
     if (!upgraded.empty()) {
         upgraded_.insert(upgraded_.end(), upgraded.begin(), upgraded.end());
         unchecked_ = 0;
+        undo_.clear();
+        outdated_changes_ += changes_ > 0 ? 1 : 0;
     }
 }
 
@@ -318,7 +348,7 @@ void object_store::find_unsent(std::size_t count, std::vector<std::size_t>& indi
     for (; count > 0 && unchecked_ < objects_.indices(); ++unchecked_, --count) {
         const stored_object* const object = objects_.find_at(unchecked_);
         if (object != nullptr && std::ranges::count(upgraded_, &object->type()) > 0 &&
-            !object->type().fits_previous(*object)) {
+            !object->type().conversion()->fits_previous(*object)) {
             indices.push_back(unchecked_);
         }
     }
@@ -353,7 +383,7 @@ void object_store::write(const stored_object& object, writer write, std::uint64_
     }
     crdt::byte_writer latest;
     (object.*write)(latest);
-    out.write_raw(object.type().to_previous(latest.bytes()));
+    out.write_raw(object.type().conversion()->to_previous(latest.bytes()));
 }
 
 void object_store::note_pending(stored_object& object) {
@@ -454,6 +484,7 @@ void object_store::remove(std::size_t index) {
 bool object_store::collect(std::size_t index, const crdt::byte_source& stable) {
     stored_object& object = objects_.at(index);
     const bool is_bottom = object.collect(stable, self_);
+    undo_.erase(object);
     if (!stable.empty()) {
         objects_.note_rebuild();
         if (is_bottom && !object.is_removed()) {

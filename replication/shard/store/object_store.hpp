@@ -20,6 +20,7 @@
 #include <phoenix/replication/shard/store/provisional_deadlines.hpp>
 #include <phoenix/replication/shard/store/store_observers.hpp>
 #include <phoenix/replication/shard/store/stored_object.hpp>
+#include <phoenix/replication/shard/store/tentative_change.hpp>
 #include <phoenix/replication/shard/store/type_registry.hpp>
 #include <phoenix/replication/shard/store/typed_object.hpp>
 #include <phoenix/replication/shard/store/wire_versions.hpp>
@@ -135,10 +136,22 @@ public:
     /// Adds a type to skipped_types(). Throws errc::limit_exceeded if there are too many.
     void skip_type(std::uint64_t id);
 
-    /// Selects for each type the latest version that all members know. If there is no such version, changing an object
-    /// of that type throws errc::unsupported_type. Data that the selected version cannot express is held back until all
-    /// members know the latest one; find_unsent() then finds that data. Call this when the members have changed.
-    void select_versions(const wire_versions::member_search& find_without);
+    /// Selects the version in which each type is sent and stored. If a member lacks that version, changing an object of
+    /// the type throws errc::unsupported_type. A change that the version cannot express is undone (tentative_change.hpp),
+    /// or held back until find_unsent() finds it. Call this when the members or the formats have changed.
+    void select_versions(const wire_versions::member_search& find_without,
+                         const wire_versions::type_filter& is_pending);
+
+    /// Returns the id of the selected version.
+    [[nodiscard]] std::uint64_t version_of(const object_type& type) const noexcept {
+        return versions_.id_of(type);
+    }
+
+    /// Sets the types whose objects some members hash differently, so that is_current_everywhere() is false for them.
+    void set_mixed_types(const wire_versions::type_filter& is_mixed);
+
+    /// A number that grows whenever a journal of this store's changes may have gained a version that is no longer selected.
+    [[nodiscard]] std::uint64_t outdated_changes() const noexcept { return outdated_changes_; }
 
     /// Appends the indices of objects whose data was held back because the previously selected version could not
     /// express it. Each call continues the search, and checks up to `count` objects. Pass the indices to publish().
@@ -147,8 +160,7 @@ public:
     /// True until find_unsent() has checked all objects.
     [[nodiscard]] bool may_have_unsent() const noexcept { return !upgraded_.empty(); }
 
-    /// True if all members know the latest version of the type. Otherwise, some nodes cannot have the whole content of
-    /// the type's objects.
+    /// True if all members use the latest version of the type, and can compare its objects.
     [[nodiscard]] bool is_current_everywhere(const object_type& type) const noexcept;
 
     /// Makes local changes throw errc::limit_exceeded if the object's key is longer than `bytes`.
@@ -341,8 +353,9 @@ private:
     template <class T, class Change>
     void change_object(std::string_view key, Change&& change) {
         const object_type& type = types_.at<T>();
+        std::unique_ptr<tentative_change> trial;
         if (is_restricted_ || key.size() > key_bytes_max_) [[unlikely]] {
-            check_change(type, key);
+            trial = begin_restricted_change(type, key);
         }
         auto& object = static_cast<typed_object<T>&>(find_or_create(type, key));
         // Recorded before the change: if an edit throws halfway, the changes that it has made must still be sent.
@@ -358,6 +371,20 @@ private:
             }
         } else {
             object.change(std::forward<Change>(change), delta_of(object));
+        }
+        if (trial != nullptr) [[unlikely]] {
+            trial->commit();
+        }
+    }
+
+    /// Throws like check_change(). Returns null unless the previous version of the type is selected.
+    [[nodiscard]] std::unique_ptr<tentative_change> begin_restricted_change(const object_type& type,
+                                                                            std::string_view key);
+
+    /// Must be called before data in the version `id` is joined.
+    void note_version(const object_type& type, std::uint64_t id) noexcept {
+        if (id != type.id() && id != versions_.id_of(type)) [[unlikely]] {
+            ++outdated_changes_;
         }
     }
 
@@ -423,7 +450,7 @@ private:
     std::function<std::uint64_t()> wall_us_;
     std::uint64_t stamp_limit_us_ = ~std::uint64_t{0};
     provisional_deadlines deadlines_{*this};
-    /// True if check_change() may throw even if the key is short enough.
+    /// True if a change may be refused even if the key is short enough.
     bool is_restricted_ = false;
     std::optional<errc> frozen_by_;
     std::string absence_error_;
@@ -434,6 +461,9 @@ private:
     std::size_t key_bytes_max_;
     std::uint64_t delta_bytes_max_ = UINT64_MAX;
     wire_versions versions_;
+    std::vector<const object_type*> mixed_types_;
+    undo_logs undo_;
+    std::uint64_t outdated_changes_ = 0;
     std::vector<std::uint64_t> skipped_types_;
     /// The types whose objects find_unsent() checks, and the index from which it continues.
     std::vector<const object_type*> upgraded_;

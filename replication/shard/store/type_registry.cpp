@@ -17,11 +17,13 @@ constexpr std::size_t name_bytes_max = 200;
 
 } // namespace
 
-object_type::object_type(std::string name, std::uint32_t version, durability kept, const traits& of)
+object_type::object_type(std::string name, std::uint32_t version, durability kept, const traits& of,
+                         std::string shape, std::unique_ptr<const type_conversion> conversion)
     : name_(std::move(name)), version_(version), id_(type_id(name_, version_)),
-      previous_id_(of.has_previous ? type_id(name_, version_ - 1) : 0),
-      fingerprint_(type_fingerprint(name_, version_)), traits_(of), kept_(kept) {
-    if (version_ == 0 || (of.has_previous && version_ == 1)) {
+      previous_id_(conversion != nullptr ? type_id(name_, version_ - 1) : 0),
+      fingerprint_(type_fingerprint(name_, version_)), traits_(of), kept_(kept), shape_(std::move(shape)),
+      conversion_(std::move(conversion)) {
+    if (version_ == 0 || (conversion_ != nullptr && version_ == 1)) {
         throw_error(errc::invalid_options, fmt::format("registering type {}: expected a version of at least "
                                                        "1 (2 if it reads the previous version), found {}",
                                                        name_, version_));

@@ -1,7 +1,7 @@
 // The types of a node's objects, each with the name that all nodes use for it.
 //
 //   type_registry types;
-//   types.add<cart, old_cart>("cart", 2);     // version 2 of a type of your own; it also reads version 1
+//   types.add<cart, old_cart>("cart", 2, up, down);   // version 2 of a type of your own; it also reads version 1
 //   types.add<counter>(durability::disk);
 //   types.add<set<int>>();                    // a type that only other programs of the cluster open
 //   replication::node node(loop, types.with_opened_types(), options);
@@ -9,15 +9,10 @@
 // Most programs need no registry: a node without one has all types that the program opens anywhere. Use a registry to
 // choose a name, a version or a durability, and to add types that other programs or earlier releases have written.
 //
-// All nodes must use the same type for a name, and the same encoding for each version of a type. Raise the version when
-// the encoding changes. Nodes may register different sets of types, so a rolling upgrade can add a type. Objects of a
-// type can be changed only once all members know the type (cluster/member_list.hpp). Each type must satisfy the
-// concept `delta_crdt` (crdt/lattice.hpp).
-//
-// A node can also read and write a type's previous version if the C++ types of the two versions convert to each other.
-// The conversions must preserve joins: converting a join gives the join of the converted states. Nodes send the
-// previous version as long as a member cannot read the new one. State that the previous version cannot express is not
-// sent until all members know the new one.
+// Nodes may register different sets of types, so a rolling upgrade can add a type. Objects of a type can be changed
+// only once all members know the type (cluster/member_list.hpp). Each type must satisfy the concept `delta_crdt`
+// (crdt/lattice.hpp). A later release may append members to structs, and fields to records. Any other change needs a
+// new version and a conversion: see docs/guides/upgrading.md.
 //
 // Register all types before you create a store with the registry. Any thread may then read the registry. Copies of a
 // registry share the same `object_type` instances.
@@ -25,6 +20,8 @@
 
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/replication/core/reflection.hpp>
+#include <phoenix/replication/core/shape.hpp>
+#include <phoenix/replication/shard/store/type_conversion.hpp>
 #include <phoenix/replication/shard/store/typed_object.hpp>
 
 #include <cstddef>
@@ -53,12 +50,13 @@ public:
         /// An address that identifies the type.
         const void* tag;
         std::size_t object_bytes;
-        bool has_previous;
+        bool has_fields;
         bool is_foldable;
         bool is_expirable;
     };
 
-    object_type(std::string name, std::uint32_t version, durability kept, const traits& of);
+    object_type(std::string name, std::uint32_t version, durability kept, const traits& of, std::string shape,
+                std::unique_ptr<const type_conversion> conversion);
 
     object_type(const object_type&) = delete;
     object_type& operator=(const object_type&) = delete;
@@ -86,13 +84,14 @@ public:
     /// The hash of the name and the version (core/type_id.hpp).
     [[nodiscard]] std::uint64_t fingerprint() const noexcept { return fingerprint_; }
 
-    /// Converts an encoded delta or state from the previous version, which must exist. Throws crdt::decode_error.
-    [[nodiscard]] virtual std::vector<std::byte> from_previous(const crdt::byte_source& previous) const = 0;
-    /// Converts to the previous version, which must exist. Throws crdt::decode_error.
-    [[nodiscard]] virtual std::vector<std::byte> to_previous(std::span<const std::byte> current) const = 0;
+    /// A description of the encoding (core/shape.hpp).
+    [[nodiscard]] const std::string& shape() const noexcept { return shape_; }
 
-    /// Returns true if the previous version can express the object's whole state. Precondition: previous_id() is not 0.
-    [[nodiscard]] virtual bool fits_previous(const stored_object& object) const = 0;
+    /// True if the type is or contains a crdt::record.
+    [[nodiscard]] bool has_fields() const noexcept { return traits_.has_fields; }
+
+    /// Null if previous_id() is 0.
+    [[nodiscard]] const type_conversion* conversion() const noexcept { return conversion_.get(); }
 
     [[nodiscard]] virtual std::unique_ptr<stored_object> create(std::string_view key) const = 0;
 
@@ -109,6 +108,8 @@ private:
     std::uint64_t fingerprint_;
     traits traits_;
     durability kept_;
+    std::string shape_;
+    std::unique_ptr<const type_conversion> conversion_;
 };
 
 /// Returns the name of a type that is registered without one, such as "map<string,int64>". It is the same for all
@@ -130,16 +131,40 @@ template <class T>
 
 class type_registry {
 public:
-    /// Registers T. `Previous` is the C++ type of the preceding version, if T converts to and from it. Throws
-    /// errc::invalid_options if `version` is 0, if `Previous` is given for version 1, if the name or the type is
-    /// already registered, or if the name is empty or longer than 200 bytes.
+    /// Registers T. `Previous` is the C++ type of the preceding version, if the two convert to each other with
+    /// static_cast. These conversions must preserve joins. Throws errc::invalid_options if `version` is 0, if
+    /// `Previous` is given for version 1, if the name or the type is already registered, or if the name is empty or
+    /// longer than 200 bytes.
     template <class T, class Previous = void>
     void add(std::string name, std::uint32_t version = 1, durability kept = durability::interval) {
         crdt::require_delta_crdt<T>();
-        if constexpr (crdt::delta_crdt<T>) {
-            insert(std::unique_ptr<const object_type>(
-                new type_of<stored_type<T>, stored_type<Previous>>(std::move(name), version, kept)));
+        if constexpr (crdt::delta_crdt<T> && std::is_void_v<Previous>) {
+            insert<T>(std::move(name), version, kept, nullptr);
+        } else if constexpr (crdt::delta_crdt<T>) {
+            const auto up = [](const stored_type<Previous>& state) {
+                return static_cast<stored_type<T>>(state);
+            };
+            const auto down = [](const stored_type<T>& state) {
+                return static_cast<stored_type<Previous>>(state);
+            };
+            insert<T>(std::move(name), version, kept, conversion_of<T, Previous, true>(up, down));
         }
+    }
+
+    /// Like the function above, with two functions that convert the values, the keys or the whole state
+    /// (include crdt/convert.hpp). They must be deterministic, and `down(up(old))` must equal `old`. Until the upgrade is
+    /// finalized, a write throws errc::unsupported_type and changes nothing if `down` throws or loses information.
+    template <crdt::delta_crdt T, crdt::delta_crdt Previous, class Up, class Down>
+    void add(std::string name, std::uint32_t version, Up up, Down down,
+             durability kept = durability::interval) {
+        static_assert(!std::is_same_v<T, Previous>, "the two versions need different C++ types");
+        const auto state_up = [up](const stored_type<Previous>& state) {
+            return detail::convert_state<stored_type<T>>(state, up);
+        };
+        const auto state_down = [down](const stored_type<T>& state) {
+            return detail::convert_state<stored_type<Previous>>(state, down);
+        };
+        insert<T>(std::move(name), version, kept, conversion_of<T, Previous, false>(state_up, state_down));
     }
 
     /// Registers T with its default_name() and default_version().
@@ -206,32 +231,10 @@ private:
     template <class T>
     static inline const opened_type opened{&tag<stored_type<T>>, default_name<T>(), &type_registry::add<T>};
 
-    template <class T, class Previous>
+    template <class T>
     class type_of final : public object_type {
-        static constexpr bool has_previous = !std::is_void_v<Previous>;
-
     public:
-        type_of(std::string name, std::uint32_t version, durability kept)
-            : object_type(std::move(name), version, kept,
-                          {&tag<T>, sizeof(typed_object<T>), has_previous, crdt::foldable<T>, expirable<T>}) {
-        }
-
-        [[nodiscard]] std::vector<std::byte> from_previous(const crdt::byte_source& previous) const override {
-            return convert<Previous, T>(previous);
-        }
-
-        [[nodiscard]] std::vector<std::byte> to_previous(std::span<const std::byte> current) const override {
-            return convert<T, Previous>(current);
-        }
-
-        [[nodiscard]] bool fits_previous(const stored_object& object) const override {
-            if constexpr (has_previous) {
-                const T& state = static_cast<const typed_object<T>&>(object).state();
-                return state.leq(static_cast<T>(static_cast<Previous>(state)));
-            } else {
-                return true;
-            }
-        }
+        using object_type::object_type;
 
         [[nodiscard]] std::unique_ptr<stored_object> create(std::string_view key) const override {
             return std::unique_ptr<stored_object>(new typed_object<T>(*this, key));
@@ -242,13 +245,31 @@ private:
         }
     };
 
-    template <class From, class To>
-    [[nodiscard]] static std::vector<std::byte> convert(const crdt::byte_source& bytes) {
-        if constexpr (std::is_void_v<From> || std::is_void_v<To>) {
-            return {bytes.base.begin(), bytes.base.end()};
-        } else {
-            return crdt::encode(static_cast<To>(crdt::decode<From>(bytes)));
-        }
+    /// The type whose shape stands for that of T. A wrapper with a fixed encoding can name its `wrapped_type`.
+    template <class T>
+    struct described : std::type_identity<T> {};
+
+    template <class T>
+        requires requires { typename T::wrapped_type; }
+    struct described<T> : std::type_identity<typename T::wrapped_type> {};
+
+    template <class T, class Previous, bool Withholds, class Up, class Down>
+    [[nodiscard]] static std::unique_ptr<const type_conversion> conversion_of(Up up, Down down) {
+        using conversion = typed_conversion<stored_type<T>, stored_type<Previous>, Up, Down, Withholds>;
+        return std::unique_ptr<const type_conversion>(
+            new conversion(detail::shape_of<typename described<Previous>::type>(), up, down));
+    }
+
+    template <class T>
+    void insert(std::string name, std::uint32_t version, durability kept,
+                std::unique_ptr<const type_conversion> conversion) {
+        using state = stored_type<T>;
+        using content = typename described<T>::type;
+        const object_type::traits traits{&tag<state>, sizeof(typed_object<state>),
+                                         crdt::has_extensible_fields<content>, crdt::foldable<state>,
+                                         expirable<state>};
+        insert(std::unique_ptr<const object_type>(new type_of<state>(
+            std::move(name), version, kept, traits, detail::shape_of<content>(), std::move(conversion))));
     }
 
     void insert(std::unique_ptr<const object_type> added);

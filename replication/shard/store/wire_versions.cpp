@@ -5,14 +5,15 @@
 
 namespace phoenix::replication {
 
-std::vector<const object_type*> wire_versions::select(const member_search& find_without) {
+std::vector<const object_type*> wire_versions::select(const member_search& find_without,
+                                                      const type_filter& is_pending) {
     const std::vector<limited_type> before = std::exchange(limited_, {});
     for (const auto& each : types_.all()) {
-        if (find_without(each->id()) == 0) {
-            continue;
+        const std::uint64_t id =
+            each->previous_id() != 0 && is_pending(*each) ? each->previous_id() : each->id();
+        if (const node_id unknown_to = find_without(id); id != each->id() || unknown_to != 0) {
+            limited_.push_back({each.get(), id, unknown_to});
         }
-        const std::uint64_t previous = each->previous_id() != 0 ? each->previous_id() : each->id();
-        limited_.push_back({each.get(), previous, find_without(previous)});
     }
     std::vector<const object_type*> upgraded;
     for (const limited_type& each : before) {
@@ -21,10 +22,6 @@ std::vector<const object_type*> wire_versions::select(const member_search& find_
         }
     }
     return upgraded;
-}
-
-bool wire_versions::is_any_unknown() const noexcept {
-    return std::ranges::any_of(limited_, [](const limited_type& each) { return each.unknown_to != 0; });
 }
 
 const wire_versions::limited_type* wire_versions::find(const object_type& type) const noexcept {

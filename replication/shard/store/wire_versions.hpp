@@ -1,4 +1,4 @@
-// The version in which a node writes each type: the latest version that all members know.
+// The version in which a node writes each type: the previous one until its upgrade is finalized.
 #pragma once
 
 #include <phoenix/crdt/replica.hpp>
@@ -18,8 +18,11 @@ public:
     /// Returns a member of the cluster that does not know the type with this id; 0 if all know it.
     using member_search = std::function<node_id(std::uint64_t type_id)>;
 
-    /// Selects the version of each type. Returns the types that have switched to their latest version.
-    std::vector<const object_type*> select(const member_search& find_without);
+    using type_filter = std::function<bool(const object_type&)>;
+
+    /// Selects the version of each type. `is_pending` is asked for those that have a previous version. Returns the
+    /// types that have switched to their latest version.
+    std::vector<const object_type*> select(const member_search& find_without, const type_filter& is_pending);
 
     [[nodiscard]] std::uint64_t id_of(const object_type& type) const noexcept {
         const limited_type* const limited = find(type);
@@ -33,17 +36,17 @@ public:
         return limited != nullptr ? limited->unknown_to : node_id();
     }
 
-    [[nodiscard]] bool is_any_unknown() const noexcept;
+    [[nodiscard]] bool is_any_limited() const noexcept { return !limited_.empty(); }
 
 private:
-    /// A type whose latest version is not known to all members.
+    /// A type whose latest version is not finalized, or not known to all members.
     struct limited_type {
         const object_type* type;
         std::uint64_t id;
         node_id unknown_to;
     };
 
-    /// Returns null if all members know the latest version.
+    /// Returns null if the type is not limited.
     [[nodiscard]] const limited_type* find(const object_type& type) const noexcept;
 
     const type_registry& types_;

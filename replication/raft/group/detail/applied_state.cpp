@@ -18,6 +18,9 @@ constexpr std::size_t sessions_max = 1000;
 constexpr std::size_t settled_max = 65'536;
 constexpr std::size_t settled_bytes_max = 16UL * 1024 * 1024;
 
+/// Identifies the layout of the first part of a snapshot: "PHXRAFT2".
+constexpr std::uint64_t applied_state_format = 0x3254'4641'5258'4850;
+
 /// The first byte of a fence's result.
 enum class verdict : std::uint8_t { applied, prevented, expired };
 
@@ -127,6 +130,11 @@ std::optional<result<receipt>> applied_state::apply(log_index index, const entry
 }
 
 std::optional<result<receipt>> applied_state::execute(const entry& next) {
+    if (next.kind == version_entry) {
+        set_version(std::max<std::uint64_t>(version_, crdt::byte_reader(next.data.bytes()).read_varint()));
+    } else if (next.kind >= first_group_kind && version_ < versions_.oldest) [[unlikely]] {
+        set_version(version_); // throws
+    }
     machine_.pass_time(time_);
     if (next.kind == begin_session_entry || next.kind == end_session_entry) {
         crdt::byte_reader in(next.data.bytes());
@@ -140,6 +148,21 @@ std::optional<result<receipt>> applied_state::execute(const entry& next) {
     }
     const bool has_operation = next.kind == command_entry || next.kind == fence_entry;
     return has_operation ? apply(next, operation::decode(next.data.bytes())) : std::nullopt;
+}
+
+void applied_state::set_version(std::uint64_t version) {
+    if (version > versions_.latest) {
+        throw_error(errc::unsupported_format, fmt::format("the group has snapshot version {}, but this "
+                                                          "release has only version {}. Run a later release",
+                                                          version, versions_.latest));
+    }
+    if (version < versions_.oldest) {
+        throw_error(errc::unsupported_format,
+                    fmt::format("the group has snapshot version {}, but this release needs version {}. Run a "
+                                "release with both until node::finalize_upgrade() has succeeded",
+                                version, versions_.oldest));
+    }
+    machine_.snapshot_version_ = version_ = static_cast<std::uint32_t>(version);
 }
 
 void applied_state::begin_session(std::uint64_t id) {
@@ -252,17 +275,27 @@ public:
         }
     }
 
+    [[nodiscard]] std::string shape() const override { return rest_ ? rest_->shape() : std::string(); }
+
 private:
     applied_state* owner_;
     crdt::byte_writer first_;
     std::unique_ptr<snapshot_parts> rest_;
 };
 
-applied_state::applied_state(state_machine& machine) : machine_(machine) {
-    open_snapshot parts(*this);
-    for (crdt::byte_writer next; parts.write_next(next), next.size() > 0;) {
-        initial_.push_back(next.take());
+applied_state::applied_state(state_machine& machine)
+    : machine_(machine), versions_(machine.snapshot_versions()) {
+    for (std::uint32_t version = versions_.latest; version >= versions_.oldest; --version) {
+        set_version(version);
+        initial_.clear();
+        open_snapshot parts(*this);
+        for (crdt::byte_writer next; parts.write_next(next), next.size() > 0;) {
+            initial_.push_back(next.take());
+        }
+        encodings_.at(version - versions_.oldest) =
+            crdt::hash_bytes(initial_.front()) ^ crdt::bytes_hash(parts.shape());
     }
+    version_ = 1;
 }
 
 applied_state::~applied_state() {
@@ -277,7 +310,7 @@ void applied_state::restore(std::span<const std::byte> part, bool is_first) {
     while (!snapshots_.empty()) {
         snapshots_.back()->close();
     }
-    crdt::byte_reader in(part);
+    crdt::byte_reader in(part, crdt::unknown_members::skip);
     is_first ? read(in) : machine_.restore_part(in);
     in.expect_end();
 }
@@ -286,11 +319,14 @@ void applied_state::reset() {
     for (const std::vector<std::byte>& each : initial_) {
         restore(each, &each == &initial_.front());
     }
+    version_ = 1;
 }
 
 void applied_state::write(crdt::byte_writer& out) const {
     out.write_varint(index_.value);
     out.write_varint(static_cast<std::uint64_t>(time_.count()));
+    out.write_fixed64(applied_state_format);
+    out.write_varint(machine_.snapshot_version());
     out.write_varint(sessions_.size());
     for (const auto& [id, each] : sessions_) {
         out.write_fixed64(id);
@@ -314,6 +350,11 @@ void applied_state::write(crdt::byte_writer& out) const {
 void applied_state::read(crdt::byte_reader& in) {
     index_ = log_index(in.read_varint());
     time_ = std::chrono::microseconds(in.read_varint());
+    if (in.remaining() < sizeof(applied_state_format) || in.read_fixed64() != applied_state_format) {
+        throw_error(errc::unsupported_format,
+                    "expected a Raft snapshot of this release of Phoenix, found one of another release");
+    }
+    set_version(in.read_varint());
     sessions_.clear();
     settled_.clear();
     settled_order_.clear();

@@ -13,6 +13,7 @@
 #include <phoenix/replication/raft/group/group.hpp>
 #include <phoenix/replication/raft/group/state_machine.hpp>
 
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -36,8 +37,10 @@ inline constexpr entry_kind time_entry{20};
 inline constexpr entry_kind save_entry{21};
 /// An entry with a state_report (state_comparison.hpp).
 inline constexpr entry_kind state_report_entry{22};
+/// An entry with a varint, to which it raises the group's snapshot version.
+inline constexpr entry_kind version_entry{23};
 /// New kinds get the next number. A new kind is used only if all members support it.
-inline constexpr entry_kind entry_kind_max = state_report_entry;
+inline constexpr entry_kind entry_kind_max = version_entry;
 
 /// The data of an entry that belongs to a session.
 struct operation {
@@ -86,6 +89,17 @@ public:
 
     [[nodiscard]] log_index index() const noexcept { return index_; }
 
+    /// The group's snapshot version. It is 1 before the first `version_entry`, even if the machine lacks that version.
+    [[nodiscard]] std::uint32_t version() const noexcept { return version_; }
+
+    [[nodiscard]] const version_range& versions() const noexcept { return versions_; }
+
+    /// A hash of the initial state and of the shape of its parts, in the present version. If it differs between two
+    /// members, their releases encode equal states differently.
+    [[nodiscard]] std::uint64_t encoding() const noexcept {
+        return encodings_[version_ > versions_.oldest ? 1 : 0];
+    }
+
     [[nodiscard]] std::optional<std::chrono::microseconds> next_deadline() const {
         return machine_.next_deadline();
     }
@@ -126,6 +140,8 @@ private:
     void write(crdt::byte_writer& out) const;
     void read(crdt::byte_reader& in);
     void begin_session(std::uint64_t id);
+    /// Throws errc::unsupported_format if the machine lacks this version.
+    void set_version(std::uint64_t version);
     [[nodiscard]] std::optional<result<receipt>> execute(const entry& next);
     [[nodiscard]] std::optional<result<receipt>> apply(const entry& next, const operation& from);
     /// Settles an operation, and returns the encoded verdict.
@@ -133,6 +149,9 @@ private:
     void keep(const operation_id& which, kept_verdict verdict);
 
     state_machine& machine_;
+    const version_range versions_;
+    std::uint32_t version_ = 1;
+    std::array<std::uint64_t, 2> encodings_{};
     log_index index_;
     std::chrono::microseconds time_{0};
     std::map<std::uint64_t, session> sessions_;

@@ -36,6 +36,10 @@ void check_layout(entry_kind kind, std::span<const std::byte> data, log_index in
         expect_between("an entry with a size", 0, 0, data.size());
     } else if (kind == state_report_entry) {
         expect_between("a report on an entry", 1, index.value - 1, state_report::decode(data).at.value);
+    } else if (kind == version_entry) {
+        crdt::byte_reader in(data);
+        expect_between("a snapshot version", 2, UINT32_MAX, in.read_varint());
+        in.expect_end();
     } else if (kind == entry_kind::no_op) {
         crdt::byte_reader in(data);
         std::ignore = in.read_byte();
@@ -60,6 +64,9 @@ std::string find_defect(const state_machine& machine, std::span<const std::byte>
 
 void check_proposal(const proposal& offered, const member_id& from, log_index index) {
     check_layout(offered.kind, offered.data.bytes(), index);
+    if (offered.kind == version_entry) {
+        throw_error(errc::protocol_violation, "expected that only the leader raises the snapshot version");
+    }
     if (offered.kind == state_report_entry && state_report::decode(offered.data.bytes()).by != from) {
         throw_error(errc::protocol_violation,
                     "expected a report on the sender's state, found one on another member's");

@@ -36,6 +36,8 @@ void hosted_group::start(group_host& host, saved_state before) {
     is_discarded = false;
     skipped_.clear();
     history_.clear();
+    version_raised_at_ = {};
+    version_proposed_ = {};
     was_member_ = false;
     core_.emplace(context_.self, std::move(before), options_, context_.loop.random(), started_at_);
     logged_until_ = core_->log().last();
@@ -139,6 +141,9 @@ bool hosted_group::can_submit() const noexcept {
 output& hosted_group::tick() {
     const net::monotonic_time now = context_.loop.now();
     notice_leader();
+    if (state_.version() < state_.versions().latest && core_->leading() != nullptr) [[unlikely]] {
+        raise_version();
+    }
     if (can_submit()) {
         proposals_.submit(*core_);
         reads_.submit(now, *core_);
@@ -235,7 +240,7 @@ void hosted_group::apply() {
     }
     try {
         const std::uint64_t enough = applied_bytes_ + bytes_a_turn;
-        while (state_.index() < log.applied() && applied_bytes_ < enough) {
+        while (state_.index() < log.applied() && applied_bytes_ < enough && failure_.empty()) {
             apply_or_skip(state_.index().next());
         }
     } catch (const std::exception& e) {
@@ -298,6 +303,8 @@ void hosted_group::apply(log_index index) {
         proposals_.session_begun(crdt::byte_reader(next.data.bytes()).read_fixed64());
     } else if (next.kind == save_entry) {
         host_->save_with_all();
+    } else if (next.kind == version_entry) {
+        version_raised_at_ = index;
     } else if (next.kind == state_report_entry) {
         compare(state_report::decode(next.data.bytes()));
     } else if (next.kind < first_group_kind) {
@@ -329,16 +336,68 @@ void hosted_group::log_event(const group_event& event) const {
 }
 
 void hosted_group::compare(const state_report& next) {
+    if (next.encoding != state_.encoding() && next.at > std::max(logged_until_, version_raised_at_) &&
+        std::exchange(other_encoding_, next.encoding) != next.encoding) {
+        context_.loop.log(
+            net::log_level::warning, raft_component, "raft_encodings_differ",
+            fmt::format("group {}: node {} encodes snapshot version {} differently, so the states are not "
+                        "compared. Unless a release has only appended members to structs, it must declare a "
+                        "new version in state_machine::snapshot_versions()",
+                        name_, next.by.node, state_.version()),
+            {{"node", context_.self.node}, {"group", name_}, {"peer", next.by.node}});
+    }
     for (const member_id& each : comparison_.add(next, core_->log().members())) {
         context_.loop.log(
             net::log_level::error, raft_component, "raft_state_differs",
             fmt::format("group {}: the state of node {} after entry {} differs from that of the majority",
                         name_, each.node, next.at.value),
             {{"node", context_.self.node}, {"group", name_}, {"peer", each.node}});
-        if (each == core_->self()) {
+        if (each != core_->self() || !doubt.empty()) {
+            continue;
+        }
+        if (states_dropped_++ == 0) {
             doubt = "its state of group " + name_ + " differs from that of the majority";
+        } else {
+            stop_applying("its state differs from that of the majority again, although it was just replaced. "
+                          "Make apply() deterministic, and declare a new format of the snapshots in "
+                          "state_machine::snapshot_versions()");
         }
     }
+    if (states_dropped_ > 0 && comparison_.is_confirmed(core_->self(), core_->log().members())) {
+        states_dropped_ = 0;
+    }
+}
+
+void hosted_group::raise_version() {
+    // A new group begins with the oldest version of the release that creates it.
+    const entry_log& log = core_->log();
+    bool is_new = log.snapshot().index == log_index();
+    for (log_index index = log.last(); is_new && index > log.base(); index = index.previous()) {
+        is_new = log.at(index).kind < first_group_kind;
+    }
+    const std::uint32_t wanted = is_finalized_ ? state_.versions().latest
+                                 : is_new      ? state_.versions().oldest
+                                               : 1;
+    const std::pair proposal(core_->vote().term, wanted);
+    if (wanted > state_.version() && proposal != version_proposed_) {
+        crdt::byte_writer data;
+        data.write_varint(wanted);
+        const log_index last = log.last();
+        core_->propose(context_.loop.now(), {0, version_entry, shared_bytes::copy_of(data.bytes())});
+        if (log.last() > last) {
+            version_proposed_ = proposal;
+        }
+    }
+}
+
+bool hosted_group::finalize_upgrade() {
+    is_finalized_ = true;
+    wake();
+    if (!is_running() || is_restoring_) {
+        return false;
+    }
+    return !core_->log().members().has(core_->self()) ||
+           (state_.version() == state_.versions().latest && !has_outdated_entries());
 }
 
 snapshot_point hosted_group::point() const {

@@ -151,6 +151,14 @@ public:
 
     [[nodiscard]] bool is_restoring() const noexcept { return is_restoring_; }
 
+    /// Lets the group switch to the latest snapshot version. Returns true once this member needs no earlier one.
+    [[nodiscard]] bool finalize_upgrade();
+
+    /// True if the log still has entries from before the last change of the snapshot version.
+    [[nodiscard]] bool has_outdated_entries() const noexcept {
+        return core_->log().base() < version_raised_at_;
+    }
+
     /// Stops applying entries, and records the reason.
     void stop_applying(const std::string& why);
 
@@ -220,6 +228,8 @@ private:
     [[nodiscard]] std::string describe_contradiction() const;
     void log_event(const group_event& event) const;
     void compare(const state_report& next);
+    /// Proposes a `version_entry` if one is due. Precondition: this member leads.
+    void raise_version();
     /// The time at which the leader must propose the next `time_entry`; `no_deadline` if nothing can expire.
     [[nodiscard]] net::monotonic_time time_due() const;
     /// True if requests can be passed to a leader.
@@ -260,6 +270,14 @@ private:
     /// Commands in the log that had no effect: repeated, settled by a fence, or without a session.
     std::set<log_index> skipped_;
     state_comparison comparison_;
+    /// The number of times that this process has dropped a differing state since a quorum last confirmed its state.
+    unsigned states_dropped_ = 0;
+    /// The last applied_state::encoding() of another member that was logged.
+    std::uint64_t other_encoding_ = 0;
+    bool is_finalized_ = false;
+    log_index version_raised_at_;
+    /// The term and the version of this member's last `version_entry`.
+    std::pair<term, std::uint32_t> version_proposed_;
     group_history history_;
     /// An earlier process has already written log messages for the events up to this entry.
     log_index logged_until_;

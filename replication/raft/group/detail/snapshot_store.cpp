@@ -109,6 +109,9 @@ void snapshot_store::save_if_due() {
     if (core.log().spans_recovery() && group_.applied() >= core.log().members_since()) {
         save(false); // no member can be added until a snapshot covers the recovery
     }
+    if (group_.has_outdated_entries()) {
+        save(false); // the next release cannot replay these entries
+    }
     if (group_.applied() <= latest || bytes <= snapshot_bytes_ / 4 || busy_.available() == 0) {
         return;
     }
@@ -134,14 +137,15 @@ void snapshot_store::save(bool is_common) {
     }
     saved_at_bytes_ = group_.applied_bytes();
     if (log_ == nullptr && !is_common) {
-        group_.core().compact(group_.context().loop.now(), group_.point());
+        group_.core().compact(group_.context().loop.now(), group_.point(), !group_.has_outdated_entries());
         return;
     }
-    work_.spawn(
-        run_save(std::move(*permit), snapshot_encoder(group_.point(), group_.state().snapshot()), is_common));
+    work_.spawn(run_save(std::move(*permit), snapshot_encoder(group_.point(), group_.state().snapshot()),
+                         group_.state().encoding(), is_common));
 }
 
-net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder records, bool is_common) {
+net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder records, std::uint64_t encoding,
+                                     bool is_common) {
     service_context& context = group_.context();
     std::string failure;
     try {
@@ -160,10 +164,10 @@ net::task<> snapshot_store::run_save(net::semaphore::permit, snapshot_encoder re
         co_return;
     }
     ++group_.counters.snapshots_saved;
-    group_.core().compact(context.loop.now(), records.point());
+    group_.core().compact(context.loop.now(), records.point(), !group_.has_outdated_entries());
     if (is_common) {
         const std::vector<std::byte> data =
-            state_report{records.point().index, context.self, records.hash()}.encode();
+            state_report{records.point().index, context.self, records.hash(), encoding}.encode();
         group_.core().propose(context.loop.now(), {0, state_report_entry, shared_bytes::copy_of(data)});
     }
     group_.wake();
@@ -245,6 +249,9 @@ net::task<> snapshot_store::run_restore(net::semaphore::permit, std::unique_ptr<
         if (error != nullptr && error->code() == errc::unreadable_data) {
             group_.doubt = why;
             group_.wake();
+        } else if (dynamic_cast<const crdt::decode_error*>(&e) != nullptr) {
+            group_.stop_applying(why + ". If a release has changed the format, it must declare that in "
+                                       "state_machine::snapshot_versions()");
         } else {
             group_.stop_applying(why);
         }

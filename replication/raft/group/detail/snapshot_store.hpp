@@ -48,7 +48,8 @@ public:
 private:
     [[nodiscard]] std::string path() const;
     [[nodiscard]] bool all_know(entry_kind kind) const;
-    [[nodiscard]] net::task<> run_save(net::semaphore::permit, snapshot_encoder records, bool is_common);
+    [[nodiscard]] net::task<> run_save(net::semaphore::permit, snapshot_encoder records,
+                                       std::uint64_t encoding, bool is_common);
     /// Restores the state from `records`, or from the file at `from` if `records` is null.
     [[nodiscard]] net::task<> run_restore(net::semaphore::permit, std::unique_ptr<record_source> records,
                                           std::string from);

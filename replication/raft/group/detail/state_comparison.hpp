@@ -21,6 +21,8 @@ struct state_report {
     member_id by;
     /// snapshot_encoder::hash()
     std::uint64_t hash;
+    /// applied_state::encoding(). Only reports with equal encodings are compared.
+    std::uint64_t encoding = 0;
 
     [[nodiscard]] std::vector<std::byte> encode() const;
 
@@ -33,10 +35,13 @@ public:
     /// Adds a report. Returns the members whose state differs from that of a quorum at the same entry.
     [[nodiscard]] std::vector<member_id> add(const state_report& next, const configuration& members);
 
+    /// True if a quorum has reported the same state as this member in the latest comparison.
+    [[nodiscard]] bool is_confirmed(const member_id& who, const configuration& members) const;
+
 private:
-    /// The highest state_report::at so far. `hashes_` holds the reports for this entry.
+    /// The highest state_report::at so far. `reports_` holds the reports for this entry.
     log_index at_;
-    std::map<member_id, std::uint64_t> hashes_;
+    std::map<member_id, state_report> reports_;
 };
 
 } // namespace phoenix::replication::raft

@@ -1,0 +1,238 @@
+#include <phoenix/replication/agents/core/field_converter.hpp>
+
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/when_all.hpp>
+#include <phoenix/replication/agents/core/field_tiers.hpp>
+#include <phoenix/replication/agents/core/value_register.hpp>
+#include <phoenix/replication/core/error.hpp>
+#include <phoenix/replication/core/failure.hpp>
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstddef>
+#include <optional>
+
+namespace phoenix::replication::agents::detail {
+
+namespace {
+
+constexpr std::chrono::milliseconds conversion_interval(200);
+constexpr std::size_t conversions_per_turn = 128;
+
+[[nodiscard]] bool has_previous_value(const value_register& stored, const value_rules& rules) {
+    return std::ranges::any_of(stored.siblings(),
+                               [&](const auto& each) { return each.value.type == rules.previous_type; });
+}
+
+/// Writes the present value again, with its original time and deadline.
+class field_rewrite final : public field_operation {
+public:
+    explicit field_rewrite(const field_slot& slot) noexcept : slot_(slot), rules_(slot.definition().values) {}
+
+    /// A local value is never encoded in the previous version.
+    void apply_locally(const crdt::replica_id& /*writer*/) override {}
+
+    void apply_to_cell(const cell_change& context) override {
+        const cell<value_register>& before = cell_type_of<value_register>::cell_in(*context.before);
+        const written_value next = rewritten(before.state());
+        context.store.edit<cell<value_register>>(
+            slot_.key(), [&](const cell<value_register>::editor& target) {
+                target.change(0, before.deadline(), [&](value_register& state, value_register& delta) {
+                    delta.join(state.set(target.here, next, *state.written_at()));
+                });
+            });
+    }
+
+    encoded_state apply_to_raft(encoded_view bytes, const crdt::replica_id& writer) override {
+        if (rules_.previous_type != 0) {
+            if (auto stored = decode_state<value_register>(bytes); has_previous_value(stored, rules_)) {
+                (void)stored.set(writer, rewritten(stored), *stored.written_at());
+                return crdt::encode(stored);
+            }
+        }
+        // The state of a CRDT was converted when it was read.
+        return {bytes.begin(), bytes.end()};
+    }
+
+private:
+    [[nodiscard]] written_value rewritten(const value_register& stored) const {
+        const resolved_value found = resolve(stored, rules_, slot_.key());
+        if (!found.conflict.empty() || !found.has_expected_type) {
+            throw refusal(errc::conflict, "resolve its conflict first");
+        }
+        return next_write(stored, rules_, found, written_value::converter, *found.bytes);
+    }
+
+    const field_slot& slot_;
+    const value_rules& rules_;
+};
+
+} // namespace
+
+void field_converter::declare(const schema& fields, format_catalog& formats) {
+    for (const auto& field : fields.fields()) {
+        format_declaration format{field->format, field->values.version, field->shape};
+        if (field->values.conversion) {
+            fields_.push_back(field.get());
+            format.previous_shape = field->values.conversion->previous_shape;
+            format.convert = [this, converted = field.get()] {
+                return is_converted_ && std::ranges::count(finalized_, converted) > 0;
+            };
+        }
+        if (field->declared.consistency() != tier::local || format.version > 1) {
+            formats.declare(std::move(format));
+        }
+    }
+}
+
+net::task<> field_converter::run() {
+    while (!fields_.empty()) {
+        const std::vector<node_id> members = context_.schema.members();
+        const std::ptrdiff_t rank = std::ranges::find(members, context_.store.self().node) - members.begin();
+        co_await net::sleep_for(conversion_interval * std::min<std::ptrdiff_t>(rank + 1, 10));
+        std::vector<const field_definition*> finalized = fields_;
+        std::erase_if(finalized, [this](const field_definition* each) {
+            return context_.formats->is_pending(each->format);
+        });
+        if (std::exchange(finalized_, finalized) != finalized) {
+            is_converted_ = false;
+            checked_ = 0;
+        }
+        if (!finalized_.empty() && !context_.host.is_loading()) {
+            const std::string failure = co_await failure_of(convert_all());
+            if (!failure.empty()) {
+                context_.loop.log(net::log_level::info, "fields", "field_conversion_delayed",
+                                  "the conversion of fields is delayed: " + failure, {{"reason", failure}});
+            }
+        }
+    }
+}
+
+net::task<> field_converter::convert_all() {
+    key_set keys;
+    if (!is_converted_) {
+        const auto complete = co_await context_.host.read_barrier(consistency_level::all, default_timeout);
+        complete.throw_if_failed();
+        co_await find_in_group(&keys);
+    }
+    const std::uint64_t changes = context_.store.changes();
+    co_await find_in_store(&keys);
+    if (keys.empty()) {
+        is_converted_ = true;
+        checked_ = changes;
+        co_return;
+    }
+    // After these two barriers, any write that is concurrent with a rewrite has seen the old value, and so prevails.
+    const auto spread =
+        co_await context_.host.acknowledge_writes(false, consistency_level::all, default_timeout);
+    spread.throw_if_failed();
+    const auto gathered = co_await context_.host.read_barrier(consistency_level::all, default_timeout);
+    gathered.throw_if_failed();
+    while (!keys.empty()) {
+        std::vector<net::task<>> work;
+        while (!keys.empty() && work.size() < conversions_per_turn) {
+            work.push_back(convert(keys.extract(keys.begin()).value(), changes));
+        }
+        co_await net::when_all(std::move(work));
+        co_await net::yield();
+    }
+}
+
+net::task<> field_converter::find_in_store(key_set* keys) {
+    const object_store& store = context_.store;
+    std::size_t visited = 0;
+    for (std::size_t index = 0; (index = store.table().find_changed(index, checked_)) < store.indices();
+         ++index) {
+        const stored_object& object = store.at(index);
+        const auto holds = [&](const field_definition* field) {
+            return &object.type() == field->stored &&
+                   object.key().substr(0, object.key().find('/')) == field->name;
+        };
+        if (std::ranges::any_of(finalized_, holds) && is_outdated(object.key())) {
+            keys->emplace(object.key());
+        }
+        if (++visited % conversions_per_turn == 0) {
+            co_await net::yield();
+        }
+    }
+}
+
+net::task<> field_converter::find_in_group(key_set* keys) {
+    if (const raft::group_status group = context_.group.status();
+        group.is_running && !group.members.has(group.self)) {
+        co_return;
+    }
+    co_await or_throw(context_.group.catch_up());
+    const auto& records = context_.agreed.records();
+    std::size_t visited = 0;
+    for (const field_definition* const field : finalized_) {
+        const std::string prefix = field_slot::key_of(field->name, "");
+        for (auto next = records.lower_bound(prefix);
+             next != records.end() && next->first.starts_with(prefix);) {
+            const std::string key = next->first;
+            if (is_outdated(key)) {
+                keys->insert(key);
+            }
+            if (++visited % conversions_per_turn == 0) {
+                co_await net::yield();
+                co_await context_.group.allow_stale_read(default_timeout);
+            }
+            next = records.lower_bound(key + '\0');
+        }
+    }
+}
+
+bool field_converter::is_outdated(std::string_view key) const {
+    const std::shared_ptr<field_slot> slot = open_(key);
+    const field_definition& field = slot->definition();
+    field_tiers& tiers = slot->tiers();
+    tiers.cell.refresh();
+    const raft_field* const agreed = context_.agreed.find(key);
+    const bool has_agreed_state = agreed != nullptr && !agreed->state.empty();
+    const bool is_plain = field.values.previous_type != 0;
+    if (tiers.cell.epoch().where == tier::consensus) {
+        return is_plain ? has_previous_value(decode_state<value_register>(tiers.consensus.held().bytes),
+                                             field.values)
+                        : has_agreed_state && agreed->type == field.stored->previous_id();
+    }
+    // After a demotion, the group drops its state once all members have joined it into their cells.
+    const stored_object* const object = tiers.cell.stored_value().object;
+    return (has_agreed_state && !agreed->awaited.empty()) ||
+           (is_plain && object != nullptr &&
+            has_previous_value(cell_type_of<value_register>::cell_in(*object).state(), field.values));
+}
+
+net::task<> field_converter::convert(std::string key, std::uint64_t stable) {
+    const std::shared_ptr<field_slot> slot = open_(key);
+    if (!is_outdated(key)) {
+        co_return;
+    }
+    field_tiers& tiers = slot->tiers();
+    const value_rules& rules = slot->definition().values;
+    field_rewrite rewrite(*slot);
+    result<> status;
+    try {
+        const net::monotonic_time deadline = net::later(context_.loop.now(), default_timeout);
+        status = co_await slot->until_held(deadline);
+        const stored_object* const object = status ? tiers.cell.stored_value().object : nullptr;
+        if (status && tiers.cell.epoch().where == tier::consensus) {
+            tier_backend::pending_update commit =
+                tiers.consensus.update(rewrite, consistency_level::local, deadline);
+            status = co_await std::move(*commit);
+        } else if (object != nullptr && object->changed() <= stable && rules.previous_type != 0 &&
+                   has_previous_value(cell_type_of<value_register>::cell_in(*object).state(), rules)) {
+            rewrite.apply_to_cell({context_.store, object, 0, 0});
+        }
+    } catch (const refusal& why) {
+        status = result<>::rejected(why.error, why.what());
+    }
+    if (!status) {
+        context_.loop.log(net::log_level::warning, "fields", "field_not_converted",
+                          fmt::format("the field {} is not converted yet: {}", key, status.reason),
+                          {{"field", key}, {"reason", status.reason}});
+    }
+}
+
+} // namespace phoenix::replication::agents::detail
