@@ -53,6 +53,7 @@ struct write_history {
 };
 
 struct written_value {
+    static constexpr bool is_canonical = true;
     /// The `writer` of a value that was only converted to a new version. Any concurrent write prevails over it.
     static constexpr node_id converter = 0;
 
