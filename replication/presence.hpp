@@ -40,8 +40,9 @@ struct presence_entry {
     /// Returns nothing if the value is not an encoding of T.
     [[nodiscard]] static std::optional<presence_entry> decode(const encoded_entry& from) {
         try {
-            return presence_entry{from.owner, from.record->id,
-                                  crdt::decode<T>(std::span<const std::byte>(from.record->value))};
+            return presence_entry{
+                from.owner, from.record->id,
+                crdt::decode<T>(std::span<const std::byte>(from.record->value), crdt::unknown_members::skip)};
         } catch (const crdt::decode_error&) {
             return std::nullopt;
         }

@@ -99,7 +99,7 @@ private:
     static bytes_task handle(Handler handler, node_id caller, bytes encoded) {
         Request request{};
         try {
-            request = crdt::decode<Request>(encoded);
+            request = crdt::decode<Request>(encoded, crdt::unknown_members::skip);
         } catch (const crdt::decode_error& e) {
             co_return result<>::rejected(errc::invalid_request, e.what());
         }
@@ -127,7 +127,7 @@ private:
         result<Reply> decoded(reply, {});
         try {
             if (reply || reply.outcome == outcome::unconfirmed) {
-                decoded.value = crdt::decode<Reply>(reply.value);
+                decoded.value = crdt::decode<Reply>(reply.value, crdt::unknown_members::skip);
             }
         } catch (const crdt::decode_error& e) {
             decoded = result<>::unknown(errc::protocol_violation, e.what());

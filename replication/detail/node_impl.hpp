@@ -190,7 +190,7 @@ private:
 
     void set_source(member_source& source) override;
     [[nodiscard]] bool is_held_back(node_id node) const noexcept;
-    /// True if this node seems to be outside a cluster with an agreed list, and so must not finish loading alone.
+    /// True if this node seems to be outside a cluster with a Raft-managed list, and so must not finish loading alone.
     [[nodiscard]] bool needs_open_peer() const;
     /// True if a node's refusal of this one suggests that the cluster is on that node's side.
     [[nodiscard]] bool has_weight(node_id refuser) const;
@@ -255,7 +255,7 @@ private:
     upgrade_coordinator upgrades_;
     /// True if the disk had members or changes of an earlier process.
     bool has_past_ = false;
-    /// Null unless the member list is agreed.
+    /// Null unless the member list is Raft-managed.
     member_source* source_ = nullptr;
     /// The links that `source_` has not opened yet.
     std::set<link_id> held_back_;

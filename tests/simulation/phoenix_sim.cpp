@@ -33,7 +33,8 @@ int main(int count, char** arguments) {
           "nodes restart, leave and return while keys are deleted: none comes back, and all are forgotten",
           &run_gc},
          {"members",
-          "3 to 9 nodes join an agreed list, leave, are removed, return and move: no write is lost or comes "
+          "3 to 9 nodes join a Raft-managed list, leave, are removed, return and move: no write is lost or "
+          "comes "
           "back",
           &run_members},
          {"sessions",
@@ -53,6 +54,8 @@ int main(int count, char** arguments) {
           &run_presence},
          {"tiers", "agents use all tiers at once, and move fields between them: each tier keeps its promises",
           &run_tiers},
+         {"releases", "three releases of a program are upgraded and rolled back: no member is lost",
+          &run_releases},
          {"relay", "a relay between the nodes alters their authenticated frames: it can only end links",
           &run_relay},
          {"relay_tls", "like relay, with TLS: the relay can read nothing, either", &run_relay_tls},

@@ -157,13 +157,13 @@ struct history {
     field<int> limit;
 };
 
-BOOST_AUTO_TEST_CASE(a_struct_with_another_member_is_another_type) {
+BOOST_AUTO_TEST_CASE(a_struct_with_another_member_is_the_same_type) {
     state_lab<history<tuning>> lab;
     install<history<wider_tuning>>(lab, 3);
     lab.settle();
     auto& newer = lab.open<history<wider_tuning>>(3);
-    BOOST_TEST(says(lab.text_of(3, newer.changes.update([](auto all) { all.append({}); })),
-                    {"rejected", "tuning{string,int32,int32}", "tuning{string,int32}"}));
+    lab.apply(3, newer.changes.update([](auto all) { all.append({}); }, consistency_level::all));
+    BOOST_TEST(lab.value_of(1, lab[1].changes.read()).size() == 1U);
     lab.apply(3, newer.limit.set(1, consistency_level::all));
 }
 

@@ -45,7 +45,7 @@ void add_text(const sim_peer& peer, const std::string& text) {
 
 net::task<> await_disk(node* writer, std::optional<bool>* is_durable) {
     try {
-        co_await writer->until_durable();
+        co_await or_throw(writer->until_durable());
         *is_durable = true;
     } catch (const std::system_error& e) {
         BOOST_TEST((e.code() == errc::not_durable));
@@ -226,6 +226,7 @@ BOOST_FIXTURE_TEST_CASE(a_write_to_a_new_field_is_confirmed_only_after_the_upgra
     BOOST_TEST(!is_replicated(two));
     BOOST_CHECK_THROW(static_cast<void>(two->token()), std::system_error);
     one.add_types = add_second_tally;
+    one.options.finalizes_upgrades = true;
     restart(one);
     BOOST_TEST(is_durable(two));
     BOOST_TEST(is_replicated(two));

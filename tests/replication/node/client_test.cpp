@@ -426,7 +426,8 @@ BOOST_AUTO_TEST_CASE(a_repair_keeps_the_objects_of_a_type_that_members_stop_comp
     const std::uint64_t before = guest->status().received_bytes;
     guest.machine().here().post([&] { guest->repair_now(); });
     BOOST_REQUIRE(lab.all.run_until([&] { return guest->status().received_bytes > before; }, 1s));
-    lab.member(1).objects().select_versions([&](std::uint64_t id) { return id == type ? 4U : 0U; });
+    lab.member(1).objects().select_versions([&](std::uint64_t id) { return id == type ? 4U : 0U; },
+                                            [](const object_type&) { return true; });
     lab.all.run_for(3s);
     BOOST_TEST(guest->status().objects == 10U);
     BOOST_TEST(guest->open<words>("0")->size() == 1U);
@@ -488,7 +489,7 @@ BOOST_AUTO_TEST_CASE(a_member_bounds_its_clients_and_lets_no_visitor_write) {
     BOOST_TEST(second->open<words>("kept")->size() == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(a_client_stays_outside_an_agreed_list_and_leaves_a_former_member) {
+BOOST_AUTO_TEST_CASE(a_client_stays_outside_a_raft_managed_list_and_leaves_a_former_member) {
     listed::lab lab;
     lab.bootstrap({listed::equipment::disk, listed::equipment::memory});
     accept_client_writes<words>(*lab[3].self);

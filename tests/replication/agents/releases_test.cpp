@@ -1,0 +1,623 @@
+// Later releases of a program: appended members, conversions, refusals, rollbacks and finalizing.
+#include <phoenix/crdt/convert.hpp>
+#include <phoenix/crdt/memberwise.hpp>
+#include <phoenix/net/file.hpp>
+#include <phoenix/net/file_system.hpp>
+#include <phoenix/replication/agents/version.hpp>
+#include <phoenix/replication/cluster/format_catalog.hpp>
+#include <phoenix/replication/raft/kv_store.hpp>
+#include <phoenix/replication/shard/persistence/backup.hpp>
+
+#include "../node/sim_client.hpp"
+#include "state_lab.hpp"
+
+#include <boost/test/unit_test.hpp>
+
+#include <chrono>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+namespace phoenix::replication::agents {
+
+BOOST_AUTO_TEST_SUITE(releases_test)
+
+using namespace std::chrono_literals;
+using testing::error_of;
+using testing::says;
+
+namespace first {
+struct feature {
+    static constexpr bool is_memberwise = true;
+    bool on = false;
+    bool operator==(const feature&) const = default;
+};
+} // namespace first
+
+namespace wider {
+struct feature {
+    static constexpr bool is_memberwise = true;
+    bool on = false;
+    int percent = 100; // new in this release
+    bool operator==(const feature&) const = default;
+};
+} // namespace wider
+
+namespace second {
+struct feature {
+    static constexpr bool is_memberwise = true;
+    int percent = 0; // replaces `bool on`
+    bool operator==(const feature&) const = default;
+};
+} // namespace second
+
+second::feature up(const first::feature& old) {
+    return {old.on ? 100 : 0};
+}
+
+first::feature down(const second::feature& latest) {
+    return {latest.percent > 0};
+}
+
+template <class Feature>
+using features = crdt::lww_map<std::string, Feature>;
+
+using release = std::function<void(schema&)>;
+
+template <class Feature>
+[[nodiscard]] release with_features(std::uint32_t number = 1) {
+    return [number](schema& kinds) {
+        type_registry types;
+        types.add<features<Feature>>("features", number);
+        kinds = schema(types);
+    };
+}
+
+void with_conversion(schema& kinds) {
+    type_registry types;
+    types.add<features<second::feature>, features<first::feature>>("features", 2, up, down);
+    kinds = schema(types);
+}
+
+using file_hashes = std::map<std::string, std::uint64_t>;
+
+net::task<file_hashes> hash_files() {
+    file_hashes hashes;
+    const std::vector<std::string> folders{"/", "/raft/"};
+    for (const std::string& folder : folders) {
+        std::vector<std::string> names = co_await net::list_directory(folder);
+        std::erase(names, "raft");
+        for (const std::string& name : names) {
+            const std::string path = folder + name;
+            const net::file file = co_await net::file::open(path);
+            const std::uint64_t size = co_await file.size();
+            std::vector<std::byte> content(size);
+            const std::size_t taken = co_await file.read_at(0, content);
+            hashes[path] = crdt::hash_bytes(std::span(content).first(taken));
+        }
+    }
+    co_return hashes;
+}
+
+struct release_lab : testing::any_state_lab {
+    explicit release_lab(const release& initial, bool has_disks = true) : any_state_lab(3, initial) {
+        for (const node_id id : {1, 2, 3}) {
+            at(id).options.directory = has_disks ? "/" : "";
+            at(id).options.durability.snapshot_after_bytes = 4096;
+            at(id).options.raft.snapshot_after_entries = 10;
+            at(id).options.raft.log.checkpoint_after_bytes = 64UL * 1024;
+        }
+        world.run_for(1s);
+    }
+
+    void deploy(const std::vector<node_id>& ids, const release& next) {
+        for (const node_id id : ids) {
+            world.run_for(1200ms);
+            at(id).declare = next;
+            world.kill(machine(id));
+            world.run_for(10ms);
+            world.start(machine(id));
+            world.run_for(1s);
+        }
+    }
+
+    /// Returns the error of a release that must not start, and checks that it has changed no file.
+    [[nodiscard]] std::string refusal_of(node_id id, const release& refused) {
+        const file_hashes before = files_of(id);
+        deploy({id}, refused);
+        BOOST_TEST_REQUIRE(at(id).running == nullptr);
+        std::string failure = machine(id).failure();
+        BOOST_TEST((files_of(id) == before));
+        return failure;
+    }
+
+    /// Ends the node's process.
+    [[nodiscard]] file_hashes files_of(node_id id) {
+        deploy({id}, nullptr);
+        return finish(id, hash_files());
+    }
+
+    [[nodiscard]] std::string finalize(node_id id) { return text_of(id, node(id).finalize_upgrade(10s)); }
+
+    template <class Feature>
+    void put(node_id id, const std::string& key, const Feature& value) {
+        node(id).objects().edit<features<Feature>>("all",
+                                                   [&](auto map) { map.put(key, value, node(id).stamp()); });
+        world.run_for(50ms);
+    }
+
+    template <class Feature>
+    [[nodiscard]] Feature get(node_id id, const std::string& key) {
+        const Feature* const found = node(id).objects().read<features<Feature>>("all").find(key);
+        BOOST_TEST_REQUIRE((found != nullptr));
+        return *found;
+    }
+};
+
+// --- Appended members.
+
+BOOST_AUTO_TEST_CASE(value_gains_member) {
+    for (const bool has_disks : {false, true}) {
+        release_lab lab(with_features<first::feature>(), has_disks);
+        lab.put(1, "dark", first::feature{true});
+        lab.node(1).open<counter>("hits").update([](auto hits) { hits.increment(); });
+        lab.deploy({3}, with_features<wider::feature>());
+        lab.put(3, "beta", wider::feature{false, 20});
+        lab.node(1).objects().edit<features<first::feature>>("all", [&](auto map) {
+            map.update("beta", [](first::feature& beta) { beta.on = true; }, lab.node(1).stamp());
+        });
+        lab.deploy({3}, with_features<first::feature>());
+        lab.deploy({3, 2, 1}, with_features<wider::feature>());
+        BOOST_TEST((lab.get<wider::feature>(1, "dark") == wider::feature{true, 100}));
+        BOOST_TEST((lab.get<wider::feature>(2, "beta") == wider::feature{true, 20}));
+        BOOST_TEST(lab.node(3).open<counter>("hits")->value() == 1);
+    }
+}
+
+/// A class that skips the numbers that it does not know.
+template <std::size_t Known>
+struct rule {
+    void write(crdt::byte_writer& out) const { crdt::write_value(out, numbers); }
+
+    [[nodiscard]] static rule read(crdt::byte_reader& in) {
+        rule made{crdt::read_value<std::vector<int>>(in)};
+        made.numbers.resize(Known);
+        return made;
+    }
+
+    bool operator==(const rule&) const = default;
+
+    std::vector<int> numbers;
+};
+
+BOOST_AUTO_TEST_CASE(versioned_value) {
+    release_lab lab(with_features<rule<1>>(), false);
+    lab.deploy({3}, with_features<rule<2>>());
+    lab.put(3, "api", rule<2>{{100, 20}});
+    lab.node(3).repair_now();
+    lab.world.run_for(10s);
+    BOOST_TEST(lab.get<rule<2>>(3, "api").numbers.at(1) == 20);
+    BOOST_TEST(lab.node(3).status().convergence.converged_members == 2U);
+}
+
+template <class Feature>
+struct service_state {
+    field<Feature> settings{policy::configuration};
+    field<Feature> profile{policy::persistent};
+    field<Feature> cached{policy::cache};
+    field<Feature> merged{policy::crdt, crdt::conflict::first_writer<Feature>()};
+    field<log<Feature>> audit{policy::audit_log};
+
+    [[nodiscard]] std::vector<field<Feature>*> plain() { return {&settings, &profile, &cached, &merged}; }
+};
+
+template <class Feature>
+void with_agents(schema& kinds) {
+    kinds.add<service_state<Feature>>("service");
+}
+
+BOOST_AUTO_TEST_CASE(agent_second_release) {
+    constexpr auto all = consistency_level::all;
+    const auto toggle = [](first::feature& value) {
+        value.on = !value.on;
+    };
+    release_lab lab(with_agents<first::feature>);
+    lab.bootstrap();
+    auto& old = lab.open<service_state<first::feature>>(1);
+    lab.apply(1, old.settings.set(first::feature{true}));
+    lab.apply(1, old.audit.update([](auto audit) { audit.append({true}); }));
+    lab.deploy({3}, with_agents<wider::feature>);
+    auto& wide = lab.open<service_state<wider::feature>>(3);
+    BOOST_TEST((lab.value_of(3, wide.settings.read()) == wider::feature{true, 100}));
+    lab.apply(3, wide.audit.update([](auto audit) { audit.append({true, 5}); }));
+    for (std::size_t index = 0; index < old.plain().size(); ++index) {
+        lab.apply(3, wide.plain()[index]->set(wider::feature{false, 20}));
+        lab.world.run_for(100ms);
+        lab.apply(1, old.plain()[index]->update(toggle));
+        lab.world.run_for(100ms);
+        BOOST_TEST((lab.value_of(3, wide.plain()[index]->read()) == wider::feature{true, 20}), index);
+    }
+
+    // An old node edits the result of a strategy.
+    lab.world.isolate(lab.machine(3));
+    lab.apply(3, wide.merged.set(wider::feature{false, 30}));
+    lab.world.run_for(10ms);
+    lab.apply(1, old.merged.set(first::feature{true}));
+    lab.world.rejoin(lab.machine(3));
+    lab.settle();
+    lab.apply(1, old.merged.update(toggle, all));
+    BOOST_TEST((lab.value_of(3, wide.merged.read()) == wider::feature{true, 30}));
+    lab.apply(1, old.merged.set(first::feature{true}, all));
+    BOOST_TEST(lab.value_of(3, wide.merged.read()).percent == 100);
+
+    // An old node edits a field while it is local.
+    lab.apply(1, old.profile.demote(tier::local));
+    lab.settle();
+    lab.apply(1, old.profile.update(toggle));
+    lab.apply(1, old.profile.promote(tier::consensus));
+    lab.settle();
+
+    lab.deploy({2, 1}, with_agents<wider::feature>);
+    auto& last = lab.open<service_state<wider::feature>>(1);
+    BOOST_TEST((lab.value_of(1, last.profile.read()) == wider::feature{false, 20}));
+    BOOST_TEST(lab.value_of(1, last.settings.read()).percent == 20);
+    BOOST_TEST(std::ranges::equal(lab.value_of(1, last.audit.read()), std::vector{100, 5}, {},
+                                  &wider::feature::percent));
+}
+
+// --- Refusals.
+
+BOOST_AUTO_TEST_CASE(an_incompatible_release_is_refused_at_the_start_and_changes_no_file) {
+    release_lab lab(with_features<first::feature>());
+    lab.bootstrap();
+    lab.put(3, "dark", first::feature{true});
+    BOOST_TEST(says(lab.refusal_of(3, with_features<second::feature>()),
+                    {"type features", "on (bool)", "percent (int32)", "add a conversion"}));
+    BOOST_TEST(says(lab.refusal_of(3, with_features<second::feature>(2)),
+                    {"type features", "has version 1", "no conversion"}));
+    BOOST_TEST(says(lab.refusal_of(3, [](schema&) {}), {"version 1 of the type features"}));
+    lab.deploy({3}, with_features<first::feature>());
+    BOOST_TEST(lab.get<first::feature>(3, "dark").on);
+}
+
+net::task<bool> restore_into_copy() {
+    [[maybe_unused]] const backup_size written = co_await write_backup("/", "/backup");
+    co_await net::create_directory("/copy");
+    co_await restore_backup("/backup", "/copy");
+    co_return true;
+}
+
+BOOST_AUTO_TEST_CASE(a_backup_has_the_shapes_of_fields) {
+    release_lab lab(with_agents<first::feature>);
+    lab.settle();
+    lab.finish(3, restore_into_copy());
+    lab.at(3).options.directory = "/copy";
+    lab.deploy({3}, with_agents<second::feature>);
+    BOOST_TEST(says(lab.machine(3).failure(), {"field service.audit", "/copy", "on (bool)"}));
+}
+
+BOOST_AUTO_TEST_CASE(an_incompatible_newcomer_keeps_loading_and_harms_nobody) {
+    for (const std::uint32_t number : {1, 2}) {
+        release_lab lab(with_features<first::feature>(), false);
+        lab.at(3).options.directory = "/";
+        lab.deploy({3}, with_features<second::feature>(number));
+        lab.world.run_for(15s);
+        BOOST_TEST(lab.node(3).is_loading());
+        BOOST_TEST(lab.at(3).has_said("keeps loading, because its release is incompatible"));
+        BOOST_TEST(lab.at(1).has_said("incompatible releases: type features"));
+        lab.put(1, "dark", first::feature{true});
+        lab.deploy({1, 3}, with_features<first::feature>());
+        BOOST_TEST(lab.get<first::feature>(3, "dark").on);
+        BOOST_TEST(!lab.node(1).is_loading());
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_client_with_an_incompatible_shape_is_refused) {
+    release_lab lab(with_features<first::feature>(), false);
+    schema wrong;
+    with_features<second::feature>()(wrong);
+    schema wide;
+    with_features<wider::feature>()(wide);
+    const testing::sim_client refused(lab.world, wrong.types());
+    const testing::sim_client accepted(lab.world, wide.types());
+    lab.world.run_for(1s);
+    BOOST_TEST(says(refused->status().last_failure, {"type features", "on (bool)"}));
+    BOOST_TEST(accepted->status().is_current);
+}
+
+BOOST_AUTO_TEST_CASE(a_member_that_was_rolled_back_is_remembered) {
+    release_lab lab(with_features<first::feature>());
+    lab.deploy({3}, with_features<wider::feature>());
+    lab.deploy({3}, with_features<first::feature>());
+    BOOST_TEST(says(lab.refusal_of(1, with_conversion), {"would drop members", "percent:int32"}));
+
+    format_catalog old;
+    old.declare({"type t", 1, "s{a:bool}"});
+    old.merge(std::vector<codec::data_format>{{"type t", 1, "s{a:bool,b:int32}", codec::format_stage::used}},
+              "node 2");
+    old.use();
+    format_catalog other;
+    other.declare({"type t", 1, "s{a:bool,c:string}"});
+    BOOST_TEST(says(error_of([&] { other.merge(old.rows(), "node 1"); }), {"b (int32)", "c (string)"}));
+}
+
+// --- Conversions.
+
+BOOST_AUTO_TEST_CASE(an_upgrade_can_be_rolled_back_until_it_is_finalized) {
+    release_lab lab(with_features<first::feature>());
+    lab.deploy({1, 2}, with_conversion);
+    BOOST_TEST(says(lab.finalize(1), {"rejected", "node 3", "version 2 of the type features"}));
+    BOOST_TEST(says(lab.finalize(3), {"rejected", "node 3"}));
+    BOOST_TEST((lab.node(1).status().upgrades.at(0).awaited == std::vector<node_id>{3}));
+    lab.deploy({3}, with_conversion);
+    for (int key = 0; lab.node(3).status().durability->snapshots == 0; ++key) {
+        lab.put(3, std::to_string(key), second::feature{100});
+    }
+    lab.world.kill(lab.machine(3));
+    BOOST_TEST(says(lab.finalize(1), {"rejected", "all members to be up", "3"}));
+    lab.deploy({3}, with_features<first::feature>());
+    BOOST_TEST(lab.get<first::feature>(3, "0").on);
+
+    lab.deploy({3}, with_conversion);
+    BOOST_TEST(lab.finalize(2) == "ok");
+    BOOST_TEST(lab.node(2).status().upgrades.empty());
+    lab.put(1, "beta", second::feature{20});
+    BOOST_TEST(says(lab.refusal_of(3, with_features<first::feature>()), {"type features", "was finalized"}));
+    lab.deploy({3, 2, 1}, with_features<second::feature>(2));
+    BOOST_TEST(lab.get<second::feature>(3, "0").percent == 100);
+    BOOST_TEST(lab.get<second::feature>(3, "beta").percent == 20);
+}
+
+BOOST_AUTO_TEST_CASE(a_write_that_the_previous_version_cannot_express_is_undone) {
+    release_lab lab(with_conversion, false);
+    // The long key makes the store keep an undo log.
+    for (const std::string& key : {std::string("short"), std::string(3000, 'k')}) {
+        lab.put(1, key, second::feature{100});
+        lab.put(1, "local", second::feature{100});
+        lab.put(2, "remote " + std::to_string(key.size()), second::feature{100});
+        object_store& objects = lab.node(1).objects();
+        const auto put = [&](int percent) {
+            objects.edit<features<second::feature>>(
+                "all", [&](auto map) { map.put("local", {percent}, objects.stamp()); });
+        };
+        put(0);
+        const auto before = objects.read<features<second::feature>>("all");
+        BOOST_TEST(says(error_of([&] { put(20); }), {"features", "finalize_upgrade"}));
+        lab.world.run_for(100ms);
+        for (const node_id id : {1, 2}) {
+            BOOST_TEST((lab.node(id).objects().read<features<second::feature>>("all") == before));
+        }
+    }
+}
+
+BOOST_AUTO_TEST_CASE(an_automatic_finalization_survives_the_loss_of_its_node) {
+    release_lab lab(with_features<first::feature>(), false);
+    lab.put(1, "dark", first::feature{true});
+    lab.at(1).options.finalizes_upgrades = true;
+    lab.deploy({1, 2}, with_conversion);
+    lab.at(3).declare = with_conversion;
+    lab.restart(3);
+    replication::node& witness = lab.node(2);
+    lab.run_until([&] { return witness.status().upgrades.at(0).is_finalized; });
+    lab.world.kill(lab.machine(1));
+    lab.deploy({1}, with_features<first::feature>());
+    BOOST_TEST(lab.at(1).has_said("was finalized"));
+    lab.deploy({1}, with_features<second::feature>(2));
+    lab.run_until([&] { return witness.status().upgrades.empty(); });
+    BOOST_TEST(lab.get<second::feature>(1, "dark").percent == 100);
+}
+
+BOOST_AUTO_TEST_CASE(fields_of_all_tiers_are_converted) {
+    using state = service_state<second::feature>;
+    const auto convert = [](schema& kinds) {
+        kinds.add<state>("service", {version<first::feature>(&state::settings, 2, up, down),
+                                     version<first::feature>(&state::profile, 2, up, down),
+                                     version<first::feature>(&state::cached, 2, up, down),
+                                     version<first::feature>(&state::merged, 2, up, down),
+                                     version<log<first::feature>>(&state::audit, 2, up, down)});
+    };
+    release_lab lab(with_agents<first::feature>);
+    lab.bootstrap();
+    lab.deploy({3}, convert);
+    auto& old = lab.open<service_state<first::feature>>(1);
+    auto& latest = lab.open<state>(3);
+    for (std::size_t index = 0; index < old.plain().size(); ++index) {
+        lab.apply(3, latest.plain()[index]->set(second::feature{100}));
+        BOOST_TEST(says(lab.text_of(3, latest.plain()[index]->set(second::feature{20})),
+                        {"rejected", "finalize_upgrade"}));
+        lab.world.run_for(100ms);
+        BOOST_TEST(lab.value_of(1, old.plain()[index]->read()).on);
+        BOOST_TEST(lab.value_of(3, latest.plain()[index]->read()).percent == 100);
+    }
+    lab.apply(3, lab.open<state>(3, "agreed").audit.promote(tier::consensus));
+    for (const char* const id : {"7", "agreed"}) {
+        auto& audit = lab.open<state>(3, id).audit;
+        lab.apply(3, audit.update([](auto all) { all.append({100}); }, consistency_level::all));
+        BOOST_TEST(says(lab.text_of(3, audit.update([](auto all) { all.append({20}); })),
+                        {"rejected", "finalize_upgrade"}));
+        BOOST_TEST(lab.value_of(1, lab.open<service_state<first::feature>>(1, id).audit.read()).size() == 1U);
+    }
+
+    lab.deploy({2, 1}, convert);
+    BOOST_TEST(lab.finalize(3) == "ok");
+    lab.deploy({1, 2, 3}, [](schema& kinds) {
+        kinds.add<state>("service",
+                         {version(&state::settings, 2), version(&state::profile, 2),
+                          version(&state::cached, 2), version(&state::merged, 2), version(&state::audit, 2)});
+    });
+    auto& last = lab.open<state>(2);
+    for (const auto* const each : {&last.settings, &last.profile, &last.merged}) {
+        BOOST_TEST(lab.value_of(2, each->read()).percent == 100);
+    }
+    for (const char* const id : {"7", "agreed"}) {
+        BOOST_TEST(std::ranges::equal(lab.value_of(2, lab.open<state>(2, id).audit.read()), std::vector{100},
+                                      {}, &second::feature::percent));
+    }
+}
+
+// --- Raft state machines.
+
+struct first_ledger : raft::state_machine {
+    std::vector<std::byte> apply(const raft::command& /*next*/) override {
+        ++sold;
+        return {};
+    }
+
+    void snapshot(crdt::byte_writer& out) const override { out.write_varint(sold); }
+
+    void restore(crdt::byte_reader& in) override { sold = in.read_varint(); }
+
+    std::uint64_t sold = 0;
+};
+
+struct second_ledger : first_ledger {
+    raft::version_range snapshot_versions() const override { return {.oldest = 1, .latest = 2}; }
+
+    void snapshot(crdt::byte_writer& out) const override {
+        out.write_varint(sold);
+        if (snapshot_version() >= 2) {
+            out.write_varint(refunded);
+        }
+    }
+
+    void restore(crdt::byte_reader& in) override {
+        sold = in.read_varint();
+        refunded = snapshot_version() >= 2 ? in.read_varint() : 0;
+    }
+
+    std::uint64_t refunded = 0;
+};
+
+struct third_ledger final : second_ledger {
+    raft::version_range snapshot_versions() const override { return {.oldest = 2, .latest = 2}; }
+};
+
+/// Appends a number without declaring a version, once it has sold this much.
+template <std::uint64_t From>
+struct careless_ledger final : first_ledger {
+    void snapshot(crdt::byte_writer& out) const override {
+        out.write_varint(sold);
+        if (sold + 1 > From) {
+            out.write_varint(0);
+        }
+    }
+
+    void restore(crdt::byte_reader& in) override {
+        sold = in.read_varint();
+        static_cast<void>(in.read_raw(in.remaining()));
+    }
+};
+
+template <class Feature>
+struct feature_store final : raft::kv_store<Feature> {
+    feature_store() : raft::kv_store<Feature>("features") {}
+
+    std::vector<std::byte> apply(const raft::command& next) override {
+        this->edit("dark", next.index).on = true;
+        return {};
+    }
+};
+
+struct machine_lab : release_lab {
+    explicit machine_lab(bool has_disks = true) : release_lab([](schema&) {}, has_disks) {}
+
+    template <class Machine>
+    void run(const std::vector<node_id>& ids) {
+        for (const node_id id : ids) {
+            at(id).prepare = [this, id](replication::node& self) {
+                machines[id] = std::make_shared<Machine>();
+                groups.insert_or_assign(id, self.open_group("ledger", machines[id]));
+            };
+            deploy({id}, at(id).declare);
+            settle();
+        }
+    }
+
+    void sell(int count) {
+        for (; count > 0; --count) {
+            BOOST_TEST_REQUIRE(to_string(finish(1, groups.at(1).propose({}))) == "ok");
+            world.run_for(100ms);
+        }
+    }
+
+    [[nodiscard]] std::uint64_t sold(node_id id) { return static_cast<first_ledger&>(*machines.at(id)).sold; }
+
+    [[nodiscard]] std::ptrdiff_t losses(node_id id) {
+        return std::ranges::count_if(
+            at(id).said, [](const std::string& each) { return each.find("cannot be trusted") != each.npos; });
+    }
+
+    std::map<node_id, std::shared_ptr<raft::state_machine>> machines;
+    std::map<node_id, raft::group> groups;
+};
+
+BOOST_AUTO_TEST_CASE(raft_machine_second_release) {
+    for (const bool has_disks : {true, false}) {
+        machine_lab lab(has_disks);
+        lab.run<first_ledger>({1, 2, 3});
+        lab.bootstrap();
+        lab.run<second_ledger>({3});
+        lab.sell(25);
+        lab.run<third_ledger>({3});
+        BOOST_TEST((says(lab.machine(3).failure(), {"group ledger", "no conversion"}) ||
+                    lab.at(3).has_said("no conversion")));
+        lab.run<first_ledger>({3});
+        BOOST_TEST(lab.sold(3) == 25U);
+        lab.run<second_ledger>({3, 2, 1});
+        BOOST_TEST(lab.machines.at(3)->snapshot_version() == 1U);
+        BOOST_TEST(lab.finalize(2) == "ok");
+        BOOST_TEST(lab.machines.at(3)->snapshot_version() == 2U);
+        lab.run<first_ledger>({3});
+        BOOST_TEST((says(lab.machine(3).failure(), {"group ledger", "was finalized"}) ||
+                    lab.at(3).has_said("was finalized")));
+        lab.run<third_ledger>({3});
+        lab.sell(25);
+        BOOST_TEST(lab.sold(3) == 50U);
+        BOOST_TEST(lab.losses(3) == 0);
+        BOOST_TEST(!lab.at(3).has_said("not compared"));
+    }
+}
+
+BOOST_AUTO_TEST_CASE(a_new_group_begins_with_the_oldest_version_of_its_release) {
+    machine_lab lab;
+    lab.run<third_ledger>({1, 2, 3});
+    lab.bootstrap();
+    lab.sell(2);
+    lab.run<second_ledger>({3});
+    BOOST_TEST(lab.sold(3) == 2U);
+    BOOST_TEST(lab.machines.at(3)->snapshot_version() == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(an_undeclared_snapshot_format_is_reported_and_drops_the_data_at_most_once) {
+    machine_lab lab;
+    lab.run<first_ledger>({1, 2});
+    lab.run<careless_ledger<0>>({3});
+    lab.bootstrap();
+    lab.sell(30);
+    BOOST_TEST(lab.at(3).has_said("must declare a new version"));
+    BOOST_TEST(lab.losses(3) == 0);
+    // This change does not show in the initial state, so it looks like damage at first.
+    lab.run<careless_ledger<1>>({3});
+    lab.sell(80);
+    BOOST_TEST(lab.losses(3) == 1);
+    BOOST_TEST(says(lab.groups.at(3).status().failure, {"snapshot_versions()"}));
+}
+
+BOOST_AUTO_TEST_CASE(a_struct_in_a_kv_store_gains_a_member) {
+    machine_lab lab;
+    lab.run<feature_store<first::feature>>({1, 2, 3});
+    lab.bootstrap();
+    lab.sell(15);
+    lab.run<feature_store<wider::feature>>({3});
+    lab.sell(30);
+    lab.run<feature_store<first::feature>>({3});
+    lab.sell(30);
+    BOOST_TEST(lab.losses(3) == 0);
+    BOOST_TEST(lab.groups.at(3).status().failure == "");
+}
+
+BOOST_AUTO_TEST_SUITE_END()
+
+} // namespace phoenix::replication::agents
