@@ -14,7 +14,6 @@
 #include <phoenix/replication/transport/link_compression.hpp>
 #include <phoenix/replication/transport/mesh_status.hpp>
 #include <phoenix/replication/transport/security_options.hpp>
-#include <phoenix/replication/upgrade_status.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -99,6 +98,19 @@ struct client_counts {
     /// Counters since the start of the process.
     std::uint64_t applied_writes = 0;
     std::uint64_t rejected_writes = 0;
+};
+
+/// The progress of an upgrade to a new version of the program's data (docs/guides/upgrading.md).
+struct upgrade_status {
+    /// Such as "type flags", "field worker.settings" or "group ledger".
+    std::string name;
+    /// The new version.
+    std::uint32_t version = 0;
+    /// False while the previous version is written, and the upgrade can be rolled back.
+    bool is_finalized = false;
+    /// The members that lack the new version, ascending. Once the upgrade is finalized, those that have not yet
+    /// reported that their data is converted.
+    std::vector<node_id> awaited = {};
 };
 
 struct node_status {

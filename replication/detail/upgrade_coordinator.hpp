@@ -9,9 +9,9 @@
 #include <phoenix/net/loop.hpp>
 #include <phoenix/net/task.hpp>
 #include <phoenix/replication/cluster/format_catalog.hpp>
+#include <phoenix/replication/node_status.hpp>
 #include <phoenix/replication/result.hpp>
 #include <phoenix/replication/shard/shard.hpp>
-#include <phoenix/replication/upgrade_status.hpp>
 
 #include <string>
 #include <vector>

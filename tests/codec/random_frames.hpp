@@ -540,12 +540,17 @@ inline members some(random_frames& from) {
                       .is_dismissed = from.below(2) == 0};
         if (from.coin()) {
             rows[node].exclusion = member::exclusion_max >> from.below(31);
+            rows[node].marks = from.some_types();
         }
         for (std::uint64_t life = from.below(member::uncovered_max + 1); life > 0; --life) {
             rows[node].uncovered.push_back({{node, 100 - life}, from.number()});
         }
     }
     members made;
+    for (std::uint32_t version = 1; from.coin(); ++version) {
+        made.formats.push_back({"type flags", version, std::string(from.below(9), 'x'),
+                                static_cast<format_stage>(from.below(4))});
+    }
     for (const auto& [node, row] : rows) {
         made.rows.push_back(row);
     }

@@ -9,6 +9,7 @@
 #include <phoenix/net/when_all.hpp>
 #include <phoenix/net/when_any.hpp>
 #include <phoenix/replication/admin/frame_printer.hpp>
+#include <phoenix/replication/agents/version.hpp>
 #include <phoenix/replication/causal/pure_store.hpp>
 #include <phoenix/replication/client.hpp>
 #include <phoenix/replication/client_writes.hpp>
@@ -235,6 +236,48 @@ net::task<> use_state_machine(node& node) {
     BOOST_TEST(sold >= first + count);
 }
 
+std::string up(bool is_on) {
+    return is_on ? "on" : "off";
+}
+
+bool down(const std::string& mode) {
+    return mode != "off";
+}
+
+struct lamp {
+    agents::field<std::string> mode;
+};
+
+struct sales_machine final : raft::state_machine {
+    std::uint64_t sold = 0;
+    std::uint64_t refunded = 0;
+
+    std::vector<std::byte> apply(const raft::command& /*command*/) override { return crdt::encode(++sold); }
+
+    raft::version_range snapshot_versions() const override { return {.oldest = 1, .latest = 2}; }
+
+    void snapshot(crdt::byte_writer& out) const override {
+        out.write_varint(sold);
+        if (snapshot_version() >= 2) {
+            out.write_varint(refunded);
+        }
+    }
+
+    void restore(crdt::byte_reader& in) override {
+        sold = in.read_varint();
+        refunded = snapshot_version() >= 2 ? in.read_varint() : 0;
+    }
+};
+
+net::task<> use_upgrade(node& node) {
+    const auto machine = std::make_shared<sales_machine>();
+    [[maybe_unused]] const raft::group sales = node.open_group("sales", machine);
+    co_await net::sleep_for(8s); // until the bootstrap
+    const result<> finalized = co_await node.finalize_upgrade();
+    BOOST_TEST(to_string(finalized) == "ok");
+    BOOST_TEST(machine->snapshot_version() == 2U);
+}
+
 net::task<> use_keyspace(node& node) {
     placement::keyspace& carts = node.open_keyspace({.name = "carts", .shards = 8, .factor = 3});
     const auto put = [](auto items, const std::string& item) {
@@ -382,6 +425,16 @@ BOOST_AUTO_TEST_CASE(a_program_adds_its_own_metrics) {
     const std::string page = telemetry::to_string(metrics.collect()); // the node's metrics and yours
     BOOST_TEST(page.find("tea_orders_total{sort=\"green\"} 1") != std::string::npos);
     BOOST_TEST(page.find("tea_pots 2") != std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(an_upgrade_is_declared_and_finalized) {
+    type_registry types;
+    types.add<value<std::string>, value<bool>>("mode", 2, up, down);
+    agents::schema kinds(types);
+    kinds.add<lamp>("lamp", {agents::version<bool>(&lamp::mode, 2, up, down)});
+    net::loop loop;
+    BOOST_TEST(node(loop, lone_options(), kinds).status().upgrades.size() == 2U);
+    on_three_nodes(use_upgrade);
 }
 
 BOOST_AUTO_TEST_CASE(a_recording_shows_the_deltas_of_a_registered_type) {

@@ -179,7 +179,7 @@ public:
                 written = co_await node_.until_durable();
             }
         } else if (kind < 7) {
-            field<item<Release>>& target = kind == 5 ? worker_->profile : worker_->settings;
+            field<item<Release>>& target = kind == 5 ? worker_.profile : worker_.settings;
             const item<Release> fresh = item_of<Release>(id);
             const auto change = [this](item<Release>& value) {
                 edit(value);
@@ -191,11 +191,11 @@ public:
             const auto append = [id](auto log) {
                 log.append(item_of<log_width>(id));
             };
-            written = co_await worker_->audit.update(append, 1s);
+            written = co_await worker_.audit.update(append, 1s);
             fact = fmt::format("log has {}", id);
         } else if (kind < 10) {
             auto own = node_.open_agent<worker>(std::to_string(id));
-            field<amount>& target = kind == 8 ? own->quota : own->price;
+            field<amount>& target = kind == 8 ? own.quota : own.price;
             const amount value = amount_of(id, is_rare);
             ledger_.agents.emplace(id, kind == 8);
             written = co_await target.set(value, 1s);
@@ -212,18 +212,18 @@ public:
 
     net::task<release_facts> read() override {
         release_facts facts = read_objects();
-        const auto profile = co_await worker_->profile.read();
+        const auto profile = co_await worker_.profile.read();
         describe(facts, "profile", profile.value_or_throw());
-        const auto settings = co_await worker_->settings.read();
+        const auto settings = co_await worker_.settings.read();
         describe(facts, "settings", settings.value_or_throw());
-        const auto audit = co_await worker_->audit.read();
+        const auto audit = co_await worker_.audit.read();
         for (const item<log_width>& each : audit.value_or_throw()) {
             check(each);
             facts.insert(fmt::format("log has {}", each.id));
         }
         for (const auto& each : ledger_.agents) {
             auto own = node_.open_agent<worker>(std::to_string(each.first));
-            const field<amount>& source = each.second ? own->quota : own->price;
+            const field<amount>& source = each.second ? own.quota : own.price;
             const auto found = co_await source.read();
             facts.insert(fmt::format("agent {} has {}", each.first, found.value_or_throw()));
         }

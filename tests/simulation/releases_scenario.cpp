@@ -215,7 +215,7 @@ private:
         world_.note(record.message);
         for (const std::string_view key :
              {"copies_contradict", "raft_state_differs", "raft_encodings_differ", "entry_dropped"}) {
-            if (record.key == key) {
+            if (record.event == key) {
                 ledger_.blame(std::string(record.message));
             }
         }

@@ -10,11 +10,11 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
+#include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/replication/agents/policy.hpp>
-#include <phoenix/replication/shard/store/type_conversion.hpp>
 
 #include <algorithm>
 #include <compare>
@@ -126,7 +126,7 @@ public:
     /// Returns a cell of another version with its state converted by crdt::convert().
     template <class From, class Function>
     [[nodiscard]] static cell converted(const cell<From>& from, const Function& function) {
-        cell made = with_body(replication::detail::convert_state<body>(from.body_, function));
+        cell made = with_body(crdt::convert<body>(from.body_, function));
         made.mark_ = from.mark_;
         return made;
     }

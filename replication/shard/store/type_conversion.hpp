@@ -14,24 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace phoenix::crdt::detail {
-template <class... Functions>
-class converter;
-}
-
 namespace phoenix::replication {
-
-namespace detail {
-
-/// Like crdt::convert(). Only programs that convert need its header, which includes most CRDTs.
-template <class To, class From, class Function>
-[[nodiscard]] To convert_state(const From& from, const Function& function) {
-    using converter = crdt::detail::converter<Function>;
-    static_assert(requires { sizeof(converter); }, "a conversion needs #include <phoenix/crdt/convert.hpp>");
-    return converter(function).template make<To>(from);
-}
-
-} // namespace detail
 
 class type_conversion {
 public:

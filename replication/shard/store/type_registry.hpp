@@ -18,6 +18,7 @@
 // registry share the same `object_type` instances.
 #pragma once
 
+#include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/lattice.hpp>
 #include <phoenix/replication/core/reflection.hpp>
 #include <phoenix/replication/core/shape.hpp>
@@ -152,17 +153,17 @@ public:
     }
 
     /// Like the function above, with two functions that convert the values, the keys or the whole state
-    /// (include crdt/convert.hpp). They must be deterministic, and `down(up(old))` must equal `old`. Until the upgrade is
+    /// (crdt/convert.hpp). They must be deterministic, and `down(up(old))` must equal `old`. Until the upgrade is
     /// finalized, a write throws errc::unsupported_type and changes nothing if `down` throws or loses information.
     template <crdt::delta_crdt T, crdt::delta_crdt Previous, class Up, class Down>
     void add(std::string name, std::uint32_t version, Up up, Down down,
              durability kept = durability::interval) {
         static_assert(!std::is_same_v<T, Previous>, "the two versions need different C++ types");
         const auto state_up = [up](const stored_type<Previous>& state) {
-            return detail::convert_state<stored_type<T>>(state, up);
+            return crdt::convert<stored_type<T>>(state, up);
         };
         const auto state_down = [down](const stored_type<T>& state) {
-            return detail::convert_state<stored_type<Previous>>(state, down);
+            return crdt::convert<stored_type<Previous>>(state, down);
         };
         insert<T>(std::move(name), version, kept, conversion_of<T, Previous, false>(state_up, state_down));
     }

@@ -1,4 +1,5 @@
 // Later releases of a program: appended members, conversions, refusals, rollbacks and finalizing.
+#include <phoenix/crdt/conflict/writer_order.hpp>
 #include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/memberwise.hpp>
 #include <phoenix/net/file.hpp>
