@@ -15,8 +15,12 @@ namespace {
 using codec::admission_terms;
 
 [[nodiscard]] std::string describe_missing_type(const codec::welcome& judge, std::uint64_t id) {
-    const auto found = std::ranges::find(judge.types, id, [](const codec::type_entry& each) {
-        return type_id_of(each.name, each.fingerprint);
+    // During an upgrade, the judge writes a version that only its formats list.
+    const auto found = std::ranges::find_if(judge.types, [&](const codec::type_entry& type) {
+        return type_id_of(type.name, type.fingerprint) == id ||
+               std::ranges::any_of(judge.formats, [&](const codec::data_format& each) {
+                   return each.name.ends_with(type.name) && type_id(type.name, each.version) == id;
+               });
     });
     return "expected the type " +
            (found != judge.types.end() ? '"' + found->name + '"' : fmt::format("with the id {}", id)) +

@@ -127,9 +127,10 @@ struct release_lab : testing::any_state_lab {
     /// Returns the error of a release that must not start, and checks that it has changed no file.
     [[nodiscard]] std::string refusal_of(node_id id, const release& refused) {
         const file_hashes before = files_of(id);
+        at(id).said.clear();
         deploy({id}, refused);
         BOOST_TEST_REQUIRE(at(id).running == nullptr);
-        std::string failure = machine(id).failure();
+        std::string failure = at(id).said.back();
         BOOST_TEST((files_of(id) == before));
         return failure;
     }
@@ -353,7 +354,8 @@ BOOST_AUTO_TEST_CASE(an_upgrade_can_be_rolled_back_until_it_is_finalized) {
     BOOST_TEST(says(lab.finalize(3), {"rejected", "node 3"}));
     BOOST_TEST((lab.node(1).status().upgrades.at(0).awaited == std::vector<node_id>{3}));
     lab.deploy({3}, with_conversion);
-    for (int key = 0; lab.node(3).status().durability->snapshots == 0; ++key) {
+    const std::uint64_t snapshots = lab.node(3).status().durability->snapshots;
+    for (int key = 0; lab.node(3).status().durability->snapshots == snapshots; ++key) {
         lab.put(3, std::to_string(key), second::feature{100});
     }
     lab.world.kill(lab.machine(3));
@@ -562,8 +564,7 @@ BOOST_AUTO_TEST_CASE(raft_machine_second_release) {
         lab.run<second_ledger>({3});
         lab.sell(25);
         lab.run<third_ledger>({3});
-        BOOST_TEST((says(lab.machine(3).failure(), {"group ledger", "no conversion"}) ||
-                    lab.at(3).has_said("no conversion")));
+        BOOST_TEST(lab.at(3).has_said("no conversion"));
         lab.run<first_ledger>({3});
         BOOST_TEST(lab.sold(3) == 25U);
         lab.run<second_ledger>({3, 2, 1});
@@ -571,8 +572,7 @@ BOOST_AUTO_TEST_CASE(raft_machine_second_release) {
         BOOST_TEST(lab.finalize(2) == "ok");
         BOOST_TEST(lab.machines.at(3)->snapshot_version() == 2U);
         lab.run<first_ledger>({3});
-        BOOST_TEST((says(lab.machine(3).failure(), {"group ledger", "was finalized"}) ||
-                    lab.at(3).has_said("was finalized")));
+        BOOST_TEST(lab.at(3).has_said("was finalized"));
         lab.run<third_ledger>({3});
         lab.sell(25);
         BOOST_TEST(lab.sold(3) == 50U);

@@ -52,6 +52,7 @@ struct client_lab : sim_lab {
     explicit client_lab(const std::function<void(node_options&)>& adjust = {}) {
         for (node_id id = 1; id <= 3; ++id) {
             node_options chosen = options(id, addresses);
+            chosen.finalizes_upgrades = true;
             if (adjust) {
                 adjust(chosen);
             }

@@ -1,6 +1,7 @@
 #include <phoenix/replication/raft/group/detail/applied_state.hpp>
 
 #include <phoenix/config.hpp>
+#include <phoenix/crdt/bytes.hpp>
 #include <phoenix/replication/core/error.hpp>
 
 #include <fmt/format.h>
