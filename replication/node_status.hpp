@@ -100,6 +100,19 @@ struct client_counts {
     std::uint64_t rejected_writes = 0;
 };
 
+/// The progress of an upgrade to a new version of the program's data (docs/guides/upgrading.md).
+struct upgrade_status {
+    /// Such as "type flags", "field worker.settings" or "group ledger".
+    std::string name;
+    /// The new version.
+    std::uint32_t version = 0;
+    /// False while the previous version is written, and the upgrade can be rolled back.
+    bool is_finalized = false;
+    /// The members that lack the new version, ascending. Once the upgrade is finalized, those that have not yet
+    /// reported that their data is converted.
+    std::vector<node_id> awaited = {};
+};
+
 struct node_status {
     /// The maximum number of unlinked members in the result of node::brief_status().
     static constexpr std::size_t brief_unlinked_max = 32;
@@ -144,6 +157,8 @@ struct node_status {
     delta_counters delta;
     mesh_counters sessions;
     client_counts clients;
+    /// The conversions of this release that the cluster still needs, by name (node::finalize_upgrade).
+    std::vector<upgrade_status> upgrades;
 };
 
 } // namespace phoenix::replication

@@ -11,6 +11,7 @@
 
 #include <phoenix/crdt/bytes.hpp>
 #include <phoenix/crdt/diff.hpp>
+#include <phoenix/crdt/convert.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>
@@ -63,6 +64,8 @@ class cell {
     static constexpr bool can_expire = crdt::removable<State>;
 
 public:
+    using wrapped_type = State;
+
     static constexpr std::uint64_t never = std::numeric_limits<std::uint64_t>::max();
 
     /// The argument of the function that object_store::edit() calls.
@@ -119,6 +122,14 @@ public:
         } else {
             return never;
         }
+    }
+
+    /// Returns a cell of another version with its state converted by crdt::convert().
+    template <class From, class Function>
+    [[nodiscard]] static cell converted(const cell<From>& from, const Function& function) {
+        cell made = with_body(crdt::convert<body>(from.body_, function));
+        made.mark_ = from.mark_;
+        return made;
     }
 
     // --- The requirements of expirable, retiring and foldable. The store calls them.
@@ -243,6 +254,9 @@ public:
     }
 
 private:
+    template <crdt::delta_crdt>
+    friend class cell;
+
     [[nodiscard]] static cell with_body(body delta) {
         cell made;
         made.body_ = std::move(delta);

@@ -824,14 +824,23 @@ struct first_release {
     field<counter> errors{policy::consensus.with_factor(2)};
 };
 
+/// The handshake cannot check a class with an encoding of its own.
+struct own_string : std::string {
+    using std::string::string;
+
+    void write(crdt::byte_writer& out) const { out.write_string(*this); }
+
+    [[nodiscard]] static own_string read(crdt::byte_reader& in) { return own_string(in.read_string()); }
+};
+
 struct second_release {
     field<std::string> name;
     field<int> limit{policy::consensus};
-    field<std::string> size;
+    field<own_string> size;
     field<counter> hits;
     field<flag> is_new;
     field<int> bid{policy::crdt, conflict::configuration<int>(check_workers)};
-    field<flag> errors{policy::consensus.with_factor(2)};
+    field<own_string> errors{policy::consensus.with_factor(2)};
     field<int> private_note{policy::local};
 };
 

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <phoenix/net/sim/world.hpp>
+#include <phoenix/net/sleep.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/node.hpp>
 #include <phoenix/replication/raft/group/group.hpp>
@@ -48,7 +49,9 @@ class agent_machine {
 public:
     /// The settings for the next start.
     node_options options;
+    /// If this is empty, the process runs no node.
     std::function<void(agents::schema&)> declare;
+    std::function<void(replication::node&)> prepare;
     std::vector<std::string> said;
     net::sim::node* machine = nullptr;
     /// Null unless the process runs.
@@ -71,9 +74,15 @@ public:
             agent_machine& of;
         };
 
+        if (!of.declare) {
+            co_await net::sleep_until(net::no_deadline);
+        }
         agents::schema kinds;
         of.declare(kinds);
         replication::node self(on.here(), of.options, kinds);
+        if (of.prepare) {
+            of.prepare(self);
+        }
         const presence until_the_end{of};
         of.running = &self;
         co_await self.run();

@@ -226,6 +226,7 @@ BOOST_FIXTURE_TEST_CASE(a_write_to_a_new_field_is_confirmed_only_after_the_upgra
     BOOST_TEST(!is_replicated(two));
     BOOST_CHECK_THROW(static_cast<void>(two->token()), std::system_error);
     one.add_types = add_second_tally;
+    one.options.finalizes_upgrades = true;
     restart(one);
     BOOST_TEST(is_durable(two));
     BOOST_TEST(is_replicated(two));

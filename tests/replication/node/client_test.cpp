@@ -52,6 +52,7 @@ struct client_lab : sim_lab {
     explicit client_lab(const std::function<void(node_options&)>& adjust = {}) {
         for (node_id id = 1; id <= 3; ++id) {
             node_options chosen = options(id, addresses);
+            chosen.finalizes_upgrades = true;
             if (adjust) {
                 adjust(chosen);
             }
@@ -426,7 +427,8 @@ BOOST_AUTO_TEST_CASE(a_repair_keeps_the_objects_of_a_type_that_members_stop_comp
     const std::uint64_t before = guest->status().received_bytes;
     guest.machine().here().post([&] { guest->repair_now(); });
     BOOST_REQUIRE(lab.all.run_until([&] { return guest->status().received_bytes > before; }, 1s));
-    lab.member(1).objects().select_versions([&](std::uint64_t id) { return id == type ? 4U : 0U; });
+    lab.member(1).objects().select_versions([&](std::uint64_t id) { return id == type ? 4U : 0U; },
+                                            [](const object_type&) { return true; });
     lab.all.run_for(3s);
     BOOST_TEST(guest->status().objects == 10U);
     BOOST_TEST(guest->open<words>("0")->size() == 1U);

@@ -99,6 +99,14 @@ net::task<> replace_both(node_lab& here, test_node*& one, test_node*& two, const
     co_await here.expected();
 }
 
+net::task<> finalize(node_lab& here, test_node& at) {
+    here.expect("all members are upgraded",
+                [&] { return !at->is_loading() && at->status().upgrades.at(0).awaited.empty(); });
+    co_await here.expected();
+    const result<> finalized = co_await at->finalize_upgrade();
+    BOOST_TEST(to_string(finalized) == "ok");
+}
+
 net::task<> upgrade_a_type_twice(node_lab& here, node_log& /*log*/) {
     test_node* one = &here.start(options_of_node(1), first);
     test_node* two = &here.start(dialing(2, *one), first);
@@ -108,6 +116,7 @@ net::task<> upgrade_a_type_twice(node_lab& here, node_log& /*log*/) {
     co_await here.expected();
     co_await replace_both(here, one, two, second);
     BOOST_TEST((*one)->open<tally>("hits")->value() == 3U);
+    co_await finalize(here, *two);
     co_await replace_both(here, one, two, third_version);
     BOOST_TEST((*one)->open<late_tally>("hits")->value() == 3U);
     BOOST_TEST((*two)->open<late_tally>("hits")->value() == 3U);
@@ -126,6 +135,11 @@ net::task<> upgrade_twice_without_a_member(node_lab& here, node_log& /*log*/) {
     co_await here.expected();
     co_await here.stop(absent);
     co_await replace_both(here, one, two, second);
+    const result<> early = co_await (*two)->finalize_upgrade();
+    BOOST_TEST(early.reason.starts_with("node 3 does not know version 2"));
+    here.expect("node 3 is removed", [&] { return (*two)->remove_member(3); });
+    co_await here.expected();
+    co_await finalize(here, *two);
     co_await replace_both(here, one, two, third_version);
     BOOST_TEST((*one)->open<late_tally>("hits")->value() == 3U);
     BOOST_TEST((*two)->open<late_tally>("hits")->value() == 3U);
@@ -165,6 +179,7 @@ net::task<> change_a_type(node_lab& here, node_log& /*log*/) {
     here.expect("node 1 has the counter in the new version",
                 [&] { return returned->open<tally>("hits")->value() == 7; });
     co_await here.expected();
+    co_await finalize(here, returned);
     here.expect("the new field arrives", [&] {
         return third->open<tally>("hits")->largest() == 4 && returned->open<tally>("hits")->largest() == 4;
     });
@@ -220,14 +235,15 @@ BOOST_AUTO_TEST_CASE(a_node_does_not_count_as_a_holder_of_objects_whose_type_it_
     on_each_driver(join_without_the_type);
 }
 
-BOOST_AUTO_TEST_CASE(a_type_uses_its_previous_version_until_all_members_know_the_latest_one) {
+BOOST_AUTO_TEST_CASE(a_type_uses_its_previous_version_while_its_upgrade_is_pending) {
     type_registry types;
     types.add<tally, crdt::grow_counter>("tally", 2);
     const object_type& type = types.at<tally>();
     wire_versions versions(types);
     const auto select = [&](node_id without_latest, node_id without_previous) {
         return versions.select(
-            [&](std::uint64_t id) { return id == type.id() ? without_latest : without_previous; });
+            [&](std::uint64_t id) { return id == type.id() ? without_latest : without_previous; },
+            [&](const object_type&) { return without_latest != 0; });
     };
     // Node 2 knows only the first version of the type, and node 3 knows neither version.
     BOOST_TEST(select(2, 3).empty());
@@ -255,7 +271,7 @@ BOOST_AUTO_TEST_CASE(a_type_can_be_upgraded_twice_while_peers_still_keep_batches
     on_each_driver(upgrade_a_type_twice);
 }
 
-BOOST_AUTO_TEST_CASE(a_type_can_be_upgraded_twice_while_a_member_with_its_first_version_is_absent) {
+BOOST_AUTO_TEST_CASE(a_type_can_be_upgraded_twice_once_an_absent_member_with_its_first_version_is_removed) {
     on_each_driver(upgrade_twice_without_a_member);
 }
 

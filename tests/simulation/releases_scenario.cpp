@@ -1,0 +1,285 @@
+// Three nodes with disks go through three releases of one program (releases_program.hpp), while they write and while
+// networks, disks and processes fail.
+//
+// An operator upgrades and rolls back nodes at random, also to releases that must be refused, and tries to finalize at
+// any time. No member of a struct and no durable write may be lost, and no rejected write may appear. Copies must never
+// contradict each other. Release 1 must start until the upgrade is finalized, and release 3 once that has succeeded.
+#include <phoenix/net/sleep.hpp>
+#include <phoenix/net/with_scope.hpp>
+
+#include "cluster_run.hpp"
+#include "releases_program.hpp"
+#include "scenarios.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <functional>
+#include <string>
+#include <system_error>
+
+namespace phoenix::simulation {
+
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr net::nanoseconds releases_phase = 5s;
+
+[[nodiscard]] replication::node_options draw_release_options(net::sim::random_source& random) {
+    replication::node_options node;
+    node.cluster = "releases";
+    node.secret = "a secret of some length";
+    node.security.frames = replication::frame_authentication::off;
+    node.listen = net::endpoint::any_v4(7000);
+    node.members = {1, 2, 3};
+    node.peers = {"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"};
+    node.directory = "/";
+    node.bootstrap_expect = 3;
+    node.bootstrap_delay = {};
+    node.session.ping_interval = node.session.longest_pause = 400ms;
+    node.session.silence_max = node.session.connect_deadline = node.session.handshake_deadline = 1500ms;
+    node.life.loading.links_max = node.life.loading.links_max_beside_open = node.life.handover_max = 500ms;
+    node.repair.interval = 700ms;
+    node.durability.journal.segment_bytes = node.raft.log.journal.segment_bytes = 4096 * random.between(2, 8);
+    node.durability.snapshot_after_bytes = 4096 * random.between(1, 16);
+    if (random.below(2) == 0) {
+        // A node that returns needs a state transfer.
+        node.delta.buffer_batches_max = random.between(4, 50);
+    }
+    node.raft.log.checkpoint_after_bytes = random.between(10'000, 100'000);
+    node.raft.snapshot_after_entries = random.between(5, 60);
+    node.raft.group.trailing_entries = random.between(0, 20);
+    return node;
+}
+
+class releases_run {
+public:
+    releases_run(const net::sim::run_options& options, const net::sim::plan& plan)
+        : random_(options.seed, "releases"), options_(draw_release_options(random_)),
+          world_(options.seed, plan, options.journal) {
+        for (std::size_t index = 0; index < machines_.size(); ++index) {
+            net::loop_options logged;
+            logged.log.sink = [this](const net::log_record& record) {
+                watch(record);
+            };
+            machines_[index].node = &world_.add_node(
+                [this, index](net::sim::node& on) { return run_process(&on, index); }, logged);
+        }
+    }
+
+    [[nodiscard]] net::sim::outcome run() {
+        deploy_at_random();
+        deploy_everywhere(2);
+        if (!world_.run_until([this] { return is_finalized_; }, releases_phase)) {
+            world_.calm();
+        }
+        await([this] { return is_finalized_ ? "" : "the upgrade is not finalized: " + last_failure_; });
+        deploy_at_random();
+        world_.calm();
+        is_writing_ = false;
+        deploy_everywhere(3);
+        await([this] { return find_difference(); });
+        net::sim::outcome found = net::sim::conclude(world_, ledger_.violation);
+        found.about = fmt::format("{} rollbacks, {} refused starts", rollbacks_, refusals_);
+        found.operations = ledger_.writes;
+        return found;
+    }
+
+private:
+    struct machine {
+        net::sim::node* node = nullptr;
+        int release = 1;
+        /// True once the disk is known to have data. An empty directory accepts any release.
+        bool has_data = false;
+        /// The result of the last read, after the writes have ended.
+        release_facts facts;
+    };
+
+    // --- Processes.
+
+    net::task<> run_process(net::sim::node* on, std::size_t index) {
+        machine& own = machines_[index];
+        const int release = own.release;
+        const bool must_start = release == 2 || (release == 3 && is_finalized_);
+        const bool must_be_refused = release == 1 && is_finalized_;
+        replication::node_options options = options_;
+        options.id = node_id(index + 1);
+        try {
+            const auto program = release_program::start(release, on->here(), options, ledger_);
+            co_await net::with_scope(&releases_run::serve, this, &own, program.get(), release,
+                                     must_be_refused);
+        } catch (const std::system_error& e) {
+            if (e.code() == replication::errc::schema_mismatch ||
+                e.code() == replication::errc::unknown_type) {
+                if (must_start || (release == 1 && possible_finalizations_ == 0)) {
+                    ledger_.blame(
+                        fmt::format("node {} refuses release {}: {}", options.id, release, e.what()));
+                }
+                ++refusals_;
+                own.release = own.release == release ? 2 : own.release;
+            }
+            last_failure_ = e.what();
+            throw;
+        }
+    }
+
+    static net::task<> serve(net::scope& children, releases_run* all, machine* own, release_program* program,
+                             int release, bool must_be_refused) {
+        children.spawn(program->node().run());
+        co_await program->node().caught_up();
+        if (must_be_refused || (release == 3 && all->possible_finalizations_ == 0)) {
+            all->ledger_.blame(fmt::format("release {} was not refused", release));
+        }
+        if (release == 2) {
+            children.spawn(all->finalize(program));
+        }
+        children.spawn(all->write(own, program));
+        co_await all->write(own, program);
+        for (;;) {
+            try {
+                own->facts = co_await program->read();
+            } catch (const std::system_error& e) {
+                replication::rethrow_if_canceled(e);
+                all->last_failure_ = e.what();
+            }
+            co_await net::sleep_for(1s);
+        }
+    }
+
+    net::task<> write(machine* own, release_program* program) {
+        while (is_writing_) {
+            co_await program->write(&random_);
+            const std::chrono::milliseconds pause(random_.between(1, 200));
+            co_await net::sleep_for(pause);
+            if (!own->has_data) {
+                const replication::result<> saved = co_await program->node().until_durable();
+                own->has_data = own->has_data || saved.is_ok();
+            }
+        }
+    }
+
+    net::task<> finalize(release_program* program) {
+        while (!is_finalized_) {
+            const std::chrono::milliseconds pause(random_.between(1, 2'500));
+            co_await net::sleep_for(pause);
+            ++possible_finalizations_;
+            const replication::result<> finalized = co_await program->node().finalize_upgrade(2s);
+            possible_finalizations_ -= finalized.outcome == replication::outcome::rejected ? 1 : 0;
+            is_finalized_ = is_finalized_ || finalized.is_ok();
+            last_failure_ = to_string(finalized);
+            world_.note("finalizing: " + last_failure_);
+        }
+    }
+
+    // --- The operator.
+
+    void deploy(machine& on, int release) {
+        world_.note(fmt::format("node {} gets release {}", &on - machines_.data() + 1, release));
+        rollbacks_ += release < on.release ? 1 : 0;
+        on.release = release;
+        const std::uint64_t ending = random_.below(3);
+        if (ending == 0) {
+            world_.stop(*on.node);
+            world_.run_for(100ms);
+        }
+        ending == 1 ? world_.lose_power(*on.node) : world_.kill(*on.node);
+        world_.run_for(10ms);
+        on.facts.clear();
+        world_.start(*on.node);
+    }
+
+    void deploy_at_random() {
+        for (const net::nanoseconds end = world_.elapsed() + releases_phase; world_.elapsed() < end;) {
+            world_.run_for(std::chrono::milliseconds(random_.between(200, 1'200)));
+            machine& chosen = machines_[random_.below(machines_.size())];
+            const int other = is_finalized_ ? 3 : 1;
+            const bool is_mistake = chosen.has_data && random_.below(8) == 0;
+            deploy(chosen, is_mistake ? 4 - other : chosen.release == 2 ? other : 2);
+        }
+    }
+
+    void deploy_everywhere(int release) {
+        for (machine& each : machines_) {
+            if (each.release != release) {
+                deploy(each, release);
+            }
+        }
+    }
+
+    // --- Observations.
+
+    void watch(const net::log_record& record) {
+        world_.note(record.message);
+        for (const std::string_view key :
+             {"copies_contradict", "raft_state_differs", "raft_encodings_differ", "entry_dropped"}) {
+            if (record.event == key) {
+                ledger_.blame(std::string(record.message));
+            }
+        }
+    }
+
+    [[nodiscard]] std::string find_difference() const {
+        for (const machine& each : machines_) {
+            if (each.facts.empty()) {
+                return "a node cannot read: " + last_failure_;
+            }
+            for (const std::string& fact : ledger_.promised) {
+                if (!each.facts.contains(fact)) {
+                    return "a durable write is lost: " + fact;
+                }
+            }
+            for (const std::string& fact : each.facts) {
+                if (ledger_.rejected.contains(fact)) {
+                    return "a rejected write was made: " + fact;
+                }
+                if (!std::ranges::all_of(machines_, [&](const machine& other) {
+                        return other.facts.empty() || other.facts.contains(fact);
+                    })) {
+                    return "only some nodes find that " + fact;
+                }
+            }
+        }
+        return {};
+    }
+
+    /// Runs until `missing` returns an empty string. Its text becomes the violation if that takes too long.
+    void await(const std::function<std::string()>& missing) {
+        const net::nanoseconds deadline = world_.elapsed() + 90s;
+        while (ledger_.violation.empty() && !missing().empty()) {
+            if (world_.elapsed() >= deadline) {
+                ledger_.blame(missing() + ", 90 s after the last fault");
+            }
+            world_.run_for(200ms);
+        }
+    }
+
+    net::sim::random_source random_;
+    const replication::node_options options_;
+    std::array<machine, 3> machines_;
+    release_ledger ledger_;
+    /// The calls of finalize_upgrade() that were not rejected.
+    int possible_finalizations_ = 0;
+    bool is_finalized_ = false;
+    bool is_writing_ = true;
+    int rollbacks_ = 0;
+    int refusals_ = 0;
+    std::string last_failure_;
+    // Destroyed first, since its tasks use the other members.
+    net::sim::world world_;
+};
+
+} // namespace
+
+net::sim::outcome run_releases(const net::sim::run_options& options) {
+    net::sim::plan plan = net::sim::plan::drawn_from(options.seed, 3 * releases_phase);
+    plan.restart_after = 200ms;
+    // A durable write may be on one disk only.
+    plan.disk.corrupt_rate = plan.disk.misdirect_rate = 0;
+    plan.disk.capacity_bytes = 0;
+    return releases_run(options, options.adjusted(plan)).run();
+}
+
+} // namespace phoenix::simulation
