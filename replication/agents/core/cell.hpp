@@ -10,8 +10,8 @@
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
-#include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/convert.hpp>
+#include <phoenix/crdt/diff.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/gc.hpp>
 #include <phoenix/crdt/lattice.hpp>

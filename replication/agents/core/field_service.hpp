@@ -4,8 +4,8 @@
 #include <phoenix/net/event.hpp>
 #include <phoenix/replication/agents/agent_service.hpp>
 #include <phoenix/replication/agents/core/field_context.hpp>
-#include <phoenix/replication/agents/core/watch_list.hpp>
 #include <phoenix/replication/agents/core/field_converter.hpp>
+#include <phoenix/replication/agents/core/watch_list.hpp>
 #include <phoenix/replication/agents/exchange/conflict_server.hpp>
 #include <phoenix/replication/agents/schema.hpp>
 #include <phoenix/replication/raft/group/raft_service.hpp>

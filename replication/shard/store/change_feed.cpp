@@ -268,10 +268,13 @@ object_delta* change_feed::delta_for(const stored_object& object) {
 
 void change_feed::replaced(const stored_object& object) noexcept {
     if (const topic* const followed = find_followed(object)) {
-        close(object);
+        // The copy supersedes the open patch, whose change the store may just have undone. A notification without a
+        // patch is older than a follower's search, which will find the object.
         record(object, [&](notification& open) {
-            open.patch->delta = followed->snapshot(object);
-            open.patch->is_replacement = true;
+            if (open.patch != nullptr) {
+                open.patch->delta = followed->snapshot(object);
+                open.patch->is_replacement = true;
+            }
         });
     }
 }

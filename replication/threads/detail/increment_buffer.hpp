@@ -6,7 +6,7 @@
 
 #include <phoenix/crdt/core/hash_index.hpp>
 #include <phoenix/replication/threads/job.hpp>
-#include <phoenix/replication/threads/view_state.hpp>
+#include <phoenix/replication/threads/view.hpp>
 
 #include <array>
 #include <atomic>

@@ -8,7 +8,7 @@
 // Only the publisher's thread may use the members that view_state does not have.
 #pragma once
 
-#include <phoenix/replication/threads/view_state.hpp>
+#include <phoenix/replication/threads/view.hpp>
 
 #include <chrono>
 #include <cstddef>

@@ -232,6 +232,17 @@ BOOST_FIXTURE_TEST_CASE(events_of_a_type_without_diffs_have_both_states, bench) 
     BOOST_TEST(sizes == (std::vector<std::size_t>{0, 2}), boost::test_tools::per_element());
 }
 
+BOOST_FIXTURE_TEST_CASE(a_change_that_the_store_undoes_causes_no_event, bench) {
+    join("guests", {"ann"});
+    const std::vector<std::byte> before = crdt::encode(theirs["guests"]);
+    int events = 0;
+    const auto watching = open<text_set>("guests").on_change([&](const text_set&, const auto&) { ++events; });
+    join("guests", {"bob"});
+    objects.restore(types.at<text_set>().id(), "guests", before);
+    deliver();
+    BOOST_TEST(events == 0);
+}
+
 BOOST_FIXTURE_TEST_CASE(only_interested_subscribers_are_called, bench) {
     std::map<std::string, int> told;
     std::vector<subscription> watching;

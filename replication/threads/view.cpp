@@ -1,4 +1,4 @@
-#include <phoenix/replication/threads/view_state.hpp>
+#include <phoenix/replication/threads/view.hpp>
 
 #include <chrono>
 
