@@ -124,10 +124,12 @@ net::task<> field_converter::convert_all() {
         checked_ = changes;
         co_return;
     }
-    // After these two barriers, any write that is concurrent with a rewrite has seen the old value, and so prevails.
-    const auto spread =
-        co_await context_.host.acknowledge_writes(false, consistency_level::all, default_timeout);
-    spread.throw_if_failed();
+    // After these barriers, any write that is concurrent with a rewrite has seen the old value, and so prevails.
+    for (const field_definition* const field : finalized_) {
+        const auto spread = co_await context_.host.acknowledge_writes(
+            *field->stored, false, consistency_level::all, default_timeout);
+        spread.throw_if_failed();
+    }
     const auto gathered = co_await context_.host.read_barrier(consistency_level::all, default_timeout);
     gathered.throw_if_failed();
     while (!keys.empty()) {
