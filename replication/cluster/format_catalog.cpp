@@ -48,6 +48,25 @@ void expect_format(const codec::data_format& row, const std::string& holder,
     }
 }
 
+/// Checks the row of a peer against the present formats, and the merged row against the release. Compatibility is not
+/// transitive, so without the second check a peer could make this node refuse its own directory.
+void expect_mergeable(codec::data_format row, const std::string& peer, const format_declaration& declared,
+                      std::span<const codec::data_format> offered) {
+    expect_format(row, peer, offered);
+    const std::vector<codec::data_format> own = assumed_formats(declared);
+    expect_format(row, peer, own);
+    const auto known = std::ranges::find(offered, row.version, &codec::data_format::version);
+    if (known == offered.end()) {
+        return;
+    }
+    if (known->shape.empty() && !row.shape.empty()) {
+        throw_error(errc::schema_mismatch,
+                    fmt::format("{}: expected no shape, found one in {}", row.name, peer));
+    }
+    row.shape = widest_shape(known->shape, row.shape);
+    expect_format(row, peer, own);
+}
+
 } // namespace
 
 std::uint64_t format_mark::converts(const std::string& name, std::uint32_t version) {
@@ -78,7 +97,7 @@ void format_catalog::declare(format_declaration declared) {
     }
     if (const auto heard = undeclared_.find(name); heard != undeclared_.end()) {
         if (!rows_.contains(name) || rows_.at(name).version <= heard->second.version) {
-            expect_format(heard->second, "the cluster", offers_of(declared));
+            expect_mergeable(heard->second, "the cluster", declared, offers_of(declared));
             join(heard->second);
         }
         undeclared_.erase(heard);
@@ -133,7 +152,7 @@ void format_catalog::merge(std::span<const codec::data_format> rows, const std::
             continue;
         }
         if (const auto declared = declared_.find(each.name); declared != declared_.end()) {
-            expect_format(each, peer, offers_of(declared->second));
+            expect_mergeable(each, peer, declared->second, offers_of(declared->second));
         }
         accepted.push_back(&each);
     }

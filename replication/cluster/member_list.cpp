@@ -304,6 +304,12 @@ bool member_list::hash_alike(std::string_view format) const {
     if (is_marked_by_any(format_mark::converts(own.name, own.version + 1))) {
         return false;
     }
+    const auto lacks_conversion = [&](const auto& each) {
+        return is_listed(each.first) && !has_mark(each.first, format_mark::converts(own.name, own.version));
+    };
+    if (formats_.is_pending(format) && std::ranges::any_of(rows_, lacks_conversion)) {
+        return false;
+    }
     if (!own.hashes_depend_on_shape) {
         return true;
     }

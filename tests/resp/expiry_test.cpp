@@ -274,11 +274,13 @@ BOOST_AUTO_TEST_CASE(an_expired_key_is_hidden_but_not_deleted_while_a_member_doe
     cluster.exchange();
     cluster.pass(10);
     cluster.settle();
-    cluster.a.objects.select_versions([](std::uint64_t) { return phoenix::node_id{7}; });
+    cluster.a.objects.select_versions([](std::uint64_t) { return phoenix::node_id{7}; },
+                                      [](const auto&) { return false; });
     cluster.sweep(cluster.a);
     BOOST_TEST(cluster.a({"DBSIZE"}) == zero);
     BOOST_TEST(cluster.a.keys.deleted() == 0U);
-    cluster.a.objects.select_versions([](std::uint64_t) { return phoenix::node_id{0}; });
+    cluster.a.objects.select_versions([](std::uint64_t) { return phoenix::node_id{0}; },
+                                      [](const auto&) { return false; });
     cluster.sweep(cluster.a);
     BOOST_TEST(cluster.a.keys.deleted() == 1U);
 }

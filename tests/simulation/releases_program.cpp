@@ -271,9 +271,9 @@ private:
 
     /// Unlike node::open(), this does not add the type to the other releases in this executable.
     template <class T, class Edit>
-    void edit_expiring(const Edit& change) {
+    void edit_expiring(replication::object_store& objects, const Edit& change) {
         using stored = crdt::expiring<T>;
-        node_.objects().template change<stored>("it", [&](stored& state, const crdt::replica_id& here) {
+        objects.change<stored>("it", [&](stored& state, const crdt::replica_id& here) {
             stored delta;
             state.update(here, 0, delta, [&](T& value, T& part) {
                 replication::detail::edit_with_clock(node_, value, here, part, change);
@@ -289,8 +289,9 @@ private:
         };
         const std::string key = std::to_string(id % 3);
         if (kind == 0) {
-            edit_expiring<setting>(
-                [&](auto value) { is_rare ? value.set(item_of<Release>(id)) : value.update(in_place); });
+            edit_expiring<setting>(objects, [&](auto value) {
+                is_rare ? value.set(item_of<Release>(id)) : value.update(in_place);
+            });
             fact = "setting exists";
         } else if (kind == 1) {
             objects.edit<flags>("it", [&](auto map) {
@@ -304,7 +305,7 @@ private:
         } else if (kind == 3) {
             const amount value = amount_of(id, is_rare);
             fact = fmt::format("limit {} is {}", id, value);
-            edit_expiring<limits>([&](auto map) { map.put(std::to_string(id), value); });
+            edit_expiring<limits>(objects, [&](auto map) { map.put(std::to_string(id), value); });
         } else {
             plant(id);
         }
@@ -327,6 +328,7 @@ private:
         other.edit<flags>("it", [&](auto map) {
             map.put("planted " + std::to_string(id), item_of<map_width>(id), node_.stamp());
         });
+        edit_expiring<limits>(other, [&](auto map) { map.put(std::to_string(id), amount_of(id, false)); });
         for (std::size_t index = 0; index < other.size(); ++index) {
             crdt::byte_writer state;
             const std::uint64_t type = other.write_state(other.at(index), state);

@@ -83,7 +83,8 @@ public:
         deploy_everywhere(3);
         await([this] { return find_difference(); });
         net::sim::outcome found = net::sim::conclude(world_, ledger_.violation);
-        found.about = fmt::format("{} rollbacks, {} refused starts", rollbacks_, refusals_);
+        found.about = fmt::format("{} rollbacks, {} refused starts, {} repairs among mixed releases",
+                                  rollbacks_, refusals_, mixed_repairs_);
         found.operations = ledger_.writes;
         return found;
     }
@@ -213,6 +214,9 @@ private:
 
     void watch(const net::log_record& record) {
         world_.note(record.message);
+        const bool are_mixed = std::ranges::count(machines_, machines_.front().release, &machine::release) <
+                               std::ssize(machines_);
+        mixed_repairs_ += are_mixed && record.event == "repaired" ? 1 : 0;
         for (const std::string_view key :
              {"copies_contradict", "raft_state_differs", "raft_encodings_differ", "entry_dropped"}) {
             if (record.event == key) {
@@ -266,6 +270,7 @@ private:
     bool is_writing_ = true;
     int rollbacks_ = 0;
     int refusals_ = 0;
+    int mixed_repairs_ = 0;
     std::string last_failure_;
     // Destroyed first, since its tasks use the other members.
     net::sim::world world_;

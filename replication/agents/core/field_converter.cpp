@@ -12,6 +12,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <exception>
 #include <optional>
 
 namespace phoenix::replication::agents::detail {
@@ -227,6 +228,12 @@ net::task<> field_converter::convert(std::string key, std::uint64_t stable) {
         }
     } catch (const refusal& why) {
         status = result<>::rejected(why.error, why.what());
+    } catch (const std::system_error& e) {
+        rethrow_if_canceled(e);
+        status = result<>::rejected(e.code(), e.what());
+    } catch (const std::exception& e) {
+        // The program's conversion has failed. The old value stays until a release can convert it.
+        status = result<>::rejected(errc::schema_mismatch, e.what());
     }
     if (!status) {
         context_.loop.log(net::log_level::warning, "fields", "field_not_converted",

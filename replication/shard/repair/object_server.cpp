@@ -24,8 +24,8 @@ const stored_object* object_server::find(std::uint64_t key_hash, std::uint64_t s
         return nullptr;
     }
     const stored_object& object = objects_.at(*index);
-    const bool is_usable = object.changed() <= settled && objects_.is_current_everywhere(object.type()) &&
-                           !index_.is_corrupt(*index);
+    const bool is_usable =
+        object.changed() <= settled && objects_.is_comparable(object.type()) && !index_.is_corrupt(*index);
     return is_usable ? &object : nullptr;
 }
 
@@ -33,7 +33,7 @@ std::vector<std::byte> object_server::copy_of(const stored_object& object,
                                               std::span<const std::byte> digest) const {
     crdt::byte_writer out;
     if (digest.empty() || !object.write_delta_since(digest, out)) {
-        objects_.write_state(object, out);
+        object.write_state(out);
     }
     return out.take();
 }

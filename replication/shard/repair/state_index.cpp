@@ -67,7 +67,7 @@ void state_index::erasing(const stored_object& object) noexcept {
 }
 
 bool state_index::covers(const object_type& type) const noexcept {
-    return objects_.is_current_everywhere(type) && (!types_ || std::ranges::count(*types_, type.id()) > 0);
+    return objects_.is_comparable(type) && (!types_ || std::ranges::count(*types_, type.id()) > 0);
 }
 
 std::uint64_t state_index::find_scope() const {

@@ -8,8 +8,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <exception>
 #include <limits>
 #include <memory>
+#include <new>
 #include <string>
 #include <utility>
 
@@ -21,12 +23,39 @@ namespace {
 /// codec::limits::types_max.
 constexpr std::size_t skipped_types_max = 4096;
 
+/// Converts data to the latest version of its type. While snapshots and transfers convert it back, it must also survive
+/// that round trip. Throws crdt::decode_error or errc::schema_mismatch.
+[[nodiscard]] std::vector<std::byte>
+convert_to_latest(const object_type& type, const crdt::byte_source& previous, const wire_versions& versions) {
+    const type_conversion& conversion = *type.conversion();
+    std::string failure = "expected that down() reverses up(), found a value that the two change";
+    try {
+        std::vector<std::byte> latest = conversion.from_previous(previous);
+        if (versions.id_of(type) == type.id() ||
+            conversion.from_previous(conversion.to_previous(latest)) == latest) {
+            return latest;
+        }
+    } catch (const crdt::decode_error&) {
+        throw;
+    } catch (const std::bad_alloc&) {
+        throw;
+    } catch (const std::exception& e) {
+        failure = e.what();
+    }
+    throw_error(
+        errc::schema_mismatch,
+        fmt::format(
+            "converting the type {} to version {}: {}. Run a release whose conversion accepts all old values",
+            type.name(), type.version(), failure));
+}
+
 /// A delta or state in the latest version of its type, converted if it arrived in the previous version.
 struct latest_version {
-    latest_version(const object_type& type, std::uint64_t id, const crdt::byte_source& received)
+    latest_version(const object_type& type, std::uint64_t id, const crdt::byte_source& received,
+                   const wire_versions& versions)
         : bytes(received) {
         if (id != type.id()) [[unlikely]] {
-            bytes = converted = type.conversion()->from_previous(received);
+            bytes = converted = convert_to_latest(type, received, versions);
         }
     }
 
@@ -122,7 +151,7 @@ std::optional<std::size_t> object_store::join(std::uint64_t id, std::string_view
     if (type == nullptr) [[unlikely]] {
         return std::nullopt;
     }
-    const latest_version latest(*type, id, delta);
+    const latest_version latest(*type, id, delta, versions_);
     note_version(*type, id);
     std::uint64_t before = 0;
     const stored_object* const changed = change_from_bytes(*type, key, [&](stored_object& object) {
@@ -156,7 +185,7 @@ std::optional<std::size_t> object_store::join_state(std::uint64_t id, std::strin
     if (type == nullptr) [[unlikely]] {
         return std::nullopt;
     }
-    const latest_version latest(*type, id, state);
+    const latest_version latest(*type, id, state, versions_);
     note_version(*type, id);
     return notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
         return object.join_if_new(latest.bytes, delta_of(object));
@@ -169,7 +198,7 @@ std::size_t object_store::restore(std::uint64_t id, std::string_view key, std::s
         throw_error(errc::unknown_type,
                     "restoring an object: no type with id " + type_to_string(id) + " is registered here");
     }
-    const latest_version latest(*type, id, state);
+    const latest_version latest(*type, id, state, versions_);
     return *notify_elsewhere(change_from_bytes(*type, key, [&](stored_object& object) {
         object.restore(latest.bytes.base, self_);
         return true;
@@ -321,9 +350,12 @@ void object_store::set_mixed_types(const wire_versions::type_filter& is_mixed) {
     }
 }
 
+bool object_store::is_comparable(const object_type& type) const noexcept {
+    return versions_.unknown_to(type) == 0 && std::ranges::count(mixed_types_, &type) == 0;
+}
+
 bool object_store::is_current_everywhere(const object_type& type) const noexcept {
-    return versions_.id_of(type) == type.id() && versions_.unknown_to(type) == 0 &&
-           std::ranges::count(mixed_types_, &type) == 0;
+    return versions_.id_of(type) == type.id() && is_comparable(type);
 }
 
 void object_store::select_versions(const wire_versions::member_search& find_without,

@@ -147,7 +147,7 @@ public:
         return versions_.id_of(type);
     }
 
-    /// Sets the types whose objects some members hash differently, so that is_current_everywhere() is false for them.
+    /// Sets the types whose objects some members hash differently, so that is_comparable() is false for them.
     void set_mixed_types(const wire_versions::type_filter& is_mixed);
 
     /// A number that grows whenever a journal of this store's changes may have gained a version that is no longer selected.
@@ -160,7 +160,10 @@ public:
     /// True until find_unsent() has checked all objects.
     [[nodiscard]] bool may_have_unsent() const noexcept { return !upgraded_.empty(); }
 
-    /// True if all members use the latest version of the type, and can compare its objects.
+    /// True if all members know the type, and hash equal objects of it alike.
+    [[nodiscard]] bool is_comparable(const object_type& type) const noexcept;
+
+    /// True if the type is comparable, and its latest version is selected.
     [[nodiscard]] bool is_current_everywhere(const object_type& type) const noexcept;
 
     /// Makes local changes throw errc::limit_exceeded if the object's key is longer than `bytes`.

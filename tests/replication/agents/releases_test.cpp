@@ -6,6 +6,8 @@
 #include <phoenix/net/file_system.hpp>
 #include <phoenix/replication/agents/version.hpp>
 #include <phoenix/replication/cluster/format_catalog.hpp>
+#include <phoenix/replication/core/type_id.hpp>
+#include <phoenix/replication/keyspace/keyspace.hpp>
 #include <phoenix/replication/raft/kv_store.hpp>
 #include <phoenix/replication/shard/persistence/backup.hpp>
 
@@ -18,6 +20,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <stdexcept>
 #include <string>
 #include <vector>
 
@@ -76,10 +79,16 @@ template <class Feature>
     };
 }
 
+[[nodiscard]] release with_functions(decltype(&up) forward, decltype(&down) backward) {
+    return [=](schema& kinds) {
+        type_registry types;
+        types.add<features<second::feature>, features<first::feature>>("features", 2, forward, backward);
+        kinds = schema(types);
+    };
+}
+
 void with_conversion(schema& kinds) {
-    type_registry types;
-    types.add<features<second::feature>, features<first::feature>>("features", 2, up, down);
-    kinds = schema(types);
+    with_functions(up, down)(kinds);
 }
 
 using file_hashes = std::map<std::string, std::uint64_t>;
@@ -345,7 +354,158 @@ BOOST_AUTO_TEST_CASE(a_member_that_was_rolled_back_is_remembered) {
     BOOST_TEST(says(error_of([&] { other.merge(old.rows(), "node 1"); }), {"b (int32)", "c (string)"}));
 }
 
+BOOST_AUTO_TEST_CASE(no_peer_can_make_a_release_refuse_its_own_directory) {
+    const std::string long_name(150'000, 'n');
+    // The first shape of each list is that of the release. Each of the others fits those before it, once they are merged.
+    const std::vector<std::vector<std::string>> histories{
+        {"s{a:bool}", "s{x:bool,y:bool}", "s{x:bool,y:bool,a:bool}"},
+        {"s{a:bool}", "s{a:?any}", "s{a:string,b:bool}"},
+        {"p<s{},s{}>", "p<s{" + long_name + ":bool},s{}>", "p<s{},s{" + long_name + ":bool}>"},
+        {"", "{{"}};
+    for (const std::vector<std::string>& shapes : histories) {
+        format_catalog running;
+        running.declare({"type t", 1, shapes.front()});
+        std::string error;
+        for (const std::string& each : std::span(shapes).subspan(1)) {
+            const codec::data_format row{"type t", 1, each, codec::format_stage::used};
+            error = error_of([&] { running.merge({&row, 1}, "node 2"); });
+        }
+        BOOST_TEST(says(error, {"type t", "node 2"}));
+        running.use();
+        format_catalog restarted;
+        restarted.declare({"type t", 1, shapes.front()});
+        BOOST_CHECK_NO_THROW(restarted.restore(running.rows(), "/"));
+    }
+}
+
 // --- Conversions.
+
+BOOST_AUTO_TEST_CASE(a_conversion_that_fails_on_stored_data_is_refused_at_the_start) {
+    release_lab lab(with_features<first::feature>());
+    lab.bootstrap();
+    lab.put(3, "dark", first::feature{true});
+    const auto failing_up = [](const first::feature&) -> second::feature {
+        throw std::out_of_range("too old");
+    };
+    const auto failing_down = [](const second::feature&) -> first::feature {
+        throw std::out_of_range("too new");
+    };
+    const auto wrong_down = [](const second::feature& latest) {
+        return first::feature{latest.percent > 100};
+    };
+    BOOST_TEST(says(lab.refusal_of(3, with_functions(failing_up, down)), {"features", "too old"}));
+    BOOST_TEST(says(lab.refusal_of(3, with_functions(up, failing_down)), {"features", "too new"}));
+    BOOST_TEST(says(lab.refusal_of(3, with_functions(up, wrong_down)), {"features", "down() reverses up()"}));
+    lab.deploy({3}, with_conversion);
+    BOOST_TEST(lab.get<second::feature>(3, "dark").percent == 100);
+}
+
+BOOST_AUTO_TEST_CASE(a_conversion_that_fails_on_a_change_of_a_peer_loses_nothing) {
+    release_lab lab(with_features<first::feature>());
+    lab.deploy({3}, with_functions(up, [](const second::feature&) { return first::feature(); }));
+    lab.put(1, "dark", first::feature{true});
+    lab.settle();
+    BOOST_TEST(lab.at(3).has_said("down() reverses up()"));
+    BOOST_TEST(lab.get<first::feature>(2, "dark").on);
+    lab.deploy({3}, with_features<first::feature>());
+    lab.settle();
+    BOOST_TEST(lab.get<first::feature>(3, "dark").on);
+}
+
+BOOST_AUTO_TEST_CASE(repair_resumes_once_all_members_have_the_conversion) {
+    release_lab lab(with_features<first::feature>());
+    lab.deploy({1, 2}, with_conversion);
+    lab.put(3, "dark", first::feature{true});
+    lab.node(1).repair_now();
+    lab.settle();
+    BOOST_TEST(lab.node(1).status().convergence.converged_members == 2U);
+
+    lab.deploy({3}, with_conversion);
+    features<second::feature> unsent;
+    unsent.put({9, 1}, "beta", {100}, lab.node(1).stamp());
+    lab.node(1).objects().join_state(type_id("features", 2), "all", crdt::encode(unsent));
+    lab.node(1).repair_now();
+    lab.settle();
+    BOOST_TEST(lab.get<second::feature>(3, "beta").percent == 100);
+    lab.deploy({3}, with_features<first::feature>());
+    BOOST_TEST(lab.get<first::feature>(3, "dark").on);
+}
+
+BOOST_AUTO_TEST_CASE(a_removed_member_does_not_hold_up_an_upgrade) {
+    release_lab lab(with_features<first::feature>());
+    for (const node_id id : {1, 2, 3}) {
+        lab.at(id).options.members.clear();
+    }
+    lab.deploy({3}, with_features<first::feature>());
+    lab.deploy({1, 2}, with_conversion);
+    lab.world.kill(lab.machine(3));
+    lab.settle();
+    BOOST_TEST(lab.node(1).remove_member(3));
+    lab.settle();
+    BOOST_TEST(lab.finalize(2) == "ok");
+}
+
+/// Each key has two copies, and no disk.
+struct keyspace_lab : release_lab {
+    keyspace_lab() : release_lab(with_features<first::feature>(), false) {}
+
+    template <class Feature>
+    void run(const std::vector<node_id>& ids, const release& next) {
+        for (const node_id id : ids) {
+            at(id).prepare = [this, id](replication::node& self) {
+                spaces[id] = &self.open_keyspace({.name = "tenants", .shards = 4, .factor = 2});
+                const auto set = spaces[id]->define<features<Feature>, int>(
+                    "set", [](auto map, int percent, const auto& now) {
+                        using member = boost::pfr::tuple_element_t<0, Feature>;
+                        map.put("dark", Feature{static_cast<member>(percent)}, now);
+                    });
+                write[id] = [this, id, set](const std::string& key, int percent) {
+                    return to_string(
+                        finish(id, spaces[id]->update(set, key, percent, consistency_level::all, 5s)));
+                };
+            };
+            deploy({id}, next);
+            settle();
+        }
+    }
+
+    template <class Feature>
+    [[nodiscard]] bool has(node_id id, const std::string& key, const Feature& expected) {
+        const auto found = value_of(id, spaces[id]->read<features<Feature>>(key, consistency_level::all, 5s));
+        return found.find("dark") != nullptr && *found.find("dark") == expected;
+    }
+
+    std::map<node_id, placement::keyspace*> spaces;
+    std::map<node_id, std::function<std::string(const std::string&, int)>> write;
+};
+
+BOOST_AUTO_TEST_CASE(a_keyspace_keeps_its_objects_through_a_rollback_and_an_upgrade) {
+    const std::vector<std::string> keys{"a", "b", "c", "d", "e", "f"};
+    keyspace_lab lab;
+    lab.run<first::feature>({1, 2}, with_features<first::feature>());
+    lab.run<second::feature>({3}, with_conversion);
+    for (const std::string& key : keys) {
+        BOOST_TEST(lab.write[3](key, 100) == "ok");
+        BOOST_TEST(lab.has(1, key, first::feature{true}));
+        BOOST_TEST(lab.has(3, key, second::feature{100}));
+    }
+    lab.run<second::feature>({1, 2}, with_conversion);
+    BOOST_TEST(says(lab.write[1]("a", 20), {"finalize_upgrade"}));
+    lab.run<first::feature>({3}, with_features<first::feature>());
+    for (const std::string& key : keys) {
+        BOOST_TEST(lab.has(3, key, first::feature{true}));
+        BOOST_TEST(lab.write[3](key + key, 100) == "ok");
+    }
+    lab.run<second::feature>({3}, with_conversion);
+    BOOST_TEST(lab.finalize(1) == "ok");
+    BOOST_TEST(lab.write[2]("late", 20) == "ok");
+    lab.run<second::feature>({3, 2, 1}, with_features<second::feature>(2));
+    BOOST_TEST(lab.has(1, "late", second::feature{20}));
+    for (const std::string& key : keys) {
+        BOOST_TEST(lab.has(1, key, second::feature{100}));
+        BOOST_TEST(lab.has(2, key + key, second::feature{100}));
+    }
+}
 
 BOOST_AUTO_TEST_CASE(an_upgrade_can_be_rolled_back_until_it_is_finalized) {
     release_lab lab(with_features<first::feature>());
@@ -412,15 +572,41 @@ BOOST_AUTO_TEST_CASE(an_automatic_finalization_survives_the_loss_of_its_node) {
     BOOST_TEST(lab.get<second::feature>(1, "dark").percent == 100);
 }
 
+[[nodiscard]] release with_converted_fields(decltype(&up) forward) {
+    using state = service_state<second::feature>;
+    return [forward](schema& kinds) {
+        kinds.add<state>("service", {version<first::feature>(&state::settings, 2, forward, down),
+                                     version<first::feature>(&state::profile, 2, forward, down),
+                                     version<first::feature>(&state::cached, 2, forward, down),
+                                     version<first::feature>(&state::merged, 2, forward, down),
+                                     version<log<first::feature>>(&state::audit, 2, forward, down)});
+    };
+}
+
+BOOST_AUTO_TEST_CASE(a_conversion_that_fails_on_a_field_ends_no_node) {
+    release_lab lab(with_agents<first::feature>);
+    lab.bootstrap();
+    auto& old = lab.open<service_state<first::feature>>(1);
+    lab.apply(1, old.profile.set(first::feature{true}));
+    lab.apply(1, old.settings.set(first::feature{true}));
+    lab.deploy({1, 2, 3}, with_converted_fields([](const first::feature&) -> second::feature {
+                   throw std::out_of_range("too old");
+               }));
+    BOOST_TEST(says(lab.text_of(1, lab.node(1).finalize_upgrade(3s)), {"unconfirmed"}));
+    for (const std::string name : {"profile", "settings"}) {
+        BOOST_TEST(lab.at(1).has_said(name + "/7 is not converted yet"));
+    }
+    lab.deploy({1, 2, 3}, with_converted_fields(up));
+    BOOST_TEST(lab.finalize(1) == "ok");
+    for (const auto* const each : {&lab.open<service_state<second::feature>>(2).profile,
+                                   &lab.open<service_state<second::feature>>(2).settings}) {
+        BOOST_TEST(lab.value_of(2, each->read()).percent == 100);
+    }
+}
+
 BOOST_AUTO_TEST_CASE(fields_of_all_tiers_are_converted) {
     using state = service_state<second::feature>;
-    const auto convert = [](schema& kinds) {
-        kinds.add<state>("service", {version<first::feature>(&state::settings, 2, up, down),
-                                     version<first::feature>(&state::profile, 2, up, down),
-                                     version<first::feature>(&state::cached, 2, up, down),
-                                     version<first::feature>(&state::merged, 2, up, down),
-                                     version<log<first::feature>>(&state::audit, 2, up, down)});
-    };
+    const release convert = with_converted_fields(up);
     release_lab lab(with_agents<first::feature>);
     lab.bootstrap();
     lab.deploy({3}, convert);

@@ -307,11 +307,11 @@ BOOST_AUTO_TEST_CASE(unknown_versions_are_refused) {
 
 BOOST_AUTO_TEST_CASE(an_older_peer_is_told_to_upgrade) {
     const handshake_options options = options_of(2);
-    const codec::hello older{.wire_min = 1, .wire_max = 3, .cluster = options.cluster, .self = {1, 1}};
+    const codec::hello older{.wire_min = 1, .wire_max = 4, .cluster = options.cluster, .self = {1, 1}};
     handshake acceptor(handshake::side::acceptor, options, moment_of(2), nothing_known);
     const auto is_clear = [](const handshake_refused& refusal) {
         return refusal.reason() == close_reason::wire_version &&
-               std::string(refusal.what()).find("expected version 4, found 1 to 3: upgrade node 1") !=
+               std::string(refusal.what()).find("expected version 5, found 1 to 4: upgrade node 1") !=
                    std::string::npos;
     };
     BOOST_CHECK_EXCEPTION((void)acceptor.receive(codec::encode(older)), handshake_refused, is_clear);
