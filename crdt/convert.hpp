@@ -15,18 +15,11 @@
 // New fields start empty, and fields that the result lacks are dropped.
 #pragma once
 
-#include <phoenix/crdt/append_log.hpp>
-#include <phoenix/crdt/boxed_store.hpp>
-#include <phoenix/crdt/composite.hpp>
 #include <phoenix/crdt/core/dot_map.hpp>
 #include <phoenix/crdt/expiring.hpp>
 #include <phoenix/crdt/extreme_register.hpp>
-#include <phoenix/crdt/grow_set.hpp>
-#include <phoenix/crdt/lww_map.hpp>
-#include <phoenix/crdt/record.hpp>
+#include <phoenix/crdt/lww_register.hpp>
 #include <phoenix/crdt/register.hpp>
-#include <phoenix/crdt/sequence.hpp>
-#include <phoenix/crdt/two_phase_set.hpp>
 
 #include <algorithm>
 #include <array>
@@ -38,7 +31,28 @@
 
 namespace phoenix::crdt {
 
+// These are only declared, because every node includes this header.
+enum class lww_bias : std::uint8_t;
+template <std::copyable Entry>
+    requires byte_value<Entry>
+class append_log;
+template <detail::dot_store Store>
+class boxed_store;
+template <map_key Element>
+class grow_set;
+template <map_key Key, register_value Value, lww_bias Bias>
+class lww_map;
+template <std::semiregular Struct>
+class record;
+template <map_key Element>
+class two_phase_set;
+template <class Fields>
+class composite_store;
+
 namespace detail {
+
+template <class Derived, class Value>
+class sequence_state;
 
 template <class Function>
 using signature_of = decltype(std::function(std::declval<Function>()));
@@ -254,7 +268,7 @@ private:
     void fill(sequence_state<To, ToSlot>& to, const sequence_state<From, FromSlot>& from) const {
         to.seen_ = from.seen_;
         to.tree_ = from.tree_;
-        from.tree_.for_each([&](const sequence_span& span) {
+        from.tree_.for_each([&](const auto& span) {
             for (std::uint64_t counter = span.first.counter(); span.live && counter <= span.last();
                  ++counter) {
                 to.values_.insert(span.slot(), counter,

@@ -10,6 +10,11 @@
 
 namespace phoenix::replication::telemetry {
 
+registry::registry(std::function<void(const std::string&)> on_failure) noexcept
+    : on_failure_(std::move(on_failure)) {}
+
+registry::~registry() = default;
+
 template <class Instrument>
 Instrument& registry::add(std::string name, owned_family&& described, label_set labels) {
     const metric_type type = described.type;

@@ -45,11 +45,10 @@ private:
 class registry {
 public:
     /// `on_failure` is called with a description of each failure in collect().
-    explicit registry(std::function<void(const std::string&)> on_failure = {}) noexcept
-        : on_failure_(std::move(on_failure)) {}
-
+    explicit registry(std::function<void(const std::string&)> on_failure = {}) noexcept;
     registry(const registry&) = delete;
     registry& operator=(const registry&) = delete;
+    ~registry();
 
     /// Adds a series, which lives as long as the registry. If one has this name and labels already, returns it.
     /// Throws errc::invalid_options if the name breaks the conventions (metric_names.hpp), or is in use with another

@@ -13,7 +13,7 @@ SCRIPT = Path(__file__).resolve().parents[2] / "scripts/install-dependencies"
 PROGRAMS = {
     "g++": 'case $* in *print-file-name*) echo "$0" ;; *) ! grep "$LACKS" || [ -f installed ] ;; esac',
     "cmake": "echo cmake version 3.31.6",
-    "ninja": "", "patch": "", "python3": "", "flatc": "",
+    "ninja": "", "patch": "", "python3": "", "flatc": "", "pkg-config": "",
     "id": "echo 1000",
     "sudo": ': >asked_for_root; exec "$@"',
     "apt-cache": r'''case $2 in libboost-dev) v=$BOOST ;; libboost1.81-dev) v=$BOOST_181 ;; ccache) v=4 ;; esac

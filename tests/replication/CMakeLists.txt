@@ -1,8 +1,9 @@
-phoenix_boost_tests(replication phoenix::replication OpenSSL::SSL ZLIB::ZLIB phoenix::net_sim)
+phoenix_boost_tests(replication phoenix::replication OpenSSL::SSL ZLIB::ZLIB flatbuffers::headers phoenix::net_sim)
 target_sources(phoenix_tests_replication PRIVATE ../net/test_authority.cpp)
 # A single batch would need too much memory.
 set_target_properties(phoenix_tests_replication PROPERTIES UNITY_BUILD_BATCH_SIZE 56)
-target_link_libraries(phoenix_tests_replication PRIVATE flatbuffers::headers)
+# The time that g++ needs grows faster than the number of instantiations in a batch.
+set_source_files_properties(diff/diff_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 if(PHOENIX_QUICK_SANITIZERS)
   # These tests instantiate all built-in types.
   get_target_property(sources phoenix_tests_replication SOURCES)

@@ -1,7 +1,10 @@
 #include "releases_program.hpp"
 
 #include <phoenix/crdt/convert.hpp>
+#include <phoenix/crdt/grow_set.hpp>
+#include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/memberwise.hpp>
+#include <phoenix/crdt/record.hpp>
 #include <phoenix/replication/agents/agent.hpp>
 #include <phoenix/replication/agents/types.hpp>
 #include <phoenix/replication/agents/version.hpp>

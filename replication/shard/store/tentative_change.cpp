@@ -27,6 +27,14 @@ void undo_logs::add(const stored_object& object, std::uint64_t before, std::span
     kept.changed = object.changed();
 }
 
+void undo_logs::erase(const stored_object& object) noexcept {
+    logs_.erase(object.index());
+}
+
+void undo_logs::clear() noexcept {
+    logs_.clear();
+}
+
 tentative_change::tentative_change(object_store& objects, undo_logs& logs, stored_object& object)
     : objects_(objects), logs_(logs), object_(object) {
     if (const auto kept = logs.logs_.extract(object.index());

@@ -28,9 +28,8 @@ public:
     /// Records that `delta` was joined into an object whose last change had the number `before`.
     void add(const stored_object& object, std::uint64_t before, std::span<const std::byte> delta);
 
-    void erase(const stored_object& object) noexcept { logs_.erase(object.index()); }
-
-    void clear() noexcept { logs_.clear(); }
+    void erase(const stored_object& object) noexcept;
+    void clear() noexcept;
 
 private:
     friend class tentative_change;

@@ -1,6 +1,7 @@
 // Later releases of a program: appended members, conversions, refusals, rollbacks and finalizing.
 #include <phoenix/crdt/conflict/writer_order.hpp>
 #include <phoenix/crdt/convert.hpp>
+#include <phoenix/crdt/lww_map.hpp>
 #include <phoenix/crdt/memberwise.hpp>
 #include <phoenix/net/file.hpp>
 #include <phoenix/net/file_system.hpp>
