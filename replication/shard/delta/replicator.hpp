@@ -95,6 +95,9 @@ public:
 
     [[nodiscard]] std::uint64_t bulk_window() const noexcept override { return options().bulk_window(); }
 
+    /// One page of relayed acks, at 24 bytes for each entry.
+    [[nodiscard]] std::uint64_t control_window() const noexcept override { return 24 * page_entries; }
+
     // --- Local changes.
 
     std::uint64_t close_batch(net::monotonic_time now) { return own_.close(now); }
