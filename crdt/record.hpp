@@ -19,7 +19,7 @@
 // the value of an or_map, and removing that key resets all fields. Fields are serialized in the order of fields().
 //
 // A later release may append fields. An older one cannot join them, so it collects their deltas and passes them on. Its
-// memory grows with each such delta until drop_unknown_fields() (lattice.hpp).
+// memory grows with each such delta until drop_unknown_fields() (lattice.hpp); in a node, until its upgrade.
 #pragma once
 
 #include <phoenix/crdt/bytes.hpp>
