@@ -410,6 +410,8 @@ snapshot_point hosted_group::point() const {
 
 void hosted_group::set_restoring(bool is_restoring) {
     is_restoring_ = is_restoring;
+    // The snapshot may have replaced the entry that raised the version, but not the reports that followed it.
+    version_raised_at_ = std::max(version_raised_at_, core_->log().base());
     core_->set_unfit(is_restoring || !failure_.empty());
     // The snapshot may include pending operations. Proposing them again retrieves their outcomes.
     proposals_.retry();
