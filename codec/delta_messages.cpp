@@ -53,6 +53,11 @@ void check_ack(const ack_columns& columns, const limits& bounds) {
     }
 }
 
+void check_subscription(std::span<const identity> origins, const limits& bounds) {
+    require_at_most("batch_subscription.origins", bounds.peers_max, origins.size());
+    require_ascending("batch_subscription.origins", origins);
+}
+
 [[nodiscard]] std::uint8_t flags_of(const peer_ack& row) noexcept {
     return row.tells_neighbours ? tells_neighbours_flag : 0;
 }
@@ -163,13 +168,18 @@ void decode_trusted(std::span<const std::byte> payload, ack& message) {
     copy_ack(flat, ack_columns_of(flat), message);
 }
 
-frame encode(const batch_prune& message, const limits& bounds) {
-    message_builder out(batch_prune::kind, bounds, 0);
-    return out.finish(wire::CreateBatchPrune(out.flat(), message.origin));
+frame encode(const batch_subscription& message, const limits& bounds) {
+    check_subscription(message.origins, bounds);
+    message_builder out(batch_subscription::kind, bounds, 16 * message.origins.size());
+    const auto origins = out.rows<wire::Identity>(message.origins);
+    return out.finish(wire::CreateBatchSubscription(out.flat(), origins, message.cancels));
 }
 
-batch_prune batch_prune::read(std::span<const std::byte> payload, const limits& bounds) {
-    return {.origin = verified<wire::BatchPrune>(kind, payload, bounds).origin()};
+batch_subscription batch_subscription::read(std::span<const std::byte> payload, const limits& bounds) {
+    const auto& flat = verified<wire::BatchSubscription>(kind, payload, bounds);
+    const auto origins = rows<identity>("batch_subscription.origins", flat.origins());
+    check_subscription(origins, bounds);
+    return {.origins = owned(origins), .cancels = flat.cancels()};
 }
 
 frame encode(const batch_ack& message, const limits& bounds) {

@@ -58,15 +58,17 @@ struct ack {
     friend bool operator==(const ack&, const ack&) = default;
 };
 
-/// Tells the receiver that the sender gets the batches of a node sooner from another peer.
-struct batch_prune {
-    static constexpr frame_kind kind = frame_kind::batch_prune;
+/// Asks the receiver to send the batches of some origins from now on, or to stop. A new link carries only the batches
+/// of its two ends.
+struct batch_subscription {
+    static constexpr frame_kind kind = frame_kind::batch_subscription;
 
-    /// The id of the node that makes these batches.
-    std::uint64_t origin = 0;
+    /// Ascending, each once; at most limits::peers_max.
+    std::vector<identity> origins;
+    bool cancels = false;
 
-    [[nodiscard]] static batch_prune read(std::span<const std::byte> payload, const limits& bounds);
-    friend bool operator==(const batch_prune&, const batch_prune&) = default;
+    [[nodiscard]] static batch_subscription read(std::span<const std::byte> payload, const limits& bounds);
+    friend bool operator==(const batch_subscription&, const batch_subscription&) = default;
 };
 
 /// Acknowledges progress within a batch that arrives in parts, or within an atomic batch (batches that become visible
@@ -236,7 +238,7 @@ struct watermark {
 };
 
 [[nodiscard]] frame encode(const ack& message, const limits& bounds = {});
-[[nodiscard]] frame encode(const batch_prune& message, const limits& bounds = {});
+[[nodiscard]] frame encode(const batch_subscription& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const batch_ack& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const barrier& message, const limits& bounds = {});
 [[nodiscard]] frame encode(const watermark& message, const limits& bounds = {});

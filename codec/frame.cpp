@@ -84,7 +84,7 @@ constexpr kind_traits known_kinds[] = {
     {frame_kind::short_envelope, "short_envelope", lane::control, payload_form::compressed},
     {frame_kind::rpc_value, "rpc_value", lane::bulk},
     {frame_kind::compact_ack, "compact_ack", lane::control, payload_form::compressed},
-    {frame_kind::batch_prune, "batch_prune", lane::control},
+    {frame_kind::batch_subscription, "batch_subscription", lane::control},
     {frame_kind::cache_request, "cache_request", lane::bulk},
     {frame_kind::cache_reply, "cache_reply", lane::bulk},
     {frame_kind::cache_revocation, "cache_revocation", lane::bulk},

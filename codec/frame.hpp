@@ -92,7 +92,7 @@ enum class frame_kind : std::uint8_t {
     short_envelope = 174,
     rpc_value = 175,
     compact_ack = 176,
-    batch_prune = 177,
+    batch_subscription = 177,
     cache_request = 178,
     cache_reply = 179,
     cache_revocation = 180,

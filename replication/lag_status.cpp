@@ -8,8 +8,8 @@ std::string_view to_string(lag_reason reason) noexcept {
         return "idle";
     case lag_reason::awaiting_ack:
         return "awaiting_ack";
-    case lag_reason::forward_delay:
-        return "forward_delay";
+    case lag_reason::other_source:
+        return "other_source";
     case lag_reason::pacing:
         return "pacing";
     case lag_reason::receiving_transfer:

@@ -285,6 +285,14 @@ net::task<result<>> node::until_durable() {
     return impl_->data().until_durable();
 }
 
+bool node::is_throttled() const noexcept {
+    return impl_->data().is_throttled();
+}
+
+net::task<> node::throttle() {
+    return impl_->data().throttle();
+}
+
 bool node::is_disk_behind() const noexcept {
     return impl_->data().is_disk_behind();
 }

@@ -476,6 +476,13 @@ public:
     /// the backlog exceeds journal_options::backlog_bytes_max, all changes are refused until the next snapshot.
     [[nodiscard]] bool is_disk_behind() const noexcept;
 
+    /// True while a linked peer is further behind this node's writes than delta_options::lag_max allows.
+    [[nodiscard]] bool is_throttled() const noexcept;
+
+    /// Waits until is_throttled() is false. Writers that await this between their writes keep the peers' lag near
+    /// delta_options::lag_max. Returns at once without that option.
+    [[nodiscard]] net::task<> throttle();
+
     /// Compares all objects with those of the linked peers, and repairs differences, without waiting for the next
     /// repair_options::interval. node_status::convergence shows the result within a few seconds.
     void repair_now();

@@ -164,7 +164,11 @@ void client_server::send_results(net::monotonic_time now, link_id id, client_lin
         }
         const bool is_visible =
             each->changes == 0 || !link.subscribed || (link.stream && link.stream->covers(each->changes));
-        if (each->check || !is_visible) {
+        const bool is_throttled = host_.is_throttled() && now < each->deadline;
+        if (is_throttled) {
+            timeout_due_ = std::min(timeout_due_, each->deadline);
+        }
+        if (each->check || !is_visible || is_throttled) {
             ++each;
             continue;
         }

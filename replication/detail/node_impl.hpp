@@ -200,6 +200,8 @@ private:
         return shard_.is_current() && !is_non_member_;
     }
 
+    [[nodiscard]] bool is_throttled() const noexcept override { return shard_.is_throttled(); }
+
     [[nodiscard]] level_check watch_level(const object_type& type, consistency_level wanted) override {
         return shard_.watch_level(type, wanted);
     }

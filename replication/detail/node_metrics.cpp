@@ -69,8 +69,8 @@ void write_delta(metric_writer& out, const node_status& status) {
     batches.add({{"event", "joined"}}, counted.batches_joined);
     batches.add({{"event", "redundant"}}, counted.batches_redundant);
     batches.add({{"event", "evicted"}}, status.evicted_batches);
-    out.counter("phoenix_delta_prunes_total", "Requests to a peer to delay batches that had arrived twice.")
-        .add(counted.prunes_sent);
+    out.counter("phoenix_delta_source_switches_total", "Times that a late source of batches was replaced.")
+        .add(counted.source_switches);
     out.gauge("phoenix_delta_logged_batches", "Batches in the log.").add(status.buffered_batches);
     auto transfers =
         out.counter("phoenix_delta_transfers_total",

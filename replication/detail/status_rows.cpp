@@ -182,7 +182,6 @@ void add_backlog(lag_status& lag, net::monotonic_time now, const batch_log& log,
         {delta.has_unsendable_changes(), lag_reason::change_too_large},
         {delta.incoming().is_active_from(link.peer), lag_reason::receiving_transfer},
         {delta.has_open_batch(), lag_reason::pacing},
-        {link.sender.has_unsent(), lag_reason::forward_delay},
         {!link.sender.window().empty(), lag_reason::awaiting_ack},
     };
     for (const auto& [applies, reason] : by_priority) {
@@ -255,6 +254,9 @@ lag_status lag_of_link(net::monotonic_time now, const replicator& delta, const r
         if (origin != link.peer.peer) {
             add_backlog(lag, now, delta.log(), origin, has.at(origin), number);
         }
+    }
+    if (lag.reason == lag_reason::idle && lag.batches > 0) {
+        lag.reason = lag_reason::other_source;
     }
     return lag;
 }

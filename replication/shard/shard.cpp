@@ -1,5 +1,6 @@
 #include <phoenix/replication/shard/shard.hpp>
 
+#include <phoenix/net/turn_budget.hpp>
 #include <phoenix/replication/core/error.hpp>
 #include <phoenix/replication/core/identity.hpp>
 #include <phoenix/replication/transport/protocol_host.hpp>
@@ -17,7 +18,7 @@ shard::shard(const context& given, const crdt::replica_id& self, const shard_opt
       objects_(given.types, self, options.store), delta_(objects_, members_.list(), options.delta),
       repair_(objects_, progress(), options.repair, options.delta.frames, options.repair_key,
               options.client_bytes_max / 2),
-      durable_(objects_.self(), guard(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
+      durable_(objects_.self(), delta_.acks(), options.delta.frames), tokens_(loop_, delta_, options.cluster),
       life_(delta_.acks(), options.life),
       gc_({objects_, delta_, barriers_, members_, options.gc, options.memory_max,
            [this] { return repair_.is_busy() || (disk_ && disk_->is_writing_snapshot()); },
@@ -118,6 +119,9 @@ void shard::advance() {
     writes_.update();
     reads_.update();
     tokens_.update();
+    if (!is_throttled()) {
+        unthrottled_.set();
+    }
 }
 
 void shard::frame_received(link_id link, const crdt::replica_id& peer, codec::frame_kind kind) {
@@ -210,6 +214,9 @@ void shard::advance_life() {
         // The peers send a stale node nothing before it has dropped its state.
         life_.record_progress(0);
     }
+    if (!life_.take_turn(loop_.now())) {
+        return;
+    }
     const bool was_blocked = life_.is_blocked();
     const std::string obstacle = host_.loading_obstacle();
     if (life_.advance(loop_.now(), host_.expected_peers(), !obstacle.empty())) {
@@ -291,6 +298,7 @@ net::task<> shard::finish() {
 }
 
 void shard::close() noexcept {
+    unthrottled_.set();
     has_loaded_.set();
     tracing_.stop();
     if (disk_) {
@@ -452,6 +460,17 @@ causal_token shard::token() {
     return tokens_.issue();
 }
 
+net::task<> shard::throttle() {
+    if (delta_.has_uncounted_lag()) {
+        work_.set();
+        co_await net::next_turn();
+    }
+    while (is_throttled()) {
+        unthrottled_.reset();
+        co_await unthrottled_.wait();
+    }
+}
+
 net::task<result<>> shard::until_durable() {
     if (!disk_) {
         throw_error(errc::invalid_options,
@@ -471,6 +490,9 @@ std::function<std::optional<acknowledgements>()> shard::watch_level(const object
     write_mark written = mark();
     written.type = type.id();
     writes_.request_sync(written, wanted);
+    if (!wanted.is_local()) {
+        delta_.acks().await(loop_.now(), delta_.covered());
+    }
     if (needs_disk) {
         writes_.request_sync(written, consistency_level::local.durable());
     }

@@ -167,6 +167,11 @@ public:
 
     [[nodiscard]] bool is_disk_behind() const noexcept { return disk_ && disk_->is_behind(); }
 
+    [[nodiscard]] bool is_throttled() const noexcept {
+        return delta_.is_throttled() && !objects_.is_frozen();
+    }
+
+    [[nodiscard]] net::task<> throttle();
     [[nodiscard]] net::task<result<transfer_status>> request_full_sync(node_id peer);
     [[nodiscard]] std::vector<logged_update> recent_updates(std::size_t count) const;
 
@@ -265,6 +270,7 @@ private:
     read_tracker reads_{loop_, delta_, barriers_, quorum_, work_};
     update_log updates_;
     net::event batch_filled_;
+    net::event unthrottled_;
     /// Set when the shard has finished loading, or when it begins to stop while still loading.
     net::event has_loaded_;
     net::event is_over_;

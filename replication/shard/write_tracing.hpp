@@ -56,7 +56,7 @@ private:
 
     [[nodiscard]] bool is_held_by_all(const crdt::replica_id& origin,
                                       std::uint64_t number) const noexcept override {
-        return delta_.acks().is_held_by_all(origin, number);
+        return delta_.acks().held_by_all(origin) >= number;
     }
 
     [[nodiscard]] net::monotonic_time now() const noexcept override { return loop_.backend().now(); }

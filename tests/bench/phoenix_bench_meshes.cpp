@@ -196,7 +196,6 @@ int main(int count, char** words) try {
         }
         if (name == "--report-interval") {
             delta.acks.interval = std::chrono::milliseconds(std::stoul(value));
-            delta.forward_delay = delta.acks.interval * 5 / 2;
             return true;
         }
         only = std::move(value);

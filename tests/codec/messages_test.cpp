@@ -55,7 +55,7 @@ BOOST_AUTO_TEST_CASE(every_message_survives_encoding_and_decoding) {
     expect_same_after_decoding<durable_batches>(from);
     expect_same_after_decoding<sync_request>(from);
     expect_same_after_decoding<clock_readings>(from);
-    expect_same_after_decoding<batch_prune>(from);
+    expect_same_after_decoding<batch_subscription>(from);
     expect_same_after_decoding<raft_member_list>(from);
     expect_same_after_decoding<list_status>(from);
     expect_same_after_decoding<list_request>(from);
@@ -292,7 +292,7 @@ BOOST_AUTO_TEST_CASE(kinds_have_the_numbers_of_the_specification) {
     BOOST_TEST(static_cast<int>(frame_kind::placement_copies) == 170);
     BOOST_TEST(static_cast<int>(frame_kind::placement_reply) == 173);
     BOOST_TEST(static_cast<int>(frame_kind::compact_ack) == 176);
-    BOOST_TEST(static_cast<int>(frame_kind::batch_prune) == 177);
+    BOOST_TEST(static_cast<int>(frame_kind::batch_subscription) == 177);
     BOOST_TEST(static_cast<int>(frame_kind::cache_request) == 178);
     BOOST_TEST(static_cast<int>(frame_kind::cache_promise) == 181);
     BOOST_TEST(static_cast<int>(frame_kind::field_schema) == 182);

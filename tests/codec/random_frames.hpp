@@ -216,8 +216,12 @@ inline durable_batches some(random_frames& from) {
 }
 
 template <>
-inline batch_prune some(random_frames& from) {
-    return {from.number()};
+inline batch_subscription some(random_frames& from) {
+    batch_subscription made{.origins = {}, .cancels = from.below(2) == 0};
+    for (const vector_entry& each : from.some_vector()) {
+        made.origins.push_back(each.origin);
+    }
+    return made;
 }
 
 template <>

@@ -139,8 +139,8 @@ inline void copy_entries(entries_writer& to, const entries_view& from) {
         return encode(decode<transfer_cancel>(payload, reading), writing);
     case frame_kind::ack_request:
         return encode(decode<ack_request>(payload, reading), writing);
-    case frame_kind::batch_prune:
-        return encode(decode<batch_prune>(payload, reading), writing);
+    case frame_kind::batch_subscription:
+        return encode(decode<batch_subscription>(payload, reading), writing);
     case frame_kind::batch_ack:
         return encode(decode<batch_ack>(payload, reading), writing);
     case frame_kind::members:

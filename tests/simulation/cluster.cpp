@@ -80,6 +80,10 @@ cluster_shape cluster_shape::drawn_from(net::sim::random_source& random) {
         drawn.delta.window_bytes = frame * random.between(1, 20);
         drawn.delta.transfer_window_bytes = frame * random.between(1, 20);
     }
+    if (random.below(3) == 0) {
+        // These few nodes then report in turns, as those of a large cluster do.
+        drawn.delta.acks.links_per_turn = random.between(1, 2);
+    }
     if (random.below(4) == 0) {
         drawn.delta.batch_interval_max = 0ns;
     }

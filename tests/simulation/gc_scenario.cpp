@@ -67,7 +67,7 @@ public:
         } else if (event >= 6 && !chosen.is_away && count(&machine::is_away) + 3 <= machines_.size()) {
             send_away(chosen, event == 9 && is_full_mesh());
         }
-        if (shape_.delta.forward_delay > 1s) {
+        if (shape_.delta.switch_delay > 1s) {
             delay_burst();
         }
         world_.run_for(std::chrono::milliseconds(random_.between(20, 1'500)));
@@ -387,7 +387,7 @@ private:
         // These limits delay batches: reports overtake them, and a removal often arrives before the matching addition.
         shape.delta.window_bytes = shape.delta.frames.frame_bytes_max = 1024;
         shape.delta.frames.key_bytes_max = 64;
-        shape.delta.forward_delay = 1100ms;
+        shape.delta.switch_delay = 1100ms;
     }
     if (random.below(3) == 0) {
         shape.repair.interval = 2s;

@@ -6,6 +6,7 @@ namespace phoenix::simulation {
 
 [[nodiscard]] net::sim::outcome run_delta(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_transfer(const net::sim::run_options& options);
+[[nodiscard]] net::sim::outcome run_networks(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_relay(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_relay_tls(const net::sim::run_options& options);
 [[nodiscard]] net::sim::outcome run_buggy_member(const net::sim::run_options& options);

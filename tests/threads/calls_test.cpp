@@ -256,6 +256,21 @@ BOOST_AUTO_TEST_CASE(all_calls_are_answered_if_one_of_them_stops_the_loop) {
     BOOST_TEST(answers == 200);
 }
 
+BOOST_AUTO_TEST_CASE(queued_writes_wait_while_a_peer_exceeds_the_limit_on_lag) {
+    node_thread first(options_of(1), quiet());
+    first.wait_until_caught_up();
+    node_options options = options_beside(first);
+    options.delta.lag_max = 1ms;
+    options.delta.stall_max = 1min;
+    node_thread second(options, quiet());
+    second.wait_until_caught_up();
+    {
+        const blockade blocked(first);
+        BOOST_TEST(eventually([&] { return put(second, "key", "value") && !second.flush(300ms); }));
+    }
+    BOOST_TEST(static_cast<bool>(second.flush(1min)));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace phoenix::replication::testing

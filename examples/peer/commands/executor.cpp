@@ -556,6 +556,7 @@ outcome executor::run(client_state& client, const command& what, std::span<const
         const replication::operation_label label(updates_, what.name);
         what.handler(under_way);
         // A refused command needs no commit, since its handler throws before changing anything. It does not get here.
+        client.has_unanswered_write = client.has_unanswered_write || what.has(command_flag::write);
         client.needs_commit = client.needs_commit || what.has(command_flag::write);
         if (under_way.then.what == outcome::kind::pause) {
             client.reply_begin = begin;

@@ -121,6 +121,8 @@ struct client_state {
     bool needs_barrier = false;
     /// True if the client has written since its last replies were sent.
     bool needs_commit = false;
+    /// True if the reply to a write is still to be sent. It waits while the node is throttled (--lag-max).
+    bool has_unanswered_write = false;
     /// The requests queued since MULTI; null outside a block.
     std::unique_ptr<transaction> block;
     bool runs_block = false;

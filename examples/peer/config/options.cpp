@@ -174,6 +174,8 @@ phoenix::replication::node_options peer_options::to_node_options() const {
     options.gc.on_absence = on_absence;
     options.updates_kept = updates_kept;
     options.recording = recording;
+    options.delta.lag_max = lag_max;
+    options.delta.transfer_after = transfer_after;
     if (delta_buffer_bytes > 0) {
         options.delta.buffer_bytes_max = delta_buffer_bytes;
     }
@@ -302,6 +304,16 @@ parsed_options parse_options(int argc, char** argv) {
     bind_number(app, "--delta-buffer-bytes", made.delta_buffer_bytes,
                 "Maximum size of the changes that are kept to be sent to peers, at least 1048576; 0 for "
                 "the library's default")
+        ->capture_default_str();
+    bind_number(app, "--lag-max", made.lag_max,
+                "Milliseconds by which a linked peer may fall behind before the replies to writes wait for "
+                "it. 0 for no limit",
+                whole_number{0, 1'000'000'000})
+        ->capture_default_str();
+    bind_number(app, "--transfer-after", made.transfer_after,
+                "Milliseconds after which a slow peer gets the changed keys instead of each change, if they "
+                "are smaller",
+                whole_number{0, 1'000'000'000})
         ->capture_default_str();
     CLI::Option* const record =
         app.add_option("--record", made.recording.path,

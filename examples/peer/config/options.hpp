@@ -45,8 +45,10 @@ struct peer_options {
     phoenix::net::log_level log = phoenix::net::log_level::info;
     bool logs_json = false;
     phoenix::replication::link_compression compression = phoenix::replication::link_compression::automatic;
-    std::size_t delta_buffer_bytes = 0; ///< 0: the library's default
-    std::size_t memory_max = 0;         ///< 0: no limit
+    std::size_t delta_buffer_bytes = 0;   ///< 0: the library's default
+    std::size_t memory_max = 0;           ///< 0: no limit
+    std::chrono::milliseconds lag_max{0}; ///< 0: no limit
+    std::chrono::milliseconds transfer_after{1000};
     std::size_t updates_kept = 1000;
     phoenix::replication::recording_options recording;
     std::chrono::seconds repair_interval{30};

@@ -645,6 +645,9 @@ net::task<bool> connection::flush() {
         state_.needs_commit = false;
         co_await commit_within(behind_pause_max);
     }
+    if (std::exchange(state_.has_unanswered_write, false) && all_.node.is_throttled()) [[unlikely]] {
+        co_await watching_presence(all_.node.throttle());
+    }
     slice_ += reply_.size() / bytes_a_unit;
     if (empty() && peer_.queued_bytes() + reply_.size() <= queued_bytes_max) {
         for (std::string_view rest = reply_.bytes(); !rest.empty();) {

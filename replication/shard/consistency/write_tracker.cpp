@@ -44,6 +44,9 @@ net::task<result<acknowledgements>> write_tracker::until_acknowledged(write_mark
     const net::monotonic_time began = loop_.now();
     const net::monotonic_time deadline = net::later(began, timeout);
     request_sync(mark, wanted);
+    if (!wanted.is_local()) {
+        delta_.acks().await(began, received);
+    }
     for (bool has_time = true;;) {
         acknowledgements found = acknowledged(mark, wanted, received);
         if (wanted.is_met_by(found) || !has_time || deadline <= loop_.now()) {

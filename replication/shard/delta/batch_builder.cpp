@@ -86,6 +86,9 @@ std::uint64_t batch_builder::close(net::monotonic_time now) {
     open_since_ = net::no_deadline;
     check();
     const std::uint64_t last = context_.joined.vector.at(context_.objects.self());
+    if (run.must_be_atomic && run.all.size() > 1) {
+        context_.kept_together.advance(context_.objects.self(), last);
+    }
     if (context_.listener != nullptr) [[unlikely]] {
         context_.listener->batch_closed(context_.objects.self(), last, set_aside_);
     }

@@ -99,22 +99,8 @@ bool batch_receiver::is_new(net::monotonic_time now, const codec::batch_head& he
     sender_.apply_peer_vector(now, has);
     if (head.last <= joined) {
         ++context_.counters.batches_redundant;
-        prune_sender(now, origin, head.last);
     }
     return head.last > joined;
-}
-
-void batch_receiver::prune_sender(net::monotonic_time now, const crdt::replica_id& origin,
-                                  std::uint64_t duplicate) {
-    const logged_batch* const first = context_.joined.log.find(origin, duplicate);
-    // If the origin delivers its batches itself, the other peers already delay them.
-    if (first == nullptr || first->from_node == origin.node || from_.peer.node == origin.node) {
-        return;
-    }
-    if (context_.tree.should_prune(now, origin.node, first->from_node, from_.peer.node)) {
-        context_.out.send(from_.id, codec::encode(codec::batch_prune{origin.node}, context_.lowest));
-        ++context_.counters.prunes_sent;
-    }
 }
 
 void batch_receiver::cover_partly_joined(net::monotonic_time now, const codec::batch_head& head,
@@ -138,6 +124,12 @@ void batch_receiver::log(net::monotonic_time now, const codec::batch_head& head,
                                     std::move(large), changes, is_stamp_refused});
     ++context_.counters.batches_joined;
     context_.acks.schedule(net::later(now, context_.options.acks.interval));
+    if (head.first != head.last) [[unlikely]] {
+        context_.kept_together.advance(origin, head.last);
+    }
+    if (head.first == 1) [[unlikely]] {
+        context_.acks.announce_origin(now, origin);
+    }
     if (origin != from_.peer) {
         // Report at once: writers on the origin may be waiting, but the origin cannot request this ack directly.
         context_.acks.schedule(now, origin);

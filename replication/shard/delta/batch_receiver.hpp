@@ -75,8 +75,6 @@ private:
 
     /// Records that the peer has the batch. Returns true if this node lacks it.
     [[nodiscard]] bool is_new(net::monotonic_time now, const codec::batch_head& head);
-    /// Tells the peer to delay the batches of `origin`, unless that peer is this node's parent (forwarding_tree.hpp).
-    void prune_sender(net::monotonic_time now, const crdt::replica_id& origin, std::uint64_t duplicate);
     /// Like is_new(), for a batch that may belong to an atomic batch.
     [[nodiscard]] bool begin_batch(net::monotonic_time now, const codec::batch_head& head);
     /// Calls `feed(batch_joiner&)`. Returns the number of changes; nothing if the batch must not be logged.

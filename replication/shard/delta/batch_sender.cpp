@@ -19,6 +19,9 @@ namespace {
 /// An ack costs little compared with joining this many bytes.
 constexpr std::uint64_t unrequested_bytes_max = 16UL * 1024;
 
+/// The window of a link that is new, idle or very slow.
+constexpr std::uint64_t send_window_bytes_min = 128UL * 1024;
+
 } // namespace
 
 batch_sender::batch_sender(delta_context& context, peer_link& to, std::uint64_t window_bytes,
@@ -28,18 +31,19 @@ batch_sender::batch_sender(delta_context& context, peer_link& to, std::uint64_t 
       accepted_(lowered(context.options.frames, capabilities)),
       readable_(context.objects, capabilities.types) {}
 
-void batch_sender::find_unsent() {
-    context_.joined.vector.visit_changes(unsent_revision_,
-                                         [&](const crdt::replica_id& origin, std::uint64_t) {
-                                             if (origin == to_.peer) {
-                                                 return;
-                                             }
-                                             const auto index = std::ranges::lower_bound(unsent_, origin);
-                                             if (index == unsent_.end() || *index != origin) {
-                                                 unsent_.insert(index, origin);
-                                             }
-                                         });
-    unsent_revision_ = context_.joined.vector.revision();
+std::uint64_t batch_sender::window_limit() const noexcept {
+    return std::min(window_bytes_max_, std::max(send_window_bytes_min, rate_.recent_bytes()));
+}
+
+batch_log::tail batch_sender::backlog() const {
+    batch_log::tail all{.oldest = net::no_deadline};
+    for (const crdt::replica_id& origin : unsent_) {
+        if (const auto waiting = context_.joined.log.after(origin, sent_.at(origin))) {
+            all = {all.bytes + waiting->bytes, std::min(all.oldest, waiting->oldest),
+                   all.changes + waiting->changes};
+        }
+    }
+    return all;
 }
 
 net::monotonic_time batch_sender::serve(net::monotonic_time now) {
@@ -47,13 +51,16 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
         send_parts();
         return !large_ || has_room_for_part() ? now : net::no_deadline;
     }
-    if (unsent_revision_ == context_.joined.vector.revision() && next_due_ > now && !to_.lacks_watermark &&
-        !to_.has_further_watermark) {
-        return next_due_;
+    const crdt::replica_id& self = context_.objects.self();
+    if (const std::uint64_t own = context_.joined.vector.at(self); wants_own_ && own != last_own_) {
+        offer(self);
+        last_own_ = own;
+    }
+    if (is_checked_ && !to_.lacks_watermark && !to_.has_further_watermark) {
+        return net::no_deadline;
     }
     // Reset first, so that the next call does not return early if this call throws.
-    next_due_ = {};
-    find_unsent();
+    is_checked_ = false;
     net::monotonic_time due = net::no_deadline;
     // A peer that lacks a watermark gets no batches, since they could hold data that was removed and then forgotten.
     is_peer_behind_ = to_.lacks_watermark;
@@ -64,7 +71,7 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
     for (const bool is_later : {true, false}) {
         for (const crdt::replica_id& origin : unsent_) {
             if (has_room && !to_.lacks_watermark && (served_last < origin) == is_later) {
-                has_room = send_batches_of(now, origin, due);
+                has_room = send_batches_of(now, origin);
             }
         }
     }
@@ -79,13 +86,12 @@ net::monotonic_time batch_sender::serve(net::monotonic_time now) {
     std::erase_if(unsent_, [&](const crdt::replica_id& origin) {
         return context_.joined.vector.at(origin) <= sent_.at(origin);
     });
-    next_due_ = due;
+    is_checked_ = due == net::no_deadline && !to_.lacks_watermark;
     check();
     return due;
 }
 
-bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_id& origin,
-                                   net::monotonic_time& due) {
+bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_id& origin) {
     const std::uint64_t last = context_.joined.vector.at(origin);
     std::uint64_t next = sent_.at(origin) + 1;
     while (next <= last) {
@@ -93,15 +99,11 @@ bool batch_sender::send_batches_of(net::monotonic_time now, const crdt::replica_
         if (batch == nullptr && to_.has_further_watermark) [[unlikely]] {
             batch = context_.unsent.find_batch(origin, next);
         }
-        if (batch == nullptr) {
+        if (batch == nullptr || next <= skipped_.at(origin)) {
             is_peer_behind_ = true;
             return true;
         }
-        if (const net::monotonic_time when = earliest(origin, *batch); when > now) {
-            due = std::min(due, when);
-            return true;
-        }
-        if (!window_.empty() && window_.bytes() + batch->bytes > window_bytes_max_) {
+        if (!window_.empty() && window_.bytes() + batch->bytes > window_limit()) {
             return false;
         }
         if (is_damaged(now, *batch) || !is_accepted(*batch)) {
@@ -136,14 +138,10 @@ void batch_sender::send(net::monotonic_time now, const crdt::replica_id& origin,
     window_.sent(origin, batch.last, batch.bytes);
     unrequested_bytes_ += batch.bytes;
     sent_.advance(origin, batch.last);
-    if (!pruned_.empty()) [[unlikely]] {
-        // The peer's parent has not delivered this batch in time, so this link replaces it.
-        pruned_.erase(origin.node);
-    }
     served_last_ = origin;
-    if (to_.awaits_ack) {
+    if (!to_.delivered.empty()) {
         // Send an acknowledgement together with this batch, so that the peer need not delay its own next batch.
-        to_.is_acknowledgement_due = true;
+        to_.receipt_due = now;
     }
     ++context_.counters.batches_sent;
 }
@@ -178,17 +176,6 @@ void batch_sender::request_ack_if_due(bool has_room) {
         unrequested_bytes_ = 0;
     }
     is_ack_wanted_ = is_ack_wanted_ && (!has_room || is_peer_behind_);
-}
-
-net::monotonic_time batch_sender::earliest(const crdt::replica_id& origin, const logged_batch& batch) const {
-    if (batch.from_node == context_.objects.self().node) {
-        return batch.arrived;
-    }
-    const known_peer* const peer = context_.acks.peers().find(to_.peer);
-    const bool comes_anyway =
-        pruned_.contains(origin.node) ||
-        (peer != nullptr && (peer->is_neighbour(origin.node) || peer->is_neighbour(batch.from_node)));
-    return comes_anyway ? net::later(batch.arrived, context_.options.forward_delay) : batch.arrived;
 }
 
 bool batch_sender::is_damaged(net::monotonic_time now, const logged_batch& batch) const {
@@ -255,7 +242,9 @@ void batch_sender::apply_peer_vector(net::monotonic_time now, const crdt::versio
     for (const auto& [origin, number] : reported) {
         sent_.advance(origin, number);
     }
-    if (window_.confirm(reported)) {
+    if (const std::size_t before = window_.bytes(); window_.confirm(reported)) {
+        rate_.advance(now, to_.round_trip);
+        rate_.add(before - window_.bytes());
         progress_ = now;
         unrequested_bytes_ = std::min(unrequested_bytes_, window_.bytes());
     }
@@ -263,10 +252,26 @@ void batch_sender::apply_peer_vector(net::monotonic_time now, const crdt::versio
     check();
 }
 
-void batch_sender::prune(node_id origin) {
-    if (context_.acks.peers().find(origin) != nullptr) {
-        pruned_.insert(origin);
+void batch_sender::subscribe(const codec::batch_subscription& message) {
+    for (const codec::identity& each : message.origins) {
+        const crdt::replica_id origin = from_wire(each);
+        if (origin == context_.objects.self()) {
+            wants_own_ = !message.cancels;
+        } else if (origin == to_.peer || context_.joined.vector.at(origin) == 0) {
+            continue;
+        } else if (message.cancels) {
+            context_.subscribers[origin].erase(to_.id);
+        } else {
+            context_.subscribers[origin].insert(to_.id);
+        }
+        if (message.cancels) {
+            std::erase(unsent_, origin);
+        } else {
+            offer(origin);
+        }
     }
+    // The peer may be loading, or a writer may wait for these batches.
+    request_ack();
 }
 
 void batch_sender::acknowledge_parts(net::monotonic_time now, std::uint64_t parts) {

@@ -4,10 +4,9 @@
 //   const net::monotonic_time due = sender.serve(now);  // at the end of each turn
 //   sender.apply_peer_vector(now, reported);            // the peer has reported these batches
 //
-// Each batch is sent at most once on a link, and never to its origin (the node that made it) or to the node that
-// delivered it. A peer that is linked to one of these two nodes probably gets the batch from that node. Such a peer is
-// sent the batch only after a delay, and only if it has not reported the batch by then. The same holds for origins
-// that the peer has pruned (forwarding_tree.hpp).
+// The peer gets the batches of this process unless it has cancelled them, and those of other origins only if it has
+// subscribed to them (source_selector.hpp). Each batch is sent at most once on a link, and never to its origin or to
+// the node that delivered it.
 //
 // An acknowledgement costs about as much as a small batch, so the peer delays its acks. The sender requests an
 // immediate ack if a caller waits for one, or if many bytes are unacknowledged. The ACK frequency extension of QUIC
@@ -17,6 +16,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
+#include <phoenix/replication/shard/delta/delivery_rate.hpp>
 #include <phoenix/replication/shard/delta/delta_context.hpp>
 #include <phoenix/replication/shard/delta/large_batch.hpp>
 #include <phoenix/replication/shard/delta/readable_types.hpp>
@@ -26,7 +26,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
-#include <set>
 #include <vector>
 
 namespace phoenix::replication {
@@ -44,8 +43,23 @@ public:
     /// Records that the peer has joined these batches. They are not sent any more, and leave the send window.
     void apply_peer_vector(net::monotonic_time now, const crdt::version_vector& reported);
 
-    /// Delays the batches of the node `origin`, until one of them has to be sent after all. Ignores an unknown node.
-    void prune(node_id origin);
+    /// Begins or ends subscriptions of the peer. Ignores origins of which this node has no batch.
+    void subscribe(const codec::batch_subscription& message);
+
+    /// Records that this node has new batches of another origin, to which the peer has subscribed.
+    void offer(const crdt::replica_id& origin) {
+        insert_sorted(unsent_, origin);
+        recheck();
+    }
+
+    /// Describes the logged batches that wait for room in the window.
+    [[nodiscard]] batch_log::tail backlog() const;
+
+    /// Treats these batches as evicted, so that the peer needs a state transfer. Replaces the earlier ones.
+    void skip(crdt::version_vector batches) noexcept {
+        skipped_ = std::move(batches);
+        recheck();
+    }
 
     /// Makes serve() request an ack as soon as it has sent all batches that are due.
     void request_ack() noexcept {
@@ -57,9 +71,9 @@ public:
     [[nodiscard]] bool awaits_ack() const noexcept { return window_.bytes() > unrequested_bytes_ || large_; }
 
     /// Makes the next serve() check all batches again.
-    void recheck() noexcept { next_due_ = {}; }
+    void recheck() noexcept { is_checked_ = false; }
 
-    /// True if the peer lacks a batch that cannot be sent: the batch was evicted, is covered by a watermark
+    /// True if the peer lacks a batch that cannot be sent: the batch was evicted or skipped, is covered by a watermark
     /// (shard/progress/watermarks.hpp), exceeds the peer's limits, or uses a version of a type that the peer cannot
     /// read.
     [[nodiscard]] bool is_peer_behind() const noexcept { return is_peer_behind_; }
@@ -70,14 +84,16 @@ public:
 
     [[nodiscard]] const send_window& window() const noexcept { return window_; }
 
-    /// The limit on window().bytes().
+    /// The present limit on window().bytes(), which follows the rate of the link.
+    [[nodiscard]] std::uint64_t window_limit() const noexcept;
+
+    /// The highest value of window_limit().
     [[nodiscard]] std::uint64_t window_bytes_max() const noexcept { return window_bytes_max_; }
 
     /// True if the last serve() stopped at a batch that did not fit into the window.
     [[nodiscard]] bool is_window_full() const noexcept { return is_window_full_; }
 
-    /// True if the last serve() has left batches unsent, for any reason.
-    [[nodiscard]] bool has_unsent() const noexcept { return !unsent_.empty(); }
+    [[nodiscard]] const delivery_rate& rate() const noexcept { return rate_; }
 
     [[nodiscard]] const readable_types& readable() const noexcept { return readable_; }
 
@@ -87,18 +103,13 @@ public:
     void set_progress(net::monotonic_time now) noexcept { progress_ = now; }
 
 private:
-    void find_unsent();
-    /// Sends batches of one origin. Returns false if the window is full, or if a large batch was begun. If a batch
-    /// must wait, lowers `due` to its send time.
-    [[nodiscard]] bool send_batches_of(net::monotonic_time now, const crdt::replica_id& origin,
-                                       net::monotonic_time& due);
+    /// Sends batches of one origin. Returns false if the window is full, or if a large batch was begun.
+    [[nodiscard]] bool send_batches_of(net::monotonic_time now, const crdt::replica_id& origin);
     void send(net::monotonic_time now, const crdt::replica_id& origin, const logged_batch& batch);
     /// Sends more frames of `large_` if the peer has acknowledged enough. Resets `large_` after its last frame.
     void send_parts();
     [[nodiscard]] bool has_room_for_part() const noexcept;
     void request_ack_if_due(bool has_room);
-    [[nodiscard]] net::monotonic_time earliest(const crdt::replica_id& origin,
-                                               const logged_batch& batch) const;
     /// True if the frames no longer match their checksums. The peer would refuse such frames on every attempt.
     [[nodiscard]] bool is_damaged(net::monotonic_time now, const logged_batch& batch) const;
     [[nodiscard]] bool is_accepted(const logged_batch& batch) const;
@@ -116,12 +127,13 @@ private:
     crdt::version_vector sent_;
     /// The origins of batches that still have to be sent, sorted.
     std::vector<crdt::replica_id> unsent_;
-    /// Ids of the nodes whose batches the peer gets sooner from another peer. A subset of the known nodes.
-    std::set<std::uint64_t> pruned_;
-    /// The revision of this node's vector at the last update of `unsent_`.
-    std::uint64_t unsent_revision_ = 0;
-    /// The send time of the next delayed batch. Only recheck() or a new batch makes serve() check earlier.
-    net::monotonic_time next_due_{};
+    crdt::version_vector skipped_;
+    bool wants_own_ = true;
+    /// The last batch of this process that serve() has seen.
+    std::uint64_t last_own_ = 0;
+    /// True if nothing has changed since the last serve().
+    bool is_checked_ = false;
+    delivery_rate rate_;
     send_window window_;
     /// The size of the batches in `window_` that were sent after the last request for an ack.
     std::size_t unrequested_bytes_ = 0;

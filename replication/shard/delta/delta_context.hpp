@@ -5,7 +5,6 @@
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/delta/delta_options.hpp>
 #include <phoenix/replication/shard/delta/delta_status.hpp>
-#include <phoenix/replication/shard/delta/forwarding_tree.hpp>
 #include <phoenix/replication/shard/delta/joined_batches.hpp>
 #include <phoenix/replication/shard/delta/unsent_changes.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
@@ -14,6 +13,8 @@
 #include <phoenix/replication/telemetry/batch_progress.hpp>
 
 #include <functional>
+#include <map>
+#include <set>
 
 namespace phoenix::replication {
 
@@ -36,7 +37,10 @@ struct delta_context {
     /// The memory of large deltas and objects that arrive in parts. The log evicts batches in bursts, so the
     /// memory that is kept for reuse is in proportion to the log.
     crdt::buffer_allocator buffers{options.buffer_bytes_max / 2};
-    forwarding_tree tree{options.forward_delay};
+    /// For each origin other than this process, the links whose peers have subscribed to its batches.
+    std::map<crdt::replica_id, std::set<link_id>> subscribers = {};
+    /// For each origin, the last batch that is known to keep the changes of several objects together.
+    crdt::version_vector kept_together = {};
     unsent_changes unsent{*this};
 };
 

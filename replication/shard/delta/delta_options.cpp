@@ -40,8 +40,10 @@ void delta_options::validate() const {
     expect(batch_interval_max >= net::nanoseconds(0), "batch_interval_max", "no less than zero");
     expect(batch_changes_max > 0, "batch_changes_max", "at least 1");
     expect(batch_objects_max > 0, "batch_objects_max", "at least 1");
-    expect(forward_delay >= acks.interval, "forward_delay", "at least acks.interval");
-    expect(stall_max > forward_delay, "stall_max", "more than forward_delay");
+    expect(switch_delay > net::nanoseconds(0), "switch_delay", "more than zero");
+    expect(transfer_after >= net::nanoseconds(0), "transfer_after", "no less than zero");
+    expect(lag_max >= net::nanoseconds(0), "lag_max", "no less than zero");
+    expect(stall_max > acks.interval, "stall_max", "more than acks.interval");
 }
 
 } // namespace phoenix::replication

@@ -20,7 +20,8 @@ struct delta_options {
     /// that crashes needs the batches that it had joined but not yet saved.
     std::size_t buffer_bytes_kept = 4UL * 1024 * 1024;
 
-    /// Maximum number of unacknowledged batch bytes on one link. A larger batch is sent alone.
+    /// Maximum number of unacknowledged batch bytes on one link. A larger batch is sent alone. A slow link
+    /// gets a smaller window, which follows its rate and its round trip.
     std::size_t window_bytes = 4UL * 1024 * 1024;
 
     /// A state transfer pauses while this many of its bytes are in flight.
@@ -50,10 +51,16 @@ struct delta_options {
     /// changes are applied batch by batch, so that a single step does not block a node for long.
     std::size_t atomic_batch_bytes_max = 16UL * 1024 * 1024;
 
-    /// Delay before a batch is forwarded to a peer that probably gets it from another node (batch_sender.hpp). If the
-    /// peer's ack of the batch takes longer than this to arrive, the peer gets the batch twice.
-    net::nanoseconds forward_delay = std::chrono::milliseconds(50);
-
+    /// A node takes the batches of each origin from one peer. It chooses another one if that peer falls silent or stays
+    /// behind for this long, plus a few round trips (source_selector.hpp). The delay is multiplied by the number of
+    /// turns (ack_options::links_per_turn).
+    net::nanoseconds switch_delay = std::chrono::milliseconds(100);
+    /// Once batches have waited this long for a peer, the peer gets the changed objects instead, provided that these
+    /// are at most half as large (backlog_watch.hpp). With `nanoseconds::max()`, it gets all batches that the log keeps.
+    net::nanoseconds transfer_after = std::chrono::seconds(1);
+    /// The lag of a linked peer at which node::throttle() makes writers wait; zero for no limit. Keep it above the
+    /// longest round trip. Peers that are loading, or are catching up after an absence, do not count.
+    net::nanoseconds lag_max{0};
     /// A link is closed if data is in flight and nothing is acknowledged for this long. A transfer is cancelled if it
     /// makes no progress for this long.
     net::nanoseconds stall_max = std::chrono::seconds(10);

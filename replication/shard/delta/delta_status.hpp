@@ -14,8 +14,8 @@ struct delta_counters {
     std::uint64_t batches_redundant = 0;
     std::uint64_t batches_sent = 0;
     std::uint64_t bytes_sent = 0;
-    /// Requests to a peer to delay batches that had arrived twice (forwarding_tree.hpp).
-    std::uint64_t prunes_sent = 0;
+    /// Times that this node has replaced a linked source of batches, because it was late (source_selector.hpp).
+    std::uint64_t source_switches = 0;
     std::uint64_t transfers_sent = 0;
     std::uint64_t transfers_joined = 0;
     /// Objects whose whole state was sent in a batch of this node (see uncovered_objects.hpp).

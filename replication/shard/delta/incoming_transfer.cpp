@@ -152,17 +152,22 @@ net::monotonic_time incoming_transfer::request(net::monotonic_time now) {
         }
         finish_sync(now, from, *obstacle);
     }
+    const peer_link* complete = nullptr;
     const peer_link* incomplete = nullptr;
     for (const auto& [link, has] : announced_) {
         if (has.leq(context_.joined.vector.entries()) || !context_.marks.accepts_transfer(link)) {
             continue;
         }
         const peer_link& from = context_.acks.links().at(link);
-        if (context_.acks.is_complete(from)) {
-            incomplete_due_ = net::no_deadline;
-            return request_from(now, from);
+        if (!context_.acks.is_complete(from)) {
+            incomplete = &from;
+        } else if (complete == nullptr || (complete->id <= last_source_ && link > last_source_)) {
+            complete = &from;
         }
-        incomplete = &from;
+    }
+    if (complete != nullptr) {
+        incomplete_due_ = net::no_deadline;
+        return request_from(now, *complete);
     }
     if (incomplete == nullptr) {
         incomplete_due_ = net::no_deadline;
@@ -322,6 +327,7 @@ void incoming_transfer::receive_end(net::monotonic_time now, const peer_link& fr
             const peer_link& other = context_.acks.links().at(each.first);
             return other.id == from.id || other.lacks_watermark || !marks.leq(other.has);
         });
+        last_source_ = from.id;
         completed_[from.peer.node] = {from.peer, message.since};
         finish_sync(now, from, std::nullopt);
         end(now, from);

@@ -120,6 +120,8 @@ private:
     /// The requested full sync. If `target_` is set too, it is the transfer for this request.
     std::optional<sync_request> sync_;
     std::uint64_t requests_ = 0;
+    /// The link of the last completed transfer. Peers take turns, since each may offer one transfer after another.
+    link_id last_source_{};
     std::map<link_id, crdt::version_vector> announced_;
     std::map<std::uint64_t, completed> completed_;
     /// True if the last completed transfer came from an incomplete peer. The version vector then covers changes that

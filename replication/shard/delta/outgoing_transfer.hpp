@@ -77,6 +77,9 @@ public:
     /// Periodically tells the peer to request a transfer, unless one is active. Returns the time for the next call.
     net::monotonic_time announce(net::monotonic_time now);
 
+    /// Makes the next announce() tell the peer at once.
+    void hasten() noexcept { next_announcement_ = {}; }
+
     /// Throws errc::protocol_violation if another transfer to the peer is active.
     void receive(net::monotonic_time now, const codec::transfer_request& message);
     void receive(net::monotonic_time now, const codec::transfer_ack& message);

@@ -63,7 +63,7 @@ std::span<const frame_kind> replicator::kinds() const noexcept {
         frame_kind::transfer_end,
         frame_kind::transfer_cancel,
         frame_kind::ack_request,
-        frame_kind::batch_prune,
+        frame_kind::batch_subscription,
     };
     return all;
 }
@@ -74,13 +74,16 @@ void replicator::link_up(net::monotonic_time now, link_id link, const link_peer&
     PHOENIX_ASSERT(peer.replica.node != objects_.self().node, "a node has no link to itself",
                    peer.replica.node);
     PHOENIX_ASSERT(!links_.contains(link), "each link has an id of its own", link);
-    PHOENIX_ASSERT(
-        std::ranges::none_of(links_, [&](const auto& each) { return each.second.peer.peer == peer.replica; }),
-        "there is one link to each process: take the old one down first", peer.replica.node,
-        peer.replica.incarnation);
+    PHOENIX_ASSERT(acks_.find_link(peer.replica) == nullptr,
+                   "there is one link to each process: take the old one down first", peer.replica.node,
+                   peer.replica.incarnation);
     peer_link& reported = acks_.link_up(now, link, peer.replica);
+    if (peer.round_trip) {
+        reported.round_trip = peer.round_trip;
+    }
     links_.emplace(std::piecewise_construct, std::tuple(link),
-                   std::forward_as_tuple(context_, reported, peer, uncovered_, interrupted_));
+                   std::forward_as_tuple(now, context_, reported, peer, uncovered_, interrupted_));
+    sources_.link_up(now, reported);
     check();
 }
 
@@ -90,6 +93,14 @@ void replicator::link_down(net::monotonic_time now, link_id link) noexcept {
         found->second.transfer.interrupt();
         // The peer may reach the majority before this node does.
         context_.unsent.split_after(found->second.peer.has);
+        sources_.link_down(now, found->second.peer);
+        std::erase_if(context_.subscribers,
+                      [link](const auto& each) { return each.second.size() == each.second.count(link); });
+        for (auto& [origin, subscribers] : context_.subscribers) {
+            subscribers.erase(link);
+        }
+        std::erase(watched_, &found->second.peer);
+        lagging_ -= found->second.lag.is_above_limit() ? 1 : 0;
         links_.erase(found);
         std::erase_if(out_.frames, [&](const protocol_output::outgoing& each) { return each.link == link; });
     }
@@ -105,6 +116,7 @@ void replicator::link_down(net::monotonic_time now, link_id link) noexcept {
 void replicator::receive(net::monotonic_time now, link_id id, const codec::received_frame& frame) {
     const auto found = links_.find(id);
     PHOENIX_ASSERT(found != links_.end(), "frames are received on links that are up", id);
+    acks_.agenda().wake(found->second.peer);
     receive_on(now, found->second, frame);
     check();
 }
@@ -113,19 +125,21 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
     const codec::limits& frames = options_.frames;
     switch (frame.kind()) {
     case frame_kind::batch:
+        sources_.data_received(now, link.peer);
         return link.receiver.receive_batch(now, frame);
     case frame_kind::batch_part:
+        sources_.data_received(now, link.peer);
         return link.receiver.receive_part(now, frame);
     case frame_kind::batch_ack:
         return link.sender.acknowledge_parts(now,
                                              codec::decode<codec::batch_ack>(frame.payload(), frames).parts);
     case frame_kind::ack:
         return receive_ack(now, link, codec::decode<codec::ack>(frame.payload(), frames));
-    case frame_kind::batch_prune:
-        return link.sender.prune(node_id(codec::decode<codec::batch_prune>(frame.payload(), frames).origin));
+    case frame_kind::batch_subscription:
+        return link.sender.subscribe(codec::decode<codec::batch_subscription>(frame.payload(), frames));
     case frame_kind::ack_request:
         static_cast<void>(codec::decode<codec::ack_request>(frame.payload(), frames));
-        return receive_ack_request(link);
+        return receive_ack_request(now, link);
     case frame_kind::transfer_request:
         return link.transfer.receive(now, codec::decode<codec::transfer_request>(frame.payload(), frames));
     case frame_kind::transfer_ack:
@@ -133,10 +147,13 @@ void replicator::receive_on(net::monotonic_time now, link_state& link, const cod
     case frame_kind::transfer_cancel:
         return link.transfer.receive(now, codec::decode<codec::transfer_cancel>(frame.payload(), frames));
     case frame_kind::behind:
+        sources_.behind_received(link.peer);
+        return incoming_.receive(now, link.peer, frame);
     case frame_kind::transfer_begin:
     case frame_kind::transfer_objects:
     case frame_kind::transfer_part:
     case frame_kind::transfer_end:
+        sources_.data_received(now, link.peer);
         return incoming_.receive(now, link.peer, frame);
     default:
         throw_error(errc::protocol_violation, "expected a frame of delta synchronization, found " +
@@ -149,17 +166,37 @@ void replicator::receive_ack(net::monotonic_time now, link_state& link, const co
         link.sender.set_progress(now);
     }
     link.sender.apply_peer_vector(now, link.peer.reported);
-}
-
-void replicator::receive_ack_request(link_state& from) {
-    from.peer.is_acknowledgement_due = true;
-    // The peer may also be waiting for acks from nodes that it reaches only through this node.
-    const known_peer* const asking = acks_.peers().find(from.peer.peer);
-    for (auto& [id, link] : links_) {
-        if (&link != &from && asking != nullptr && !asking->is_neighbour(link.peer.peer.node)) {
-            link.sender.request_ack();
+    sources_.ack_received(now, link.peer);
+    if (acks_.pace().takes_turns()) {
+        // An origin that reaches the peer through this node must not wait for its turn.
+        for (const auto& [origin, number] : link.peer.reported) {
+            const auto found = context_.subscribers.find(origin);
+            if (found != context_.subscribers.end() && found->second.contains(link.peer.id)) {
+                acks_.schedule(net::later(now, options_.acks.interval), origin);
+            }
         }
     }
+}
+
+template <class Visit>
+void replicator::for_each_subscriber(const crdt::replica_id& origin, Visit visit) {
+    if (const auto found = context_.subscribers.find(origin); found != context_.subscribers.end()) {
+        for (const link_id id : found->second) {
+            link_state& link = links_.at(id);
+            acks_.agenda().wake(link.peer);
+            visit(link.sender);
+        }
+    }
+}
+
+void replicator::receive_ack_request(net::monotonic_time now, link_state& from) {
+    from.peer.receipt_due = now;
+    // The peer may also be waiting for acks from nodes that it reaches only through this node.
+    const auto pass_on = [this](const crdt::replica_id& origin) {
+        for_each_subscriber(origin, [](batch_sender& sender) { sender.request_ack(); });
+    };
+    pass_on(from.peer.peer);
+    std::ranges::for_each(from.peer.delivered, pass_on);
 }
 
 // --- Ticks.
@@ -170,36 +207,22 @@ void replicator::tick(net::monotonic_time now, protocol_output& out) {
     if (removals_.is_due() && removals_.serve(own_in_flight() == in_flight::backlog)) {
         wake_at(now);
     }
-    wake_at(uncovered_.serve(now, incoming_.is_active(), is_under_way(uncovered_.last_batch())));
-    if (own_.has_truncated() && !uncovered_.has_unnumbered() && !uncovered_.has_refused()) [[unlikely]] {
-        own_.unsent_published();
-    }
-    const bool is_publishing = !uncovered_.last_batch().empty() && is_under_way(uncovered_.last_batch());
-    wake_at(own_.close_if_due(now, own_in_flight()));
+    publish_uncovered(now);
+    wake_at(own_.close_if_due(now,
+                              own_.is_open() && !has_uncounted_lag() ? own_in_flight() : in_flight::nothing));
     wake_at(incoming_.serve(now));
+    wake_at(sources_.serve(now, incoming_.is_active()));
+    for (; !watched_.empty(); watched_.pop_back()) {
+        acks_.agenda().wake(*watched_.back());
+    }
+    acks_.wake_due(now);
     if (own_.is_open() && acks_.needs_closed_batch(now)) {
         own_.close(now);
     }
-    if (is_publishing) {
-        // The next objects are published only after the peers have acknowledged the previous ones.
-        request_acks();
-    }
-    for (auto& [id, link] : links_) {
-        try {
-            serve(now, link);
-        } catch (const std::exception& e) {
-            // Part of the output may be missing, so the link must be closed.
-            out_.fail(id, e.what());
-            if (own_.is_open()) {
-                // The time in an ack promises that all earlier local changes are in batches. serve_transfer() may have
-                // added pending changes before it threw. So stop here, and serve the remaining links in the next tick.
-                wake_at(now);
-                break;
-            }
-        }
-    }
+    offer_batches();
+    serve_links(now);
     wake_at(note_changes(now));
-    trim_log();
+    trim_log(now);
     serve_large_values(now);
     for (const protocol_output::outgoing& each : out_.frames) {
         counters_.bytes_sent += each.frame.bytes().size();
@@ -207,6 +230,53 @@ void replicator::tick(net::monotonic_time now, protocol_output& out) {
     out.clear();
     swap(out, out_);
     check();
+}
+
+void replicator::publish_uncovered(net::monotonic_time now) {
+    const bool has_work = !uncovered_.is_empty() || uncovered_.has_unnumbered() || uncovered_.has_refused();
+    const auto is_publishing = [&] {
+        return has_work && (links_.empty() || !uncovered_.last_batch().empty()) &&
+               is_under_way(uncovered_.last_batch());
+    };
+    wake_at(uncovered_.serve(now, incoming_.is_active(), is_publishing()));
+    if (own_.has_truncated() && !uncovered_.has_unnumbered() && !uncovered_.has_refused()) [[unlikely]] {
+        own_.unsent_published();
+    }
+    if (is_publishing()) {
+        // The next objects are published only after the peers have acknowledged the previous ones.
+        request_acks();
+    }
+}
+
+void replicator::offer_batches() {
+    joined_.vector.visit_changes(offered_, [this](const crdt::replica_id& origin, std::uint64_t) {
+        if (origin != self()) {
+            return for_each_subscriber(origin, [&](batch_sender& sender) { sender.offer(origin); });
+        }
+        for (auto& [id, link] : links_) {
+            acks_.agenda().wake(link.peer);
+        }
+    });
+    offered_ = joined_.vector.revision();
+}
+
+void replicator::serve_links(net::monotonic_time now) {
+    bool must_stop = false;
+    for (peer_link* const each : acks_.agenda().take()) {
+        if (must_stop) {
+            acks_.agenda().wake(*each);
+            continue;
+        }
+        try {
+            serve(now, links_.at(each->id));
+        } catch (const std::exception& e) {
+            // Part of the output may be missing, so the link must be closed.
+            out_.fail(each->id, e.what());
+            // The time in an ack promises that all earlier local changes are in batches. serve_transfer() may have added
+            // pending changes before it threw. In that case, the next tick serves the remaining links.
+            must_stop = own_.is_open();
+        }
+    }
 }
 
 net::monotonic_time replicator::next_tick() const noexcept {
@@ -227,7 +297,11 @@ net::monotonic_time replicator::note_changes(net::monotonic_time now) {
     return next_note_;
 }
 
-void replicator::trim_log() {
+void replicator::trim_log(net::monotonic_time now) {
+    if (now < next_trim_) {
+        return;
+    }
+    next_trim_ = net::later(now, acks_.pace().round());
     if (!context_.unsent.empty() && !links_.empty()) [[unlikely]] {
         context_.unsent.trim();
     }
@@ -235,10 +309,13 @@ void replicator::trim_log() {
     if (!objects_.skipped_types().empty()) {
         return;
     }
-    joined_.log.trim(options_.buffer_bytes_kept,
-                     [this](const crdt::replica_id& origin, std::uint64_t number) {
-                         return acks_.is_held_by_all(origin, number);
-                     });
+    crdt::version_vector held;
+    joined_.log.trim(options_.buffer_bytes_kept, [&](const crdt::replica_id& origin, std::uint64_t number) {
+        if (held.at(origin) == 0) {
+            held.advance(origin, acks_.held_by_all(origin));
+        }
+        return held.at(origin) >= number;
+    });
     if (!marks_.all().empty()) {
         // Batches that a watermark covers are never sent: a peer that lacks one gets a state transfer.
         joined_.log.trim(0, [this](const crdt::replica_id& origin, std::uint64_t number) {
@@ -277,53 +354,59 @@ void replicator::apply_members() {
 }
 
 void replicator::serve(net::monotonic_time now, link_state& link) {
+    net::monotonic_time due = net::no_deadline;
     if (link.peer.has_acked) {
-        wake_at(link.sender.serve(now));
+        due = link.sender.serve(now);
+        due = std::min(due, link.backlog.serve(now));
         if (link.sender.is_peer_behind()) {
-            wake_at(link.transfer.announce(now));
+            due = std::min(due, link.transfer.announce(now));
         }
-        serve_transfer(now, link);
+        due = serve_transfer(now, link) ? now : due;
+        if (link.sender.is_peer_behind() || link.transfer.is_active()) {
+            watched_.push_back(&link.peer);
+        }
+        lagging_ -= link.lag.is_above_limit() ? 1 : 0;
+        due = std::min(due, link.lag.serve(now));
+        lagging_ += link.lag.is_above_limit() ? 1 : 0;
     }
     link.receiver.acknowledge();
-    acks_.serve(now, link.peer);
     if (!link.sender.window().empty() || link.transfer.is_active()) {
         const net::monotonic_time stalled = net::later(link.sender.last_progress(), options_.stall_max);
         if (stalled <= now) {
             out_.fail(link.peer.id, fmt::format("node {} acknowledged nothing in time", link.peer.peer.node));
         } else {
-            wake_at(stalled);
+            due = std::min(due, stalled);
         }
     }
+    acks_.serve(now, link.peer, due);
 }
 
-void replicator::serve_transfer(net::monotonic_time now, link_state& link) {
+bool replicator::serve_transfer(net::monotonic_time now, link_state& link) {
     if (link.transfer.has_room()) {
         // The peer must know which batches cover the transferred objects. So this node first puts every change into a
         // batch, including changes that arrived without one. It then reports these batches to the peer.
         const bool is_held = !objects_.may_have_unsent() &&
                              uncovered_.is_held_by(link.peer, incoming_.is_active_beside(link.peer));
         if (!is_held && !marks_.probe_staleness()) {
-            return link.sender.set_progress(now);
+            link.sender.set_progress(now);
+            return false;
         }
         const bool is_ready =
             is_held || (uncovered_.publish_some(incoming_.is_active()) && !objects_.may_have_unsent());
         if (own_.is_open()) {
             own_.close(now);
-            // Links that were served earlier in this tick need another tick to send the new batch.
+            // The next tick sends the new batch.
             wake_at(now);
         }
         if (!is_ready) {
             link.sender.set_progress(now);
-            wake_at(now);
-            return;
+            return true;
         }
         if (!acks_.has_acked_all(link.peer)) {
             acks_.send(now, link.peer);
         }
     }
-    if (link.transfer.serve()) {
-        wake_at(now);
-    }
+    return link.transfer.serve();
 }
 
 bool replicator::is_under_way(const crdt::version_vector& batches) const {
@@ -341,7 +424,10 @@ in_flight replicator::own_in_flight() const {
     in_flight most = links_.empty() ? in_flight::backlog : in_flight::nothing;
     for (const auto& [id, link] : links_) {
         if (link.sender.window().has_any_of(objects_.self())) {
-            most = std::max(most, link.sender.awaits_ack() ? in_flight::backlog : in_flight::little);
+            if (link.sender.awaits_ack()) {
+                return in_flight::backlog;
+            }
+            most = in_flight::little;
         }
     }
     return most;
@@ -352,7 +438,18 @@ in_flight replicator::own_in_flight() const {
 void replicator::request_acks() noexcept {
     for (auto& [id, link] : links_) {
         link.sender.request_ack();
+        acks_.agenda().wake(link.peer);
     }
+}
+
+bool replicator::has_uncounted_lag() const {
+    constexpr std::size_t uncounted_bytes_max = 16UL * 1024;
+    if (options_.lag_max.count() == 0 || !own_.is_open()) {
+        return false;
+    }
+    // The open batch is not encoded yet, so its size is estimated from the previous one.
+    const logged_batch* const last = joined_.log.find(self(), last_own_batch());
+    return last == nullptr || objects_.pending_changes() * last->bytes >= last->changes * uncounted_bytes_max;
 }
 
 void replicator::publish_leftovers(net::monotonic_time now) {

@@ -10,7 +10,7 @@
 // (batch_builder.hpp). Peers forward it unchanged (batch_sender.hpp), and join it only if no earlier batch of the same
 // replica is missing (batch_receiver.hpp). So a version vector describes all batches that a node has. Peers report
 // their vectors to each other (shard/progress/ack_exchange.hpp). As a result, a batch that reached one peer reaches all
-// nodes, even if the node that made it dies. In a full mesh, each node receives it about once. Batches are kept in a
+// nodes, even if the node that made it dies. Each node takes it from one peer (source_selector.hpp). Batches are kept in a
 // bounded log. A peer that needs an evicted batch requests a state transfer instead (outgoing_transfer.hpp,
 // incoming_transfer.hpp).
 //
@@ -27,6 +27,7 @@
 #include <phoenix/crdt/replica.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/core/protocol.hpp>
+#include <phoenix/replication/shard/delta/backlog_watch.hpp>
 #include <phoenix/replication/shard/delta/batch_builder.hpp>
 #include <phoenix/replication/shard/delta/batch_receiver.hpp>
 #include <phoenix/replication/shard/delta/batch_sender.hpp>
@@ -34,8 +35,10 @@
 #include <phoenix/replication/shard/delta/delta_options.hpp>
 #include <phoenix/replication/shard/delta/incoming_transfer.hpp>
 #include <phoenix/replication/shard/delta/joined_batches.hpp>
+#include <phoenix/replication/shard/delta/lag_watch.hpp>
 #include <phoenix/replication/shard/delta/outgoing_transfer.hpp>
 #include <phoenix/replication/shard/delta/repeated_removals.hpp>
+#include <phoenix/replication/shard/delta/source_selector.hpp>
 #include <phoenix/replication/shard/delta/uncovered_objects.hpp>
 #include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/store/object_store.hpp>
@@ -52,15 +55,18 @@ namespace phoenix::replication {
 class replicator final : public protocol {
 public:
     struct link_state {
-        link_state(delta_context& context, peer_link& to, const link_peer& process,
+        link_state(net::monotonic_time now, delta_context& context, peer_link& to, const link_peer& process,
                    uncovered_objects& uncovered, transfer_progress& interrupted)
             : peer(to), sender(context, to, process.window_bytes, process.capabilities),
-              receiver(context, sender, uncovered, to), transfer(context, sender, to, interrupted) {}
+              receiver(context, sender, uncovered, to), transfer(context, sender, to, interrupted),
+              backlog(context, to, sender, transfer), lag(context, to, sender, now) {}
 
         peer_link& peer;
         batch_sender sender;
         batch_receiver receiver;
         outgoing_transfer transfer;
+        backlog_watch backlog;
+        lag_watch lag;
     };
 
     /// `objects` and `members` must outlive the replicator, which alone may take the store's pending changes.
@@ -110,6 +116,13 @@ public:
 
     /// Asks all peers for an immediate ack on the batches made so far, because a caller is waiting for the acks.
     void request_acks() noexcept;
+
+    /// True if writers should wait, because a peer exceeds delta_options::lag_max.
+    [[nodiscard]] bool is_throttled() const noexcept { return lagging_ > 0; }
+
+    /// True if delta_options::lag_max is set, and the open batch is probably large enough to matter for it. The next tick
+    /// then closes the batch.
+    [[nodiscard]] bool has_uncounted_lag() const;
 
     /// True if some changes are not sent because they are larger than a member accepts.
     [[nodiscard]] bool has_unsendable_changes() const noexcept { return own_.has_set_aside(); }
@@ -243,19 +256,26 @@ private:
     /// Adds the store's change count and joined() to the change_history, at most once a second. Returns the time at
     /// which to call it again.
     net::monotonic_time note_changes(net::monotonic_time now);
-    void trim_log();
+    void trim_log(net::monotonic_time now);
+    void publish_uncovered(net::monotonic_time now);
+    /// Wakes the links that have new batches to send.
+    void offer_batches();
+    template <class Visit>
+    void for_each_subscriber(const crdt::replica_id& origin, Visit visit);
+    void serve_links(net::monotonic_time now);
     /// Does a step of the background work for large values.
     void serve_large_values(net::monotonic_time now);
     void apply_members();
     void serve(net::monotonic_time now, link_state& link);
-    void serve_transfer(net::monotonic_time now, link_state& link);
+    /// Returns true if the link must be served again at once.
+    [[nodiscard]] bool serve_transfer(net::monotonic_time now, link_state& link);
     [[nodiscard]] in_flight own_in_flight() const;
     /// True if there are no links, or if a linked peer lacks some of these batches. Peers that need a state transfer do
     /// not count.
     [[nodiscard]] bool is_under_way(const crdt::version_vector& batches) const;
     void receive_on(net::monotonic_time now, link_state& link, const codec::received_frame& frame);
     void receive_ack(net::monotonic_time now, link_state& link, const codec::ack& message);
-    void receive_ack_request(link_state& from);
+    void receive_ack_request(net::monotonic_time now, link_state& from);
     void check() const noexcept;
 
     void wake_at(net::monotonic_time when) noexcept { next_tick_ = std::min(next_tick_, when); }
@@ -276,7 +296,15 @@ private:
     repeated_removals removals_;
     incoming_transfer incoming_;
     transfer_progress interrupted_;
+    source_selector sources_{context_};
     std::map<link_id, link_state> links_;
+    /// The links that send or need a state transfer. They depend on the whole node, so every tick serves them.
+    std::vector<peer_link*> watched_;
+    /// The revision of the joined vector at the last offer_batches().
+    std::uint64_t offered_ = 0;
+    /// The number of links whose lag is above the limit.
+    std::size_t lagging_ = 0;
+    net::monotonic_time next_trim_{};
     net::monotonic_time next_note_{};
     net::monotonic_time next_tick_ = net::no_deadline;
     net::monotonic_time spares_kept_until_{};

@@ -65,11 +65,16 @@ void garbage_collector::answer(net::monotonic_time now, protocol_output& out) {
         if (!context_.delta.is_covered() || context_.delta.has_skipped_changes()) {
             return;
         }
+        if (now < next_seal_) {
+            next_tick_ = std::min(next_tick_, next_seal_);
+            return;
+        }
         context_.delta.close_batch(now);
         if (context_.delta.has_unsendable_changes()) {
             return;
         }
         draft_ = context_.barrier.seal();
+        next_seal_ = net::later(now, context_.delta.acks().pace().round());
         if (disk_ != nullptr) {
             unsaved_ = disk_->save();
         }

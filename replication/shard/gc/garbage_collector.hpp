@@ -84,6 +84,8 @@ private:
     std::vector<node_id> excluded_;
     /// A sealed barrier row, to be published once `unsaved_` is on disk.
     std::optional<codec::barrier> draft_;
+    /// A row goes to all peers, so a node with many links answers many requests with one row.
+    net::monotonic_time next_seal_{};
     persistence::position unsaved_;
     bool skips_disk_ = false;
     net::monotonic_time next_tick_ = net::no_deadline;

@@ -1,34 +1,36 @@
 // Exchanges durable vectors between linked nodes. A durable vector lists the batches a node would have after a crash.
 //
-//   durable_vectors durable(replica, guard, limits);
+//   durable_vectors durable(replica, acks, limits);
 //   node.add(durable);
 //   durable.set_own(&disk.durable());               // on a node that keeps its objects on disk
 //   durable.request_sync(number, true);             // a caller waits for this node's batches up to `number`
 //   if (durable.is_sync_wanted()) { disk.sync(); }  // in each turn
 //   if (durable.is_durable_at(peer, batches)) { ... }
 //
-// Not thread-safe.
+// A node with many links reports each change only to the peers that wait for its disk. The others get a report in each
+// round of acks (shard/progress/ack_pace.hpp). Not thread-safe.
 #pragma once
 
 #include <phoenix/codec/limits.hpp>
 #include <phoenix/crdt/version_vector.hpp>
 #include <phoenix/net/time.hpp>
 #include <phoenix/replication/core/protocol.hpp>
-#include <phoenix/replication/shard/progress/ack_guard.hpp>
+#include <phoenix/replication/shard/progress/ack_exchange.hpp>
 #include <phoenix/replication/shard/progress/tracked_vector.hpp>
 
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 
 namespace phoenix::replication {
 
 class durable_vectors final : public protocol {
 public:
-    /// `self` is this node's current identity. It and `guard` must outlive the protocol.
-    durable_vectors(const crdt::replica_id& self, ack_guard& guard, const codec::limits& frames) noexcept
-        : self_(self), guard_(guard), frames_(frames) {}
+    /// `self` is this node's current identity. It and `acks` must outlive the protocol.
+    durable_vectors(const crdt::replica_id& self, ack_exchange& acks, const codec::limits& frames) noexcept
+        : self_(self), acks_(acks), frames_(frames) {}
 
     /// `own` must outlive the protocol.
     void set_own(const tracked_vector* own) noexcept { own_ = own; }
@@ -77,12 +79,15 @@ private:
         /// The numbers in the last `sync_request` to the peer, and in the last one from the peer.
         std::uint64_t requested = 0;
         std::uint64_t wanted = 0;
+        /// The peer probably waits for reports until this time.
+        net::monotonic_time waits_until{};
     };
 
     void send_requests(protocol_output& out);
+    void send_changes(link_id id, link_state& link, protocol_output& out);
 
     const crdt::replica_id& self_;
-    ack_guard& guard_;
+    ack_exchange& acks_;
     codec::limits frames_;
     /// The batches of this process that callers want on this node's disk, and on the disks of its peers.
     crdt::version_vector wanted_here_;
@@ -90,6 +95,13 @@ private:
     const tracked_vector* own_ = nullptr;
     std::map<link_id, link_state> links_;
     std::uint64_t changes_ = 0;
+    /// The links that are new, or whose peers have recently sent a `sync_request`.
+    std::set<link_id> waiting_;
+    bool has_unsent_requests_ = false;
+    /// The revisions of this node's vector that were last sent to the links in `waiting_`, and to all links.
+    std::optional<std::uint64_t> sent_to_waiting_;
+    std::optional<std::uint64_t> sent_to_all_;
+    net::monotonic_time next_round_{};
     net::monotonic_time last_sent_{};
     net::monotonic_time next_tick_ = net::no_deadline;
 };

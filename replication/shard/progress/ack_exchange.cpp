@@ -23,12 +23,14 @@ ack_exchange::ack_exchange(object_store& objects, const tracked_vector& joined, 
 
 peer_link& ack_exchange::link_up(net::monotonic_time now, link_id link, const crdt::replica_id& peer) {
     guard_.check_node(peer, peer);
-    peers_.meet_on_link(peer);
+    peers_.meet_on_link(now, peer);
     peer_link& made = links_.try_emplace(link, link, peer, peers_, around_).first->second;
+    agenda_.add(made);
+    by_peer_[peer] = &made;
     update_neighbourhood();
     peers_.set_present(peer.node);
     all_due_ = net::no_deadline;
-    made.ack_due = now;
+    schedule_on(made, now);
     // The ack to the other peers is less urgent: it only tells them about the new link.
     schedule(net::later(now, options_.interval));
     check();
@@ -36,12 +38,20 @@ peer_link& ack_exchange::link_up(net::monotonic_time now, link_id link, const cr
 }
 
 void ack_exchange::link_down(net::monotonic_time now, link_id link) {
-    if (links_.erase(link) > 0) {
+    if (const auto found = links_.find(link); found != links_.end()) {
+        agenda_.remove(found->second);
+        by_peer_.erase(found->second.peer);
+        links_.erase(found);
         update_neighbourhood();
         retire_absent(now);
         schedule(now);
     }
     check();
+}
+
+peer_link* ack_exchange::find_link(const crdt::replica_id& peer) noexcept {
+    const auto found = by_peer_.find(peer);
+    return found != by_peer_.end() ? found->second : nullptr;
 }
 
 void ack_exchange::update_neighbourhood() {
@@ -69,7 +79,7 @@ void ack_exchange::retire_absent(net::monotonic_time now) {
 void ack_exchange::set_phase(codec::node_phase phase) noexcept {
     phase_ = phase;
     has_opened_ = phase == codec::node_phase::open || (has_opened_ && phase != codec::node_phase::loading);
-    schedule({});
+    schedule_all({});
     check();
 }
 
@@ -77,7 +87,7 @@ void ack_exchange::ask_all() noexcept {
     for (auto& [id, link] : links_) {
         link.last_of_all = link.probes.ask();
     }
-    schedule({});
+    schedule_all({});
 }
 
 void ack_exchange::time_stepped_back() {
@@ -91,29 +101,100 @@ void ack_exchange::time_stepped_back() {
 // --- Outgoing acks.
 
 void ack_exchange::schedule(net::monotonic_time due) noexcept {
+    if (!pace().takes_turns()) {
+        return schedule_all(due);
+    }
+    turns_owed_ = links_.size();
+    if (due < turn_due_) {
+        turn_due_ = std::min(turn_due_, std::max(due, net::later(last_turn_, pace().turn())));
+    }
+}
+
+void ack_exchange::schedule(net::monotonic_time due, const crdt::replica_id& origin) noexcept {
+    if (peer_link* const found = find_link(origin)) {
+        schedule_on(*found, due);
+    }
+}
+
+void ack_exchange::schedule_all(net::monotonic_time due) noexcept {
     if (due >= all_due_) {
         return;
     }
     all_due_ = due;
     for (auto& [id, link] : links_) {
-        link.ack_due = std::min(link.ack_due, due);
+        schedule_on(link, due);
     }
 }
 
-void ack_exchange::schedule(net::monotonic_time due, const crdt::replica_id& origin) noexcept {
+void ack_exchange::schedule_on(peer_link& link, net::monotonic_time due) noexcept {
+    link.ack_due = std::min(link.ack_due, due);
+    agenda_.set_timer(link, std::min(link.timer, due));
+}
+
+void ack_exchange::announce_origin(net::monotonic_time now, const crdt::replica_id& origin) noexcept {
     for (auto& [id, link] : links_) {
-        if (link.peer == origin) {
-            link.ack_due = std::min(link.ack_due, due);
+        if (link.has.at(origin) == 0 && !are_linked(link.peer, origin.node)) {
+            schedule_on(link, now);
         }
     }
 }
 
-net::monotonic_time ack_exchange::next_due() const noexcept {
-    net::monotonic_time next = net::no_deadline;
-    for (const auto& [id, link] : links_) {
-        next = std::min({next, link.ack_due, link.page_due});
+void ack_exchange::await(net::monotonic_time now, const crdt::version_vector& batches) {
+    if (pace().takes_turns() && !batches.empty()) {
+        awaited_.merge(batches);
+        awaited_until_ = net::later(now, pace().round());
+        poll_due_ = std::min(poll_due_, now);
     }
-    return next;
+}
+
+void ack_exchange::poll(net::monotonic_time now) noexcept {
+    bool is_reported = true;
+    for (auto& [id, link] : links_) {
+        if (!awaited_.leq(link.has)) {
+            is_reported = false;
+            if (!link.probes.awaits_answer()) {
+                static_cast<void>(ask(id));
+            }
+        }
+    }
+    poll_due_ = net::later(now, options_.interval);
+    if (is_reported || awaited_until_ <= now) {
+        awaited_ = {};
+        poll_due_ = net::no_deadline;
+    }
+}
+
+void ack_exchange::take_turn(net::monotonic_time now) noexcept {
+    turns_owed_ = std::min(turns_owed_, by_peer_.size());
+    auto next = by_peer_.upper_bound(last_in_turn_);
+    for (std::size_t left = options_.links_per_turn; left > 0 && turns_owed_ > 0;
+         --left, --turns_owed_, ++next) {
+        next = next == by_peer_.end() ? by_peer_.begin() : next;
+        last_in_turn_ = next->first;
+        schedule_on(*next->second, now);
+    }
+    last_turn_ = now;
+    turn_due_ = turns_owed_ > 0 ? net::later(now, pace().turn()) : net::no_deadline;
+}
+
+void ack_exchange::wake_due(net::monotonic_time now) noexcept {
+    if (turn_due_ <= now) {
+        take_turn(now);
+    }
+    if (poll_due_ <= now) {
+        poll(now);
+    }
+    agenda_.wake_due(now);
+}
+
+net::monotonic_time ack_exchange::next_due() const noexcept {
+    return std::min({agenda_.next(), turn_due_, poll_due_});
+}
+
+net::monotonic_time ack_exchange::next_page(net::monotonic_time now) const noexcept {
+    // Rounding lets the pages of several links share a tick.
+    const net::monotonic_time due = net::later(now, options_.repeat_interval);
+    return pace().turn().count() > 0 ? due - due.time_since_epoch() % pace().turn() : due;
 }
 
 bool ack_exchange::is_timed(const peer_link& to, net::monotonic_time now) const noexcept {
@@ -121,16 +202,18 @@ bool ack_exchange::is_timed(const peer_link& to, net::monotonic_time now) const 
 }
 
 bool ack_exchange::needs_closed_batch(net::monotonic_time now) const noexcept {
-    return std::ranges::any_of(links_, [&](const auto& each) { return is_timed(each.second, now); });
+    return std::ranges::any_of(agenda_.awake(), [&](const peer_link* each) { return is_timed(*each, now); });
 }
 
-void ack_exchange::serve(net::monotonic_time now, peer_link& to) {
+void ack_exchange::serve(net::monotonic_time now, peer_link& to, net::monotonic_time other_due) {
     settle_claim(now, to);
     if (to.ack_due <= now || to.page_due <= now) {
         send(now, to);
-    } else if (to.is_acknowledgement_due) {
-        acknowledge(to);
+    } else if (to.receipt_due <= now) {
+        acknowledge(to, pace().takes_turns() ? to.own.take_unreported(joined_, to.delivered)
+                                             : to.own.take_unreported(joined_));
     }
+    agenda_.set_timer(to, std::min({to.ack_due, to.page_due, to.receipt_due, other_due}));
 }
 
 codec::ack ack_exchange::empty_ack() const {
@@ -138,9 +221,10 @@ codec::ack ack_exchange::empty_ack() const {
     return {.latest = {latest.wall_us, latest.logical}, .phase = phase_};
 }
 
-void ack_exchange::acknowledge(peer_link& to) {
-    to.awaits_ack = to.is_acknowledgement_due = false;
-    codec::peer_ack own{.about = to_wire(objects_.self()), .has = to.own.take_unreported(joined_)};
+void ack_exchange::acknowledge(peer_link& to, std::vector<codec::vector_entry> entries) {
+    codec::peer_ack own{.about = to_wire(objects_.self()), .has = std::move(entries)};
+    to.delivered.clear();
+    to.receipt_due = net::no_deadline;
     if (!own.has.empty()) {
         ack_writer writer(empty_ack(), frames_, out_, to.id);
         writer.add(std::move(own));
@@ -149,16 +233,20 @@ void ack_exchange::acknowledge(peer_link& to) {
 }
 
 void ack_exchange::send(net::monotonic_time now, peer_link& to) {
-    const bool has_page = to.page_due <= now;
+    const bool is_periodic = to.page_due <= now;
+    // With many links, most periodic acks carry only the time.
+    const bool has_page = is_periodic && to.pages++ % pace().turns() == 0;
     const bool has_time = is_timed(to, now);
-    to.ack_due = net::no_deadline;
-    to.awaits_ack = to.is_acknowledgement_due = false;
+    to.ack_due = to.receipt_due = net::no_deadline;
+    to.delivered.clear();
     all_due_ = net::no_deadline;
     codec::peer_ack own;
     own.about = to_wire(objects_.self());
     own.has = to.own.take_unreported(joined_);
+    if (is_periodic) {
+        to.page_due = next_page(now);
+    }
     if (has_page) {
-        to.page_due = net::later(now, options_.repeat_interval);
         to.own.add_page(joined_, own.has);
     }
     own.tells_neighbours = has_page || to.neighbours_revision != around_.revision();
@@ -173,8 +261,8 @@ void ack_exchange::send(net::monotonic_time now, peer_link& to) {
         own.stable_us = settled_here();
     }
     std::vector<codec::peer_ack> rows;
-    to.others.add_rows(now, to.probes, rows);
-    if (own.tells_neighbours) {
+    to.others.add_rows(now, to.probes, rows, 2 * pace().round());
+    if (is_periodic || own.tells_neighbours) {
         add_rival(to, rows);
     }
     const bool tells_all = to.others.has_sent_all();
@@ -198,8 +286,7 @@ void ack_exchange::send(net::monotonic_time now, peer_link& to) {
 
 void ack_exchange::add_rival(const peer_link& to, std::vector<codec::peer_ack>& rows) const {
     const crdt::replica_id& latest = peers_.find(to.peer.node)->replica;
-    if (latest != to.peer &&
-        std::ranges::any_of(links_, [&](const auto& each) { return each.second.peer == latest; })) {
+    if (latest != to.peer && by_peer_.contains(latest)) {
         std::erase_if(rows, [&](const codec::peer_ack& each) { return each.about.node == latest.node; });
         rows.push_back({.about = to_wire(latest), .joined_us = objects_.wall_time()});
     }
@@ -258,11 +345,11 @@ bool ack_exchange::receive(net::monotonic_time now, peer_link& from, const codec
     }
     if (message.asks != 0) {
         from.probes.receive_probe(message.asks);
-        from.ack_due = now;
+        schedule_on(from, now);
     }
     const bool is_answer = from.probes.receive_answer(message.answers);
     if (is_answer && from.others.has_more()) {
-        from.ack_due = now;
+        schedule_on(from, now);
     }
     check();
     return is_answer;
@@ -335,8 +422,9 @@ void ack_exchange::correct_incarnation(const peer_link& to, const crdt::replica_
 void ack_exchange::receive_batch(net::monotonic_time now, peer_link& from, const crdt::replica_id& origin,
                                  std::uint64_t number) {
     from.has.advance(origin, number);
-    from.awaits_ack = true;
-    from.ack_due = std::min(from.ack_due, net::later(now, options_.interval));
+    insert_sorted(from.delivered, origin);
+    from.receipt_due = std::min(from.receipt_due, net::later(now, options_.interval));
+    agenda_.set_timer(from, std::min(from.timer, from.receipt_due));
     if (peers_.raise_vector(from.peer, origin, number)) {
         schedule(net::later(now, options_.interval));
     }
@@ -369,12 +457,12 @@ void ack_exchange::receive_timestamp(const crdt::timestamp& latest) {
     }
 }
 
-bool ack_exchange::is_held_by_all(const crdt::replica_id& origin, std::uint64_t number) const noexcept {
-    const auto holds = [&](const auto& each) {
-        return each.second.has.at(origin) >= number;
-    };
-    return !links_.empty() && std::ranges::all_of(links_, holds) &&
-           is_held_by_members(peers_, members_, origin, number);
+std::uint64_t ack_exchange::held_by_all(const crdt::replica_id& origin) const noexcept {
+    std::uint64_t held = links_.empty() ? 0 : held_by_members(peers_, members_, origin);
+    for (const auto& [id, link] : links_) {
+        held = std::min(held, link.has.at(origin));
+    }
+    return held;
 }
 
 // --- Settled time.
@@ -413,6 +501,7 @@ void ack_options::validate() const {
     constexpr options_check expect("ack_options");
     expect(interval >= net::nanoseconds(0), "interval", "no less than zero");
     expect(repeat_interval > net::nanoseconds(0), "repeat_interval", "more than zero");
+    expect(links_per_turn > 0, "links_per_turn", "at least 1");
     expect(nodes_max > 0, "nodes_max", "at least 1");
     expect(origins_max > 0, "origins_max", "at least 1");
 }

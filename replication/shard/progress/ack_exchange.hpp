@@ -13,6 +13,9 @@
 // then. stable_time() returns the earliest settled time of all members, so every member has all changes that were
 // made before then.
 //
+// The sender of a batch gets its ack quickly. Other peers need acks only to collect garbage and to find another source
+// of batches, so a node with many links serves them in turns (ack_pace.hpp).
+//
 // Peers are trusted: ack_guard.hpp only rejects impossible values and limits the number of entries. Not thread-safe.
 #pragma once
 
@@ -26,7 +29,9 @@
 #include <phoenix/replication/cluster/membership.hpp>
 #include <phoenix/replication/core/protocol.hpp>
 #include <phoenix/replication/shard/progress/ack_guard.hpp>
+#include <phoenix/replication/shard/progress/ack_pace.hpp>
 #include <phoenix/replication/shard/progress/change_history.hpp>
+#include <phoenix/replication/shard/progress/link_agenda.hpp>
 #include <phoenix/replication/shard/progress/neighbourhood.hpp>
 #include <phoenix/replication/shard/progress/peer_link.hpp>
 #include <phoenix/replication/shard/progress/peer_table.hpp>
@@ -61,6 +66,13 @@ public:
 
     /// Precondition: the link is up.
     [[nodiscard]] peer_link& link(link_id id) { return links_.at(id); }
+
+    /// Returns the link to a process; null if there is none.
+    [[nodiscard]] peer_link* find_link(const crdt::replica_id& peer) noexcept;
+
+    [[nodiscard]] link_agenda& agenda() noexcept { return agenda_; }
+
+    [[nodiscard]] ack_pace pace() const noexcept { return {options_, links_.size()}; }
 
     /// The number of times that a link came up or went down.
     [[nodiscard]] std::uint64_t link_changes() const noexcept { return around_.revision(); }
@@ -99,20 +111,33 @@ public:
 
     // --- Outgoing acks.
 
-    /// Schedules an ack to every linked peer.
+    /// Schedules an ack to every linked peer. With many links, each gets it at its next turn after `due`.
     void schedule(net::monotonic_time due) noexcept;
 
     /// Schedules an ack to the process `origin`, if it is linked.
     void schedule(net::monotonic_time due, const crdt::replica_id& origin) noexcept;
 
-    /// True if an ack with the current time is due. Before that ack is sent, put all local changes into batches.
+    /// Schedules an ack to the peers that are not linked to a new origin, so that they can subscribe to its batches.
+    void announce_origin(net::monotonic_time now, const crdt::replica_id& origin) noexcept;
+
+    /// Records that a caller waits until the peers have reported these batches, which other nodes have made. Peers that
+    /// take turns are then asked for their acks.
+    void await(net::monotonic_time now, const crdt::version_vector& batches);
+
+    /// Wakes the links whose timers have expired, or whose turn it is.
+    void wake_due(net::monotonic_time now) noexcept;
+
+    /// True if an ack with the current time is due on a link that is awake. Before that ack is sent, put all local changes into batches.
     [[nodiscard]] bool needs_closed_batch(net::monotonic_time now) const noexcept;
 
     /// Sends an ack to the peer if one is due. If it only acknowledges batches, the ack has nothing but the new
-    /// entries of this node's vector.
-    void serve(net::monotonic_time now, peer_link& to);
+    /// entries of this node's vector. Sets the link's timer to its next ack, or to `other_due` if that is earlier.
+    void serve(net::monotonic_time now, peer_link& to, net::monotonic_time other_due = net::no_deadline);
 
     void send(net::monotonic_time now, peer_link& to);
+
+    /// Sends the new entries of this node's vector, and nothing else.
+    void acknowledge_all(peer_link& to) { acknowledge(to, to.own.take_unreported(joined_)); }
 
     [[nodiscard]] net::monotonic_time next_due() const noexcept;
 
@@ -135,7 +160,7 @@ public:
     /// Asks one peer to report everything that it has, and returns the number of the probe (probe_log.hpp).
     /// Precondition: the link is up.
     [[nodiscard]] std::uint64_t ask(link_id id) {
-        link(id).ack_due = {};
+        schedule_on(link(id), {});
         return link(id).probes.ask();
     }
 
@@ -196,8 +221,9 @@ public:
         return has_skipped_none(members_, node, objects_.types(), type);
     }
 
-    /// True if this node has links, and all members and linked processes have reported this batch.
-    [[nodiscard]] bool is_held_by_all(const crdt::replica_id& origin, std::uint64_t number) const noexcept;
+    /// Returns the number up to which all members and linked processes have reported the batches of `origin`; 0 if this
+    /// node has no links.
+    [[nodiscard]] std::uint64_t held_by_all(const crdt::replica_id& origin) const noexcept;
 
     /// Returns a cluster time, in microseconds since 1970, such that all earlier changes have reached every member.
     /// Returns 0 if unknown, for example while a member restarts.
@@ -208,19 +234,24 @@ public:
     [[nodiscard]] std::uint64_t last_change_at(const crdt::replica_id& peer) const noexcept {
         const known_peer* const known = peers_.find(peer);
         // If one of the two nodes lacks a watermark of the other, copies of objects could bring removed data back.
-        const bool is_apart = std::ranges::any_of(links_, [&](const auto& each) {
-            const peer_link& link = each.second;
-            return link.peer == peer && (link.lacks_watermark || link.has_further_watermark);
-        });
+        const auto link = by_peer_.find(peer);
+        const bool is_apart =
+            link != by_peer_.end() && (link->second->lacks_watermark || link->second->has_further_watermark);
         return known != nullptr && !is_apart ? history_.find(known->has.entries()) : 0;
     }
 
     [[nodiscard]] change_history& history() noexcept { return history_; }
 
 private:
+    void schedule_on(peer_link& link, net::monotonic_time due) noexcept;
+    void schedule_all(net::monotonic_time due) noexcept;
+    void take_turn(net::monotonic_time now) noexcept;
+    /// Asks the peers that have not reported `awaited_`.
+    void poll(net::monotonic_time now) noexcept;
+    [[nodiscard]] net::monotonic_time next_page(net::monotonic_time now) const noexcept;
     /// Returns an ack without rows and probes.
     [[nodiscard]] codec::ack empty_ack() const;
-    void acknowledge(peer_link& to);
+    void acknowledge(peer_link& to, std::vector<codec::vector_entry> entries);
     /// If a later process of the peer's node is linked here, adds a row with the current time as its sign of life.
     void add_rival(const peer_link& to, std::vector<codec::peer_ack>& rows) const;
     void update_neighbourhood();
@@ -255,7 +286,19 @@ private:
     ack_guard guard_;
     change_history history_;
     std::map<link_id, peer_link> links_;
-    /// Every link already has an ack scheduled at or before this time, so schedule() can ignore later times.
+    std::map<crdt::replica_id, peer_link*> by_peer_;
+    link_agenda agenda_;
+    /// The number of links that wait for a turn. They follow `last_in_turn_` in `by_peer_`. Each node begins after its
+    /// own id, so that the nodes report to different peers at any time.
+    std::size_t turns_owed_ = 0;
+    crdt::replica_id last_in_turn_ = objects_.self();
+    net::monotonic_time last_turn_{};
+    net::monotonic_time turn_due_ = net::no_deadline;
+    /// The batches of await(). Polling ends after a round, since the peers' own turns then add little delay.
+    crdt::version_vector awaited_;
+    net::monotonic_time awaited_until_{};
+    net::monotonic_time poll_due_ = net::no_deadline;
+    /// Every link already has an ack scheduled at or before this time, so schedule_all() can ignore later times.
     net::monotonic_time all_due_ = net::no_deadline;
     codec::node_phase phase_ = codec::node_phase::open;
     bool has_opened_ = true;

@@ -31,12 +31,13 @@ std::span<const codec::frame_kind> barriers::kinds() const noexcept {
 void barriers::link_up(net::monotonic_time /*now*/, link_id link, const link_peer& /*peer*/) {
     ++changes_;
     links_[link].unsent.insert(self_.node);
-    is_busy_ = true;
+    busy_.insert(link);
 }
 
 void barriers::link_down(net::monotonic_time /*now*/, link_id link) noexcept {
     ++changes_;
     links_.erase(link);
+    busy_.erase(link);
 }
 
 void barriers::receive(net::monotonic_time /*now*/, link_id link, const codec::received_frame& frame) {
@@ -57,19 +58,18 @@ void barriers::receive(net::monotonic_time /*now*/, link_id link, const codec::r
     if (!is_later(waiting, row)) {
         waiting = std::move(row);
     }
-    is_busy_ = true;
+    busy_.insert(link);
 }
 
 void barriers::tick(net::monotonic_time now, protocol_output& out) {
-    if (std::exchange(is_busy_, false)) {
-        for (auto& [id, link] : links_) {
-            accept_rows(now, acks_.links().at(id), link);
-        }
-        for (auto& [id, link] : links_) {
-            send_rows(now, acks_.links().at(id), link, out);
-            is_busy_ = is_busy_ || !link.claimed.empty() || !link.unsent.empty();
-        }
+    for (const link_id id : busy_) {
+        accept_rows(now, acks_.links().at(id), links_.at(id));
     }
+    std::erase_if(busy_, [&](link_id id) {
+        link_state& link = links_.at(id);
+        send_rows(now, acks_.links().at(id), link, out);
+        return link.claimed.empty() && link.unsent.empty();
+    });
     if (passed_ < awaited_) {
         update_passed(now);
     }
@@ -112,6 +112,7 @@ void barriers::accept(net::monotonic_time now, const peer_link& from, codec::bar
         const known_peer* const peer = acks_.peers().find(to);
         if (id != from.id && to.node != node && peer != nullptr && !peer->is_neighbour(node)) {
             link.unsent.insert(node);
+            busy_.insert(id);
         }
     }
     ++changes_;
@@ -257,8 +258,8 @@ void barriers::publish(codec::barrier row) {
     own_ = std::move(row);
     for (auto& [id, link] : links_) {
         link.unsent.insert(self_.node);
+        busy_.insert(id);
     }
-    is_busy_ = true;
     ++changes_;
     request_tick();
 }

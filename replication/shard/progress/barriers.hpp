@@ -140,8 +140,8 @@ private:
     bool needs_seal_ = false;
     /// The number of the member list at the last seal().
     std::uint64_t sealed_list_ = 0;
-    /// True if rows wait to be accepted or sent.
-    bool is_busy_ = false;
+    /// The links on which rows wait to be accepted or sent.
+    std::set<link_id> busy_;
     /// `changes_` counts changes to rows and links. `changes_seen_` is the sum of that count and the number of
     /// membership changes, as of the last update of `passed_`.
     std::uint64_t changes_ = 0;

@@ -58,6 +58,14 @@ void life_cycle::link_down(link_id link) {
     check();
 }
 
+bool life_cycle::take_turn(net::monotonic_time now) noexcept {
+    awaits_turn_ = now < next_turn_;
+    if (!awaits_turn_) {
+        next_turn_ = net::later(now, acks_.pace().turn());
+    }
+    return !awaits_turn_;
+}
+
 bool life_cycle::advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer) {
     if (loading_ && loading_->is_done(now, named, needs_open_peer)) {
         skipped_peers_ = loading_->stalls().stalled();
@@ -93,6 +101,9 @@ std::uint64_t life_cycle::undelivered() const {
 }
 
 net::monotonic_time life_cycle::next() const noexcept {
+    if (awaits_turn_) {
+        return next_turn_;
+    }
     if (loading_) {
         return loading_->next();
     }

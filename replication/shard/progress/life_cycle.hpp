@@ -41,6 +41,10 @@ public:
     /// Must be called before the link is removed from the ack_exchange.
     void link_down(link_id link);
 
+    /// Returns true if advance() is to be called now. It examines all links, so a node with many links calls it only once
+    /// in each turn of its acks (ack_pace.hpp). Otherwise, next() returns the time of that turn.
+    [[nodiscard]] bool take_turn(net::monotonic_time now) noexcept;
+
     /// Makes the next transition if it is due. Returns true if there was one. For `needs_open_peer`, see loading.hpp.
     bool advance(net::monotonic_time now, const named_peers& named, bool needs_open_peer = false);
 
@@ -88,6 +92,8 @@ private:
     std::optional<handover> handover_;
     stalled_peers skipped_peers_;
     bool is_over_ = false;
+    net::monotonic_time next_turn_{};
+    bool awaits_turn_ = false;
 };
 
 } // namespace phoenix::replication

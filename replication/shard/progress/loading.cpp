@@ -53,7 +53,8 @@ bool loading::is_promise_kept() const {
     return promised_.leq(within_reach);
 }
 
-void loading::ask() {
+void loading::ask(net::monotonic_time now) {
+    next_ask_ = net::later(now, acks_.pace().round());
     acks_.ask_all();
     asked_among_ = acks_.link_changes();
     wanted_.reset();
@@ -66,15 +67,16 @@ void loading::update_links(net::monotonic_time now, const named_peers& named) {
         began_ = now;
         waited_ = false;
     }
-    if (asked_among_ != acks_.link_changes()) {
-        ask();
+    if (asked_among_ != acks_.link_changes() &&
+        (next_ask_ <= now || std::ranges::all_of(named, &named_peer::is_linked))) {
+        ask(now);
     }
     if (!waited_ && links_due(named) <= now) {
         waited_ = true;
         promised_ = {};
         is_interrupted_ = false;
         // Peers may have received more batches during the wait, so they are asked again.
-        ask();
+        ask(now);
     }
     check();
 }
@@ -100,6 +102,10 @@ bool loading::is_done(net::monotonic_time now, const named_peers& named, bool ne
         next_ = std::min(next_, links_due(named));
         return false;
     }
+    if (asked_among_ != acks_.link_changes()) {
+        next_ = std::min(next_, next_ask_);
+        return false;
+    }
     const auto owes_answer = [this](const auto& each) {
         return !each.second.has_answered() && !stalls_.is_stalled(each.second.peer.node);
     };
@@ -120,8 +126,6 @@ bool loading::is_done(net::monotonic_time now, const named_peers& named, bool ne
 void loading::check() const noexcept {
     PHOENIX_ASSERT(!waited_ || !is_interrupted_,
                    "the wait for links is over, so no broken link interrupts it", waited_, is_interrupted_);
-    PHOENIX_ASSERT(asked_among_ == acks_.link_changes(), "all linked peers were asked",
-                   asked_among_.value_or(0), acks_.link_changes());
 }
 
 } // namespace phoenix::replication

@@ -50,7 +50,7 @@ private:
     [[nodiscard]] net::monotonic_time links_due(const named_peers& named) const noexcept;
     /// True if every batch in `promised_` is available, either on this node or on a linked peer.
     [[nodiscard]] bool is_promise_kept() const;
-    void ask();
+    void ask(net::monotonic_time now);
     /// If the links have changed, asks the linked peers again which batches they have. Restarts the wait for links
     /// after a link has broken, and ends the wait on timeout.
     void update_links(net::monotonic_time now, const named_peers& named);
@@ -64,6 +64,8 @@ private:
     net::monotonic_time next_{};
     /// The value of ack_exchange::link_changes() when the linked peers were last asked what they have.
     std::optional<std::uint64_t> asked_among_;
+    /// While many links are still coming up, the peers are not asked again before this time.
+    net::monotonic_time next_ask_{};
     /// True if the wait for links has reached its time limit.
     bool waited_ = false;
     bool is_blocked_ = false;

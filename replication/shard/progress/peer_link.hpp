@@ -10,12 +10,22 @@
 #include <phoenix/replication/shard/progress/relay.hpp>
 #include <phoenix/replication/shard/progress/vector_ack.hpp>
 
+#include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <utility>
 #include <vector>
 
 namespace phoenix::replication {
+
+/// Adds `origin` to an ascending list, unless the list has it.
+inline void insert_sorted(std::vector<crdt::replica_id>& origins, const crdt::replica_id& origin) {
+    if (const auto next = std::ranges::lower_bound(origins, origin);
+        next == origins.end() || *next != origin) {
+        origins.insert(next, origin);
+    }
+}
 
 struct peer_link {
     peer_link(link_id link, const crdt::replica_id& process, const peer_table& peers,
@@ -24,6 +34,14 @@ struct peer_link {
 
     link_id id;
     crdt::replica_id peer;
+    /// See link_peer::round_trip.
+    std::function<net::nanoseconds()> round_trip = [] {
+        return net::nanoseconds(0);
+    };
+
+    /// Only the link_agenda changes these two.
+    bool is_awake = false;
+    net::monotonic_time timer = net::no_deadline;
 
     // --- Reports by the peer.
 
@@ -57,14 +75,16 @@ struct peer_link {
     relay others;
     /// True once the peer was told of every node that was known when its link came up.
     bool has_relayed_all = false;
-    /// True if the peer has sent a batch since the last ack to it.
-    bool awaits_ack = false;
-    /// True if the peer's batches must be acknowledged in this turn.
-    bool is_acknowledgement_due = false;
+    /// The origins of the batches that the peer has sent since the last ack to it, ascending.
+    std::vector<crdt::replica_id> delivered;
+    /// When these batches must be acknowledged.
+    net::monotonic_time receipt_due = net::no_deadline;
     /// When the next ack is due; no_deadline if there is nothing to report.
     net::monotonic_time ack_due = net::no_deadline;
     /// When to repeat the next part of this node's version vector.
     net::monotonic_time page_due{};
+    /// The number of times that `page_due` has passed.
+    std::int64_t pages = 0;
     std::uint64_t neighbours_revision = 0;
     std::optional<codec::node_phase> reported_phase;
 

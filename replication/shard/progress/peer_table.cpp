@@ -93,8 +93,13 @@ void peer_table::set_relayed(const crdt::replica_id& replica, net::monotonic_tim
     }
 }
 
-void peer_table::meet_on_link(const crdt::replica_id& replica) {
-    if (known_peer* const known = meet(replica); known != nullptr && known->relayed) {
+void peer_table::meet_on_link(net::monotonic_time now, const crdt::replica_id& replica) {
+    known_peer* const known = meet(replica);
+    if (known == nullptr) {
+        return;
+    }
+    known->linked = now;
+    if (known->relayed) {
         // The node now reports its vector itself, which corrects any mistake of a relay.
         keep_local_entries(*known);
     }

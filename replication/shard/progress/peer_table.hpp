@@ -41,6 +41,8 @@ struct known_peer {
     std::uint64_t stable_us = 0;
     /// The last time that another peer relayed news about this peer; empty if there was no news since retire().
     std::optional<net::monotonic_time> relayed;
+    /// The time at which the last link to the node came up.
+    net::monotonic_time linked{};
     /// True after peer_table::retire(), until there is news of the node or it can be reached again.
     bool is_retired = false;
 
@@ -60,7 +62,7 @@ public:
     known_peer* meet(const crdt::replica_id& replica);
 
     /// Like meet(), for a new link. Forgets most of a vector that was relayed, since the node now reports it.
-    void meet_on_link(const crdt::replica_id& replica);
+    void meet_on_link(net::monotonic_time now, const crdt::replica_id& replica);
 
     [[nodiscard]] const known_peer* find(node_id node) const noexcept;
 

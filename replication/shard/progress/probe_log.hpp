@@ -26,6 +26,8 @@ public:
 
     [[nodiscard]] bool has_asked() const noexcept { return last_ > 0; }
 
+    [[nodiscard]] bool awaits_answer() const noexcept { return answered_ < last_; }
+
     /// True if the peer has answered any probe, and so has received an ack.
     [[nodiscard]] bool has_answer() const noexcept { return answered_ > 0; }
 

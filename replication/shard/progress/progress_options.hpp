@@ -16,6 +16,9 @@ struct ack_options {
     /// A node repeats its whole version vector in pages of 1024 entries. This is the interval between two pages.
     net::nanoseconds repeat_interval = std::chrono::seconds(5);
 
+    /// A node with more links than this reports to its peers in turns, except to the sender of a batch. A round of n
+    /// turns takes n^2 times `interval`, and at most `repeat_interval`.
+    std::size_t links_per_turn = 8;
     /// Maximum number of other nodes. If a peer reports more nodes, its link is closed.
     std::size_t nodes_max = 1024UL * 1024;
 

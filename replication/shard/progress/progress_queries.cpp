@@ -1,11 +1,44 @@
 #include <phoenix/replication/shard/progress/progress_queries.hpp>
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <limits>
 #include <ranges>
 
 namespace phoenix::replication {
+
+namespace {
+
+/// Returns the lowest value among the other nodes that count. A node that has never reported has the value 0.
+template <class Counts, class Value>
+[[nodiscard]] std::uint64_t lowest_of(const peer_table& peers, const member_list& members, Counts counts,
+                                      Value value) noexcept {
+    const auto is_counted = [&](node_id node) {
+        return node != members.self() && std::invoke(counts, members, node);
+    };
+    const auto has_silent = [&](const auto& ascending) {
+        auto next = peers.all().begin();
+        return std::ranges::any_of(ascending, [&](node_id node) {
+            next = std::find_if(next, peers.all().end(),
+                                [node](const auto& each) { return each.first >= node; });
+            return (next == peers.all().end() || next->first != node) && is_counted(node);
+        });
+    };
+    // A member may be configured, known from the member list, or known from acks.
+    if (has_silent(members.configured()) || has_silent(std::views::keys(members.rows()))) {
+        return 0;
+    }
+    std::uint64_t lowest = std::numeric_limits<std::uint64_t>::max();
+    for (const auto& [node, known] : peers.all()) {
+        if (const std::uint64_t own = std::invoke(value, known); own < lowest && is_counted(node)) {
+            lowest = own;
+        }
+    }
+    return lowest;
+}
+
+} // namespace
 
 bool has_skipped_none(const member_list& members, node_id node, const type_registry& types,
                       std::uint64_t awaited) noexcept {
@@ -20,19 +53,10 @@ bool has_skipped_none(const member_list& members, node_id node, const type_regis
     return found == members.rows().end() || std::ranges::none_of(found->second.skipped, is_missing);
 }
 
-bool is_held_by_members(const peer_table& peers, const member_list& members, const crdt::replica_id& origin,
-                        std::uint64_t number) noexcept {
-    const auto holds = [&](node_id node) {
-        const known_peer* const known = peers.find(node);
-        return node == members.self() || !members.is_listed(node) ||
-               (known != nullptr && known->has.at(origin) >= number);
-    };
-    const auto row_holds = [&](const auto& row) {
-        return holds(node_id(row.first));
-    };
-    // A member may be configured, known from the member list, or known from acks.
-    return std::ranges::all_of(members.configured(), holds) &&
-           std::ranges::all_of(members.rows(), row_holds) && std::ranges::all_of(peers.all(), row_holds);
+std::uint64_t held_by_members(const peer_table& peers, const member_list& members,
+                              const crdt::replica_id& origin) noexcept {
+    return lowest_of(peers, members, &member_list::is_listed,
+                     [&](const known_peer& each) { return each.has.at(origin); });
 }
 
 std::vector<node_id> other_members(const peer_table& peers, const member_list& members) {
@@ -67,17 +91,7 @@ std::uint64_t held_in_every_majority(const peer_table& peers, const member_list&
 
 std::uint64_t earliest_time(const peer_table& peers, const member_list& members,
                             std::uint64_t known_peer::* time) noexcept {
-    std::uint64_t earliest = std::numeric_limits<std::uint64_t>::max();
-    const auto include = [&](node_id node) {
-        if (node != members.self() && members.is_awaited(node)) {
-            const known_peer* const known = peers.find(node);
-            earliest = std::min(earliest, known != nullptr ? known->*time : 0);
-        }
-    };
-    std::ranges::for_each(members.configured(), include);
-    std::ranges::for_each(std::views::keys(peers.all()), include);
-    std::ranges::for_each(std::views::keys(members.rows()), include);
-    return earliest;
+    return lowest_of(peers, members, &member_list::is_awaited, time);
 }
 
 } // namespace phoenix::replication

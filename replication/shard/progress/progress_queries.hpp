@@ -19,9 +19,9 @@ namespace phoenix::replication {
 [[nodiscard]] bool has_skipped_none(const member_list& members, node_id node, const type_registry& types,
                                     std::uint64_t awaited) noexcept;
 
-/// True if all other members have joined the batches of `origin` up to `number`.
-[[nodiscard]] bool is_held_by_members(const peer_table& peers, const member_list& members,
-                                      const crdt::replica_id& origin, std::uint64_t number) noexcept;
+/// Returns the number up to which all other members have joined the batches of `origin`.
+[[nodiscard]] std::uint64_t held_by_members(const peer_table& peers, const member_list& members,
+                                            const crdt::replica_id& origin) noexcept;
 
 /// Returns the ids of all other members, ascending.
 [[nodiscard]] std::vector<node_id> other_members(const peer_table& peers, const member_list& members);

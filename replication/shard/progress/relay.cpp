@@ -4,16 +4,26 @@
 #include <phoenix/replication/shard/progress/vector_ack.hpp>
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 namespace phoenix::replication {
 
-void relay::add_rows(net::monotonic_time now, probe_log& probes, std::vector<codec::peer_ack>& rows) {
+void relay::add_rows(net::monotonic_time now, probe_log& probes, std::vector<codec::peer_ack>& rows,
+                     net::nanoseconds settling) {
+    if (!next_ && is_unneeded()) {
+        changes_seen_ = peers_.changes().count();
+        return;
+    }
+    if (withheld_until_ && *withheld_until_ <= now) {
+        withheld_until_.reset();
+        restart();
+    }
     const auto add_changed = [&](const crdt::replica_id& changed) {
         // Skip a node if no row about it was sent yet, and a later page will contain its row anyway.
         const bool has_page = next_ && changed.node >= *next_ && !sent_.contains(changed.node);
         if (!has_page) {
-            add_row(now, *peers_.find(changed.node), rows);
+            add_row(now, *peers_.find(changed.node), rows, settling);
         }
     };
     if (!peers_.changes().visit_since(changes_seen_, add_changed)) {
@@ -27,7 +37,7 @@ void relay::add_rows(net::monotonic_time now, probe_log& probes, std::vector<cod
     auto next = peers_.all().lower_bound(*next_);
     while (next != peers_.all().end() && used < page_entries) {
         const std::size_t before = rows.size();
-        add_row(now, next->second, rows);
+        add_row(now, next->second, rows, settling);
         if (rows.size() > before) {
             used += fixed_size(rows.back()) + rows.back().has.size();
         }
@@ -43,7 +53,17 @@ void relay::add_rows(net::monotonic_time now, probe_log& probes, std::vector<cod
     page_probe_ = probes.ask();
 }
 
-void relay::add_row(net::monotonic_time now, const known_peer& known, std::vector<codec::peer_ack>& rows) {
+bool relay::is_unneeded() const noexcept {
+    const known_peer* const peer = peers_.find(to_);
+    const auto is_other = [this](node_id node) {
+        return node != to_.node;
+    };
+    return peer != nullptr && std::ranges::includes(peer->neighbours, peers_.all() | std::views::keys |
+                                                                          std::views::filter(is_other));
+}
+
+void relay::add_row(net::monotonic_time now, const known_peer& known, std::vector<codec::peer_ack>& rows,
+                    net::nanoseconds settling) {
     const node_id node = known.replica.node;
     const known_peer* const peer = peers_.find(to_);
     if (known.replica == to_ || (peer != nullptr && peer->is_neighbour(node))) {
@@ -57,14 +77,24 @@ void relay::add_row(net::monotonic_time now, const known_peer& known, std::vecto
     }
     // The vector of an absent node is left out, since the node will report its own vector if it returns.
     const bool has_vector = node != to_.node && around_.is_present(now, known);
-    if (has_times && !has_vector) {
+    const net::monotonic_time settled =
+        net::later(peer != nullptr ? std::max(peer->linked, known.linked) : known.linked, settling);
+    const bool is_withheld = has_vector && now < settled;
+    const std::uint64_t number = is_withheld ? known.has.at(to_) : 0;
+    if (is_withheld) {
+        withheld_until_ = std::min(settled, withheld_until_.value_or(settled));
+    }
+    if (has_times && (!has_vector || (is_withheld && number == sent.number))) {
         return;
     }
     codec::peer_ack row;
     row.about = to_wire(known.replica);
     row.joined_us = known.joined_us;
     row.stable_us = known.stable_us;
-    if (has_vector) {
+    sent.number = number;
+    if (number > 0) {
+        row.has.push_back({to_wire(to_), number});
+    } else if (has_vector && !is_withheld) {
         known.has.visit_changes(sent.revision, [&](const crdt::replica_id& origin, std::uint64_t number) {
             row.has.push_back({to_wire(origin), number});
         });

@@ -32,7 +32,11 @@ public:
 
     /// Adds the rows of the next ack to `rows`. If another page follows, also sends the peer a probe
     /// (probe_log.hpp). The answer shows that the current page has arrived.
-    void add_rows(net::monotonic_time now, probe_log& probes, std::vector<codec::peer_ack>& rows);
+    ///
+    /// A node that has just linked to this one will probably link to the others, too. So until the links to the peer
+    /// and to a row's node are as old as `settling`, the row's vector has only the entry for the peer's own batches.
+    void add_rows(net::monotonic_time now, probe_log& probes, std::vector<codec::peer_ack>& rows,
+                  net::nanoseconds settling = {});
 
     /// True if another page follows.
     [[nodiscard]] bool has_more() const noexcept { return next_.has_value(); }
@@ -63,11 +67,16 @@ private:
         std::uint64_t incarnation = 0;
         /// The peer has this revision of the node's vector; 0 if none was sent.
         std::uint64_t revision = 0;
+        /// The entry for the peer's batches that was sent while the vector was withheld.
+        std::uint64_t number = 0;
         std::uint64_t joined_us = 0;
         std::uint64_t stable_us = 0;
     };
 
-    void add_row(net::monotonic_time now, const known_peer& known, std::vector<codec::peer_ack>& rows);
+    void add_row(net::monotonic_time now, const known_peer& known, std::vector<codec::peer_ack>& rows,
+                 net::nanoseconds settling);
+    /// True if the peer is linked to all nodes that this node knows.
+    [[nodiscard]] bool is_unneeded() const noexcept;
 
     crdt::replica_id to_;
     const peer_table& peers_;
@@ -79,6 +88,8 @@ private:
     /// True if the relay must go through all nodes once more after the last page.
     bool is_to_repeat_ = false;
     bool has_sent_all_ = false;
+    /// The earliest time at which a withheld vector may be sent.
+    std::optional<net::monotonic_time> withheld_until_;
     /// The probe whose answer shows that the previous page has arrived.
     std::uint64_t page_probe_ = 0;
 };

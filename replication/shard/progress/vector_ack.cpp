@@ -9,13 +9,27 @@ namespace phoenix::replication {
 std::vector<codec::vector_entry> vector_ack::take_unreported(const tracked_vector& joined) {
     std::vector<codec::vector_entry> unreported;
     joined.visit_changes(sent_revision_, [&](const crdt::replica_id& origin, std::uint64_t number) {
-        if (number > sent_.at(origin)) {
-            unreported.push_back({to_wire(origin), number});
-            sent_.advance(origin, number);
-        }
+        take(origin, number, unreported);
     });
     sent_revision_ = joined.revision();
     return unreported;
+}
+
+std::vector<codec::vector_entry> vector_ack::take_unreported(const tracked_vector& joined,
+                                                             std::span<const crdt::replica_id> origins) {
+    std::vector<codec::vector_entry> unreported;
+    for (const crdt::replica_id& origin : origins) {
+        take(origin, joined.at(origin), unreported);
+    }
+    return unreported;
+}
+
+void vector_ack::take(const crdt::replica_id& origin, std::uint64_t number,
+                      std::vector<codec::vector_entry>& unreported) {
+    if (number > sent_.at(origin)) {
+        unreported.push_back({to_wire(origin), number});
+        sent_.advance(origin, number);
+    }
 }
 
 void vector_ack::add_page(const tracked_vector& joined, std::vector<codec::vector_entry>& unreported) {

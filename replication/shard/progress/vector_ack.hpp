@@ -7,6 +7,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <vector>
 
 namespace phoenix::replication {
@@ -19,15 +20,22 @@ public:
     /// Returns the entries that were not sent yet, sorted, and records them as sent.
     [[nodiscard]] std::vector<codec::vector_entry> take_unreported(const tracked_vector& joined);
 
+    /// Like the overload above, for the sorted `origins` only.
+    [[nodiscard]] std::vector<codec::vector_entry> take_unreported(const tracked_vector& joined,
+                                                                   std::span<const crdt::replica_id> origins);
+
     /// Adds the next page of the whole vector to `unreported`, which stays sorted.
     void add_page(const tracked_vector& joined, std::vector<codec::vector_entry>& unreported);
 
     /// True if everything was sent.
     [[nodiscard]] bool is_complete(const tracked_vector& joined) const noexcept {
-        return joined.entries().leq(sent_);
+        return sent_revision_ == joined.revision() || joined.entries().leq(sent_);
     }
 
 private:
+    void take(const crdt::replica_id& origin, std::uint64_t number,
+              std::vector<codec::vector_entry>& unreported);
+
     crdt::version_vector sent_;
     std::uint64_t sent_revision_ = 0;
     /// The last origin of the previous page.

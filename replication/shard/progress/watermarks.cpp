@@ -100,7 +100,10 @@ void watermarks::tick(net::monotonic_time /*now*/, protocol_output& out) {
     }
     bool is_unsettled = false;
     for (auto& [id, link] : links_) {
-        is_unsettled = serve(acks_.link(id), link, out) || is_unsettled;
+        if (peer_link& peer = acks_.link(id); serve(peer, link, out)) {
+            is_unsettled = true;
+            acks_.agenda().wake(peer);
+        }
     }
     is_unsettled_ = is_unsettled;
 }

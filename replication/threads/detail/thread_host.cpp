@@ -22,6 +22,8 @@ namespace {
 constexpr std::chrono::microseconds job_slice(500);
 /// The pause while another thread is in the middle of handing over work.
 constexpr std::chrono::microseconds handover_pause(50);
+/// The pause while a peer exceeds delta_options::lag_max. Unlike node::throttle(), polling also notices a stop.
+constexpr std::chrono::milliseconds throttle_pause(1);
 /// Failed writes are remembered for this many threads. The oldest threads have probably ended.
 constexpr std::size_t failed_threads_max = 65'536;
 
@@ -465,6 +467,9 @@ net::task<> thread_host::drain() {
         }
         while (is_slice_over()) {
             co_await net::next_turn();
+        }
+        while (node_->is_throttled() && !is_closed_) {
+            co_await net::sleep_for(throttle_pause);
         }
         const std::size_t tasks = tasks_->size();
         queue_.run_one();

@@ -27,6 +27,8 @@ struct sender_lab : part_lab {
         joined.append({origin, 1}, {number, number, {batch_of(origin, number, "basket")}, 0, now, from});
     }
 
+    void subscribe(node_id origin, bool cancels = false) { sender.subscribe({{{origin, 1}}, cancels}); }
+
     void make_batches(int count) {
         for (int i = 0; i < count; ++i) {
             add("basket", std::to_string(i));
@@ -96,25 +98,42 @@ BOOST_AUTO_TEST_CASE(batches_that_exceed_a_limit_of_the_peer_are_not_sent) {
 BOOST_AUTO_TEST_CASE(a_batch_never_returns_to_its_origin) {
     sender_lab node;
     node.receive(2, 1, 3);
+    node.subscribe(2);
     BOOST_TEST(node.serve() == 0U);
     node.receive(3, 1, 3);
+    node.subscribe(3);
     BOOST_TEST(node.serve() == 1U);
 }
 
-BOOST_AUTO_TEST_CASE(a_batch_is_forwarded_with_a_delay_to_a_peer_that_is_linked_to_its_origin) {
+BOOST_AUTO_TEST_CASE(a_batch_is_forwarded_only_to_a_peer_that_has_subscribed) {
     sender_lab node;
-    const codec::peer_ack row{.about = {2, 1}, .tells_neighbours = true, .neighbours = {1, 3}};
-    node.acks.receive(node.now, node.peer, {{row}});
     node.receive(3, 1, 3);
     node.receive(3, 2, 3);
+    node.now += 1h;
     BOOST_TEST(node.serve() == 0U);
-    BOOST_TEST((node.next == node.now + node.options.forward_delay));
+    BOOST_TEST((node.next == net::no_deadline));
     // The peer gets the first batch directly from node 3.
     crdt::version_vector has;
     has.advance({3, 1}, 1);
     node.sender.apply_peer_vector(node.now, has);
-    node.now = node.next;
+    node.subscribe(3);
     BOOST_TEST(node.serve() == 1U);
+}
+
+BOOST_AUTO_TEST_CASE(a_peer_can_cancel_the_batches_of_this_node_and_ask_for_them_again) {
+    sender_lab node;
+    node.subscribe(1, true);
+    node.make_batches(3);
+    BOOST_TEST(node.serve() == 0U);
+    node.report(1);
+    node.subscribe(1);
+    BOOST_TEST(node.serve() == 2U);
+}
+
+BOOST_AUTO_TEST_CASE(subscriptions_to_unknown_origins_take_no_memory) {
+    sender_lab node;
+    node.subscribe(7);
+    BOOST_TEST(node.context.subscribers.empty());
 }
 
 BOOST_AUTO_TEST_CASE(batches_are_not_sent_while_the_peer_lacks_an_evicted_batch) {

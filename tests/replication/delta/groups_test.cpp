@@ -152,6 +152,7 @@ BOOST_AUTO_TEST_CASE(a_group_is_forwarded_as_a_whole_although_its_origin_died) {
     lab bench(3, small_frames());
     bench.connect(0, 1);
     bench.connect(1, 2);
+    add(bench, 0, "first", "node 2 subscribes when it hears of this batch");
     bench.settle();
     bench.hold(1, 2);
     batch(bench, 0, "tea");
@@ -167,7 +168,6 @@ BOOST_AUTO_TEST_CASE(a_group_is_forwarded_as_a_whole_although_its_origin_died) {
 
 BOOST_AUTO_TEST_CASE(a_group_that_comes_from_two_peers_is_joined_once) {
     delta_options options = small_frames();
-    options.forward_delay = options.acks.interval;
     lab bench(3, options);
     bench.connect_all();
     bench.settle();
@@ -175,7 +175,9 @@ BOOST_AUTO_TEST_CASE(a_group_that_comes_from_two_peers_is_joined_once) {
     bench.hold(2, 1);
     bench.hold(1, 2);
     batch(bench, 0, "tea");
-    bench.pass(options.forward_delay * 2);
+    bench.pass(options.acks.interval);
+    bench.receive(2, 1, codec::encode(codec::batch_subscription{{to_wire(bench.replica(0))}}));
+    bench.pass(options.acks.interval);
     const std::size_t from_origin = bench.held(0, 2);
     const std::size_t forwarded = bench.held(1, 2);
     BOOST_TEST_REQUIRE(std::min(from_origin, forwarded) > 3U);

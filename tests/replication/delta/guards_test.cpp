@@ -121,17 +121,17 @@ BOOST_AUTO_TEST_CASE(a_batch_is_not_forwarded_at_once_if_the_peer_also_gets_it_f
     }
 }
 
-BOOST_AUTO_TEST_CASE(a_batch_is_forwarded_after_a_delay_if_no_other_node_delivers_it) {
+BOOST_AUTO_TEST_CASE(a_batch_comes_from_another_peer_if_its_origin_falls_silent) {
     delta_options options;
     lab bench(3, options);
     bench.connect_all();
     bench.settle();
     bench.hold(0, 2);
     add(bench, 0, "basket", "tea");
-    bench.pass(options.forward_delay / 2);
+    bench.pass(options.switch_delay / 2);
     BOOST_TEST(bench.set(1, "basket").contains("tea"));
     BOOST_TEST(!bench.set(2, "basket").contains("tea"));
-    bench.pass(options.forward_delay);
+    bench.pass(options.switch_delay);
     BOOST_TEST(bench.set(2, "basket").contains("tea"));
 }
 

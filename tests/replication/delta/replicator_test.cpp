@@ -829,7 +829,7 @@ BOOST_AUTO_TEST_CASE(the_error_for_an_invalid_option_names_the_option) {
     BOOST_TEST(refuses([](auto& options) { options.batch_changes_max = 0; }, "batch_changes_max"));
     BOOST_TEST(refuses([](auto& options) { options.frames.key_bytes_max = options.frames.frame_bytes_max; },
                        "frames.key_bytes_max"));
-    BOOST_TEST(refuses([](auto& options) { options.forward_delay = 0ns; }, "forward_delay"));
+    BOOST_TEST(refuses([](auto& options) { options.switch_delay = 0ns; }, "switch_delay"));
     BOOST_TEST(refuses([](auto& options) { options.acks.repeat_interval = 0ns; }, "repeat_interval"));
     BOOST_TEST(refuses([](auto& options) { options.stall_max = 0ns; }, "stall_max"));
     BOOST_TEST(refuses([](auto& options) { options.acks.nodes_max = 0; }, "nodes_max"));

@@ -157,6 +157,8 @@ struct schedule::world {
         options.batch_changes_max = one_in(2) ? 2 : 100;
         options.acks.repeat_interval = 250ms;
         options.stall_max = 500ms;
+        options.acks.links_per_turn = one_in(3) ? 1 : 8;
+        options.transfer_after = one_in(2) ? 0ms : 1s;
         is_lossy = one_in(3);
         restarts = one_in(3);
         const std::size_t count = 3 + draw(3);

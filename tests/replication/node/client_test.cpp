@@ -272,6 +272,21 @@ BOOST_AUTO_TEST_CASE(small_changes_of_a_large_object_travel_as_deltas) {
     BOOST_TEST(guest.repair() == 0U);
 }
 
+BOOST_AUTO_TEST_CASE(the_result_of_a_write_waits_while_the_member_is_throttled) {
+    client_lab lab([](node_options& options) { options.delta.lag_max = 100ms; });
+    sim_client guest(lab.all, client_types());
+    guest.catch_up();
+    const auto shelf = guest->open<words>("shelf");
+    lab.all.pause(lab.machine(2), 600ms);
+    lab.put(1, "shelf");
+    lab.all.run_for(200ms);
+    const sim_client::future written = guest.begin(shelf.update(add_word{"rice"}));
+    lab.all.run_for(300ms);
+    BOOST_TEST(!written->has_value());
+    lab.all.run_for(200ms);
+    BOOST_TEST((written->has_value() && written->value()));
+}
+
 BOOST_AUTO_TEST_CASE(the_clock_of_a_client_decides_nothing) {
     client_lab lab;
     sim_client guest(lab.all, client_types());

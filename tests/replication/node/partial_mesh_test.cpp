@@ -98,41 +98,40 @@ private:
 
 // --- Forwarding.
 
-BOOST_AUTO_TEST_CASE(each_node_of_a_ring_soon_gets_each_batch_only_once) {
+BOOST_AUTO_TEST_CASE(each_node_of_a_ring_gets_each_batch_only_once) {
     partial_mesh lab(ring_of_six);
     lab.deliver(1, 4);
-    BOOST_TEST(lab.total(&delta_counters::batches_sent) > 5U);
-    BOOST_TEST(lab.total(&delta_counters::prunes_sent) > 0U);
+    BOOST_TEST(lab.total(&delta_counters::batches_sent) == 5U);
     lab.deliver(1, 4);
     const std::uint64_t before = lab.total(&delta_counters::batches_sent);
     for (int round = 0; round < 10; ++round) {
-        BOOST_TEST((lab.deliver(1, 4) < delta_options().forward_delay));
+        BOOST_TEST((lab.deliver(1, 4) < delta_options().switch_delay));
     }
     BOOST_TEST(lab.total(&delta_counters::batches_sent) - before == 10U * 5U);
 }
 
-BOOST_AUTO_TEST_CASE(a_pruned_link_takes_over_after_one_delay_if_the_other_path_stalls) {
+BOOST_AUTO_TEST_CASE(another_source_takes_over_after_one_delay_if_the_first_path_stalls) {
     int delayed = 0;
     for (const node_id stalled : {2U, 6U}) {
         partial_mesh lab(ring_of_six);
         lab.deliver(1, 4);
         lab.all.pause(lab.machine(stalled), 2s);
         const net::nanoseconds first = lab.deliver(1, 4);
-        delayed += first >= delta_options().forward_delay ? 1 : 0;
-        BOOST_TEST((first < 2 * delta_options().forward_delay));
-        BOOST_TEST((lab.deliver(1, 4) < delta_options().forward_delay));
+        delayed += first >= delta_options().switch_delay ? 1 : 0;
+        BOOST_TEST((first < 2 * delta_options().switch_delay));
+        BOOST_TEST((lab.deliver(1, 4) < delta_options().switch_delay));
     }
     BOOST_TEST(delayed == 1);
 }
 
-BOOST_AUTO_TEST_CASE(a_stream_of_batches_over_two_equally_fast_paths_does_not_get_both_pruned) {
+BOOST_AUTO_TEST_CASE(a_stream_of_batches_over_two_equally_fast_paths_keeps_its_source) {
     partial_mesh lab(ring_of_six);
     for (std::uint64_t written = 1; written <= 1500; ++written) {
         lab.count(1);
         lab.all.run_for(100us);
         BOOST_TEST_REQUIRE(written - lab.hits(4) < 400U);
     }
-    BOOST_TEST(lab.total(&delta_counters::prunes_sent) < 10U);
+    BOOST_TEST(lab.total(&delta_counters::source_switches) == 0U);
 }
 
 // --- Loading, stopping, levels and forgetting.

@@ -111,7 +111,7 @@ private:
 
 class sim_lab {
 public:
-    explicit sim_lab(std::uint64_t seed = 1) : all(seed) {}
+    explicit sim_lab(std::uint64_t seed = 1, const net::sim::plan& plan = {}) : all(seed, plan) {}
 
     [[nodiscard]] static node_options options(node_id id, std::vector<std::string> peers = {}) {
         node_options settings;

@@ -264,12 +264,12 @@ BOOST_FIXTURE_TEST_CASE(both_sides_of_a_transfer_show_its_progress, two_nodes) {
     BOOST_TEST(scrape(*two).value("phoenix_delta_transfers_total", {{"direction", "in"}}) == 1);
 }
 
-BOOST_FIXTURE_TEST_CASE(a_batch_of_a_third_node_waits_for_the_forward_delay, two_nodes) {
+BOOST_FIXTURE_TEST_CASE(a_batch_of_a_third_node_is_expected_from_another_source, two_nodes) {
     sim_peer& three = lab.add(sim_lab::options(3, {"10.0.0.1:7000", "10.0.0.2:7000"}));
     link();
     lab.all.clog(three.machine(), two.machine());
     three->open<crdt::grow_counter>("hits").update([](auto counter) { counter.increment(); });
-    BOOST_TEST(reaches("forward_delay", 1ms));
+    BOOST_TEST(reaches("other_source", 1ms));
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches", {{"peer", "2"}}) == 1);
     BOOST_TEST(scrape(*one).value("phoenix_peer_backlog_batches", {{"peer", "3"}}) == 0);
 }
